@@ -58,9 +58,9 @@ import Testing
         var writes = KeyValueWrites()
         let append = KeyspaceRequest.transaction(KeyTransaction(then: [.append(key: key(1), suffix: [2])]))
         try writes.append(.write(.put(key: key(1), value: [1]), session: nil))
-        for _ in 0..<3 { try writes.append(append, session: nil) }
+        for _ in 0..<3 { try writes.append(.keyspace(append, session: nil, consistency: .linearizable)) }
         for number in 2...5 {
-            try key(number).withUnsafeBytes { try writes.put(key: $0, value: $0, milliseconds: 60_000) }
+            try key(number).withUnsafeBytes { try writes.append(BorrowedPut(key: $0, value: $0, milliseconds: 60_000)) }
         }
         let runs = writes.drain()
         #expect(runs.map(\.count) == [1, 3, 4])
@@ -154,8 +154,10 @@ import Testing
         try node.perform([put(1), put(2, milliseconds: 500)])
         node.inbox.isDiskLow.store(true, ordering: .relaxed)
         var writes = KeyValueWrites()
-        try writes.append(.transaction(KeyTransaction(then: [put(3)])), session: nil)
-        try writes.append(.transaction(KeyTransaction(then: [.delete(.key(key(1)))])), session: nil)
+        for step in [put(3), .delete(.key(key(1)))] {
+            try writes.append(
+                .keyspace(.transaction(KeyTransaction(then: [step])), session: nil, consistency: .linearizable))
+        }
         let applied = Received<Bool>()
         node.keys.propose(writes.drain()) { applied.add((try? $1.get()) != nil) }
         node.run(milliseconds: 1000)

@@ -134,7 +134,9 @@ final class KeyspaceOracle {
         }
         var writes = KeyValueWrites()
         key.withUnsafeBytes { key in
-            value.withUnsafeBytes { _ = try? writes.put(key: key, value: $0, milliseconds: Int64(milliseconds)) }
+            value.withUnsafeBytes {
+                _ = try? writes.append(BorrowedPut(key: key, value: $0, milliseconds: Int64(milliseconds)))
+            }
         }
         node.propose(writes.drain()) { [mailbox] _, result in
             let revision = result.map { answer -> UInt64 in if case .first(let first) = answer { first } else { 0 } }

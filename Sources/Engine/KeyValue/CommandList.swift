@@ -151,9 +151,31 @@ enum CommandList {
         return (count, Stamp(time: time, keyspace: KeyspaceStamp(unixMilliseconds: now, marker: marker)))
     }
 
-    private static func append(_ command: KeyValueCommand, to bytes: inout [UInt8]) {
+    /// Appends what every command begins with, and returns where it begins. Its length is left open.
+    private static func begin(
+        _ kind: Kind, session: WriteSequence?, chain: ChainID?, countsNet: Bool, in bytes: inout [UInt8]
+    ) -> Int {
         let start = bytes.count
         bytes.append(littleEndian: UInt32(0))
+        let flags = (chain == nil ? 0 : chainFlag) | (countsNet ? netFlag : 0)
+        bytes.append(kind.rawValue | flags | (session == nil ? 0 : sessionFlag))
+        if let session {
+            bytes.append(littleEndian: session.client)
+            bytes.append(littleEndian: session.sequence)
+            bytes.append(littleEndian: session.acknowledged)
+        }
+        if let chain {
+            bytes.append(chain.slot)
+            bytes.append(littleEndian: chain.knownBreak)
+        }
+        return start
+    }
+
+    private static func endCommand(at start: Int, in bytes: inout [UInt8]) {
+        bytes.store(littleEndian: UInt32(bytes.count - start - 4), at: start)
+    }
+
+    private static func append(_ command: KeyValueCommand, to bytes: inout [UInt8]) {
         let kind: Kind =
             switch command.action {
             case .write: .write
@@ -166,17 +188,8 @@ enum CommandList {
             case .upkeep: .upkeep
             case .expiringWrite: .expiringWrite
             }
-        let flags = (command.chain == nil ? 0 : chainFlag) | (command.countsNet ? netFlag : 0)
-        bytes.append(kind.rawValue | flags | (command.session == nil ? 0 : sessionFlag))
-        if let session = command.session {
-            bytes.append(littleEndian: session.client)
-            bytes.append(littleEndian: session.sequence)
-            bytes.append(littleEndian: session.acknowledged)
-        }
-        if let chain = command.chain {
-            bytes.append(chain.slot)
-            bytes.append(littleEndian: chain.knownBreak)
-        }
+        let start = begin(
+            kind, session: command.session, chain: command.chain, countsNet: command.countsNet, in: &bytes)
         switch command.action {
         case .write(let batch): bytes.append(contentsOf: batch.bytes)
         case .increment(let key, let by):
@@ -196,8 +209,7 @@ enum CommandList {
             bytes.append(littleEndian: milliseconds)
             bytes.append(contentsOf: batch.bytes)
         }
-        let length = UInt32(bytes.count - start - 4)
-        bytes.store(littleEndian: length, at: start)
+        endCommand(at: start, in: &bytes)
     }
 
     /// Combines command lists and plain write batches into one list.
@@ -352,6 +364,41 @@ enum CommandList {
                 let batch = try? WriteBatch(validating: Array(reader.rest))
             else { return nil }
             return .expiringWrite(batch, milliseconds: milliseconds)
+        }
+    }
+}
+
+extension CommandList {
+    /// Encodes a list of the second form, command by command.
+    struct Builder {
+        /// Empty until the first command.
+        private(set) var payload: [UInt8] = []
+        private(set) var count: Int = 0
+        private(set) var requiredLevel: UInt32 = FeatureLevel.keyspace
+
+        var byteCount: Int { payload.count }
+
+        mutating func append(_ command: KeyValueCommand) {
+            countCommand(ofLevel: command.requiredLevel)
+            CommandList.append(command, to: &payload)
+        }
+
+        /// Appends a put with a condition as a transaction of one step.
+        mutating func append(_ put: BorrowedPut, in chain: ChainID?, countsNet: Bool) {
+            countCommand(ofLevel: chain != nil || countsNet ? FeatureLevel.writeChains : FeatureLevel.keyspace)
+            let start = begin(.request, session: nil, chain: chain, countsNet: countsNet, in: &payload)
+            put.encode(into: &payload)
+            endCommand(at: start, in: &payload)
+        }
+
+        /// Returns the list, and starts a new one.
+        mutating func drain() -> Builder { exchange(&self, with: Builder()) }
+
+        private mutating func countCommand(ofLevel level: UInt32) {
+            if count == 0 { payload = header(.second, count: 0, reserving: 1024) }
+            count += 1
+            requiredLevel = max(requiredLevel, level)
+            payload.store(littleEndian: UInt32(count), at: countPosition)
         }
     }
 }

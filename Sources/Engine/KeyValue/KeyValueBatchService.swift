@@ -4,7 +4,7 @@
 package import Cluster
 
 /// The replicated key-value store, for a caller that collects requests into batches.
-package protocol KeyValueBatchService: KeyspaceService {
+package protocol KeyValueBatchService: AnyObject, Sendable {
     /// Proposes runs of writes in their order. `completion` gets each run's position and its answer.
     func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void)
 

@@ -1,36 +1,9 @@
-// Collects writes in the log's encoding. Plain puts that follow each other become one write batch and one proposal, and
-// so do plain deletes, and puts with the same time to live. Requests about keys with revisions share a command list.
-// An invalid write is refused here, so that it never fails its neighbours.
+// Chooses the form in which each write stands in the log, and collects writes in that form. Plain puts that follow each
+// other become one write batch and one proposal, and so do plain deletes, and puts with the same time to live. Requests
+// about keys with revisions share a command list. An invalid write is refused here, so that it never fails its
+// neighbours.
 package import Cluster
 import Storage
-
-/// Anything that a client can change in the store.
-package enum KeyValueChange: Sendable {
-    case write(KeyValueWrite, session: WriteSequence?)
-    case openSession(SessionOwner?)
-    case closeSession(client: UInt64)
-}
-
-/// A write that owns its bytes, so that it can wait, or be proposed again after an entry has deferred it.
-package enum OwnedWrite: Sendable {
-    case change(KeyValueChange)
-    case expiringPut(key: [UInt8], value: [UInt8], milliseconds: Int64)
-    /// One that can write, and that ``KeyValueBatchService/refusal(of:)`` has passed.
-    case request(KeyspaceRequest, session: WriteSequence?)
-
-    /// About the size of its command.
-    package var byteCount: Int {
-        let fields = 80
-        return switch self {
-        case .request(let request, _): request.byteCount
-        case .expiringPut(let key, let value, _), .change(.write(.put(let key, let value), _)):
-            fields + key.count + value.count
-        case .change(.write(.delete(let key), _)), .change(.write(.increment(let key, _), _)): fields + key.count
-        case .change(.write(.deleteCounting(let keys), _)): keys.reduce(fields) { $0 + $1.count }
-        case .change(.openSession), .change(.closeSession): fields
-        }
-    }
-}
 
 /// What the writes of a run gave.
 package enum RunAnswer: Sendable {
@@ -38,6 +11,17 @@ package enum RunAnswer: Sendable {
     case first(UInt64)
     /// One answer for each command of the run: requests, and writes in a chain.
     case each([CommandAnswer])
+}
+
+extension Result<RunAnswer, RequestError> {
+    /// The answer to one write of the run.
+    package func answer(at place: Int) -> CommandAnswer {
+        switch self {
+        case .success(.first(let first)): CommandAnswer(result: .success(first &+ UInt64(place)))
+        case .success(.each(let answers)): answers[place]
+        case .failure(let error): CommandAnswer(result: .failure(error))
+        }
+    }
 }
 
 extension CommandAnswer {
@@ -68,75 +52,20 @@ package struct WriteRun: Sendable {
         (count, requiredLevel) = (batch.count, FeatureLevel.keyspace)
     }
 
-    init(requests: [KeyValueCommand]) {
-        (payload, count) = (CommandList.encode(requests), requests.count)
-        // The cluster's level never falls, so no command needs more than the last.
-        requiredLevel = requests.last?.requiredLevel ?? FeatureLevel.keyspace
+    /// - Parameter list: of commands that are answered one by one.
+    init(_ list: CommandList.Builder) {
+        (payload, count, requiredLevel) = (list.payload, list.count, list.requiredLevel)
         isAnsweredEach = true
     }
 
-    /// Validates and encodes one change.
-    init(_ change: KeyValueChange) throws(RequestError) {
-        let command = try KeyValueCommand(change)
-        // A plain write is proposed as a bare batch, which the log and the store use unchanged.
-        if command.session == nil, case .write(let batch) = command.action {
-            self.init(batch)
-        } else {
-            self.init(command)
-        }
-    }
-}
-
-extension KeyValueCommand {
-    /// Validates a change.
-    fileprivate init(_ change: KeyValueChange) throws(RequestError) {
-        switch change {
-        case .openSession(let owner): self.init(action: owner.map { .openOwnedSession($0) } ?? .openSession)
-        case .closeSession(let client): self.init(action: .closeSession(client: client))
-        case .write(let write, let session):
-            if let problem = session?.problem ?? KeyValueLimits.check(write) { throw problem }
-            self.init(action: try Action(write), session: session)
-        }
-    }
-
-    /// - Parameter countsNet: whether the cluster has ``FeatureLevel/writeChains``.
-    init(_ request: KeyspaceRequest, session: WriteSequence?, countsNet: Bool) {
-        if !countsNet, case .transaction(let transaction) = request {
-            self.init(action: .request(.transaction(transaction.withWholeValues)), session: session)
-        } else {
-            self.init(action: .request(request), session: session, countsNet: countsNet)
-        }
-    }
-}
-
-extension KeyValueCommand.Action {
-    fileprivate init(_ write: KeyValueWrite) throws(RequestError) {
-        var batch = WriteBatch()
-        do throws(StorageError) {
-            switch write {
-            case .increment(let key, let by):
-                self = .increment(key: key, by: by)
-                return
-            case .deleteCounting(let keys):
-                self = .deleteCounting(keys: keys)
-                return
-            case .put(let key, let value): try batch.put(key: key, value: value)
-            case .delete(let key): try batch.delete(key: key)
-            }
-        } catch {
-            throw .invalid(.valueTooLong, "\(error)")
-        }
-        self = .write(batch)
-    }
+    /// The writes of a run that ``isAnsweredEach``, for proposing again those that an entry has deferred.
+    package var operations: [KeyOperation?] { CommandList.decode(payload[...])?.commands.map(\.operation) ?? [] }
 }
 
 /// Writes in the order of their arrival.
 package struct KeyValueWrites {
-    /// The size at which a run of plain writes ends. The host's thread still applies a run of this size itself.
+    /// The size at which a run ends. The host's thread still applies a run of this size itself.
     static let runBytesMax = 32 * 1024
-
-    /// The longest time to live of ``put(key:value:milliseconds:)``.
-    package static let timeToLiveMax: Int64 = KeyValueCommand.timeToLiveMax
 
     /// What may share a run. Writes that add data never share one with others: a leader whose disk is nearly full
     /// refuses only them.
@@ -147,77 +76,65 @@ package struct KeyValueWrites {
     }
 
     private var runs: [WriteRun] = []
-    /// The open run is in `plain` or in `requests`.
+    /// The open run is in `plain` or in `list`.
     private var kind: RunKind = .puts
     private var plain = WriteBatch()
-    private var requests: [KeyValueCommand] = []
-    private var requestBytes: Int = 0
+    private var list: CommandList.Builder = CommandList.Builder()
 
     /// Creates an empty collection.
     package init() {}
 
-    /// Adds a put without a session, and copies both buffers.
-    package mutating func put(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(RequestError) {
-        try appendPlain(key: key, value: value)
-    }
-
-    /// Adds a put without a session, whose key ends after 1 to ``timeToLiveMax`` milliseconds. Copies both buffers.
-    package mutating func put(
-        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, milliseconds: Int64
+    /// Adds a put, and copies its bytes. The other parameters are those of any write.
+    package mutating func append(
+        _ put: BorrowedPut, in chain: ChainID? = nil, countsNet: Bool = false
     ) throws(RequestError) {
-        try Self.check(timeToLive: milliseconds)
-        try appendPlain(key: key, value: value, as: .expiringPuts(milliseconds: milliseconds))
-    }
-
-    private static func check(timeToLive milliseconds: Int64) throws(RequestError) {
-        guard (1...timeToLiveMax).contains(milliseconds) else {
-            throw .invalid(.notAnInteger, "a time to live has 1 to \(timeToLiveMax) ms, not \(milliseconds)")
+        if let milliseconds = put.milliseconds, !(1...BorrowedPut.timeToLiveMax).contains(milliseconds) {
+            throw .invalid(
+                .notAnInteger, "a time to live has 1 to \(BorrowedPut.timeToLiveMax) ms, not \(milliseconds)")
         }
-    }
-
-    /// Adds a request that can write, and that ``KeyValueBatchService/refusal(of:)`` has passed.
-    package mutating func append(_ request: KeyspaceRequest, session: WriteSequence?) throws(RequestError) {
-        try append(.request(request, session: session), in: nil, countsNet: false)
-    }
-
-    /// Adds any write. A request, and any write in a chain, is answered by ``RunAnswer/each(_:)`` and may be deferred.
-    /// Both `chain` and `countsNet` need ``KeyValueBatchService/allowsChains``.
-    package mutating func append(_ write: OwnedWrite, in chain: ChainID?, countsNet: Bool) throws(RequestError) {
-        var command: KeyValueCommand
-        switch write {
-        case .request(let request, let session):
-            if let problem = session?.problem { throw problem }
-            command = KeyValueCommand(request, session: session, countsNet: countsNet)
-        case .change(let change):
-            guard chain != nil else { return try append(change) }
-            command = try KeyValueCommand(change)
-        case .expiringPut(let key, let value, let milliseconds):
-            try Self.check(timeToLive: milliseconds)
-            guard chain != nil else { return try put(key, value, as: .expiringPuts(milliseconds: milliseconds)) }
-            if let problem = KeyValueLimits.check(key: key, value: value) { throw problem }
-            var batch = WriteBatch()
-            batch.putRow(key: key, value: value)
-            command = KeyValueCommand(action: .expiringWrite(batch, milliseconds: milliseconds))
+        guard put.isConditional || chain != nil else {
+            return try appendPlain(
+                key: put.key, value: put.value, as: put.milliseconds.map { .expiringPuts(milliseconds: $0) } ?? .puts)
         }
+        if let problem = KeyValueLimits.check(key: put.key, valueBytes: put.value.count) { throw problem }
+        beginCommand(addsData: true, bytes: put.byteCount)
+        if put.isConditional { return list.append(put, in: chain, countsNet: countsNet) }
+        var batch = WriteBatch()
+        batch.putRow(key: put.key, value: put.value)
+        let action: KeyValueCommand.Action =
+            put.milliseconds.map { .expiringWrite(batch, milliseconds: $0) } ?? .write(batch)
+        list.append(KeyValueCommand(action: action, chain: chain))
+    }
+
+    /// Adds a write. ``KeyValueBatchService/refusal(of:)`` must have passed a ``KeyspaceRequest``.
+    ///
+    /// A write that may be deferred, and any write in a chain, is answered by ``RunAnswer/each(_:)``. Both `chain` and
+    /// `countsNet` need ``KeyValueBatchService/allowsChains``.
+    package mutating func append(
+        _ operation: KeyOperation, in chain: ChainID? = nil, countsNet: Bool = false
+    ) throws(RequestError) {
+        // The buffers are copied before each call returns.
+        switch operation {
+        case .write(.put(let key, let value), nil):
+            return try key.span.bytes.withUnsafeBytes { (key) throws(RequestError) in
+                try value.span.bytes.withUnsafeBytes { (value) throws(RequestError) in
+                    try append(BorrowedPut(key: key, value: value), in: chain)
+                }
+            }
+        case .write(.delete(let key), nil) where chain == nil:
+            return try key.span.bytes.withUnsafeBytes { (key) throws(RequestError) in
+                try appendPlain(key: key, value: nil, as: .deletes)
+            }
+        default: break
+        }
+        var command = try KeyValueCommand(operation, countsNet: countsNet)
         command.chain = chain
-        let (kind, bytes): (RunKind, Int) = (.requests(addData: command.grows), write.byteCount)
-        if kind != self.kind || requestBytes + bytes > Self.runBytesMax { endRun() }
-        self.kind = kind
-        requests.append(command)
-        requestBytes += bytes
-    }
-
-    /// Adds any change.
-    package mutating func append(_ change: KeyValueChange) throws(RequestError) {
-        switch change {
-        case .write(.put(let key, let value), nil): try put(key, value, as: .puts)
-        case .write(.delete(let key), nil):
-            try key.span.bytes.withUnsafeBytes { (key) throws(RequestError) in try appendPlain(key: key, value: nil) }
-        default:
-            let run = try WriteRun(change)
+        guard command.requiredLevel >= FeatureLevel.keyspace else {
             endRun()
-            runs.append(run)
+            return runs.append(WriteRun(command))
         }
+        beginCommand(addsData: command.grows, bytes: operation.byteCount)
+        list.append(command)
     }
 
     /// Removes and returns all runs.
@@ -226,40 +143,94 @@ package struct KeyValueWrites {
         return exchange(&runs, with: [])
     }
 
-    private mutating func put(_ key: [UInt8], _ value: [UInt8], as kind: RunKind) throws(RequestError) {
-        // Both buffers are copied before the call returns.
-        try key.span.bytes.withUnsafeBytes { (key) throws(RequestError) in
-            try value.span.bytes.withUnsafeBytes { (value) throws(RequestError) in
-                try appendPlain(key: key, value: value, as: kind)
-            }
-        }
+    private mutating func beginCommand(addsData: Bool, bytes: Int) {
+        let kind = RunKind.requests(addData: addsData)
+        if kind != self.kind || list.byteCount + bytes > Self.runBytesMax { endRun() }
+        self.kind = kind
     }
 
     /// - Parameter value: nil deletes the key.
     private mutating func appendPlain(
-        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?, as putKind: RunKind = .puts
+        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?, as kind: RunKind
     ) throws(RequestError) {
         if let problem = KeyValueLimits.check(key: key, valueBytes: value?.count ?? 0) { throw problem }
-        let kind: RunKind = value == nil ? .deletes : putKind
         if kind != self.kind || plain.bytes.count + key.count + (value?.count ?? 0) > Self.runBytesMax { endRun() }
         self.kind = kind
-        do throws(StorageError) {
-            if let value { try plain.put(key: key, value: value) } else { try plain.delete(key: key) }
-        } catch {
-            throw .invalid(.valueTooLong, "\(error)")
-        }
+        if let value { plain.putRow(key: key, value: value) } else { plain.deleteRow(key: key) }
     }
 
     private mutating func endRun() {
-        guard !plain.isEmpty || !requests.isEmpty else { return }
+        guard !plain.isEmpty || list.count > 0 else { return }
         switch kind {
         case .puts, .deletes: runs.append(WriteRun(exchange(&plain, with: WriteBatch())))
         case .expiringPuts(let milliseconds):
             runs.append(WriteRun(exchange(&plain, with: WriteBatch()), milliseconds: milliseconds))
-        case .requests:
-            runs.append(WriteRun(requests: requests))
-            requests.removeAll(keepingCapacity: true)
-            requestBytes = 0
+        case .requests: runs.append(WriteRun(list.drain()))
+        }
+    }
+}
+
+extension KeyValueCommand {
+    /// Validates a write.
+    /// - Parameter countsNet: whether the cluster has ``FeatureLevel/writeChains``.
+    init(_ operation: KeyOperation, countsNet: Bool) throws(RequestError) {
+        switch operation {
+        case .get: throw .invalid(.unsupported, "a read of one key does not go through the log")
+        case .openSession(let owner): self.init(action: owner.map { .openOwnedSession($0) } ?? .openSession)
+        case .closeSession(let client): self.init(action: .closeSession(client: client))
+        case .write(let write, let session):
+            if let problem = session?.problem ?? KeyValueLimits.check(write) { throw problem }
+            self.init(action: Action(write), session: session)
+        case .keyspace(let request, let session, _):
+            if let problem = session?.problem { throw problem }
+            self.init(request, session: session, countsNet: countsNet)
+        }
+    }
+
+    init(_ request: KeyspaceRequest, session: WriteSequence?, countsNet: Bool) {
+        if !countsNet, case .transaction(let transaction) = request {
+            self.init(action: .request(.transaction(transaction.withWholeValues)), session: session)
+        } else {
+            self.init(action: .request(request), session: session, countsNet: countsNet)
+        }
+    }
+
+    /// The write that ``KeyValueWrites`` has encoded as this command; nil if it encodes none so.
+    fileprivate var operation: KeyOperation? {
+        let request: KeyspaceRequest
+        switch action {
+        case .openSession: return .openSession()
+        case .openOwnedSession(let owner): return .openSession(owner)
+        case .closeSession(let client): return .closeSession(client: client)
+        case .increment(let key, let amount): return .write(.increment(key: key, by: amount), session: session)
+        case .deleteCounting(let keys): return .write(.deleteCounting(keys: keys), session: session)
+        case .write(let batch):
+            return batch.first { _ in true }.map {
+                .write($0.kind == .put ? .put(key: $0.key, value: $0.value) : .delete(key: $0.key), session: session)
+            }
+        case .expiringWrite(let batch, let milliseconds):
+            let puts = batch.map { KeyPut(key: $0.key, value: $0.value, expiry: .after(milliseconds: milliseconds)) }
+            request = .transaction(KeyTransaction(then: puts.map { .put($0) }))
+        case .request(let own): request = own
+        case .upkeep: return nil
+        }
+        return .keyspace(request, session: session, consistency: .linearizable)
+    }
+}
+
+extension KeyValueCommand.Action {
+    /// The write must be within ``KeyValueLimits``.
+    fileprivate init(_ write: KeyValueWrite) {
+        var batch = WriteBatch()
+        switch write {
+        case .increment(let key, let amount): self = .increment(key: key, by: amount)
+        case .deleteCounting(let keys): self = .deleteCounting(keys: keys)
+        case .put(let key, let value):
+            batch.putRow(key: key, value: value)
+            self = .write(batch)
+        case .delete(let key):
+            batch.deleteRow(key: key)
+            self = .write(batch)
         }
     }
 }

@@ -3,7 +3,7 @@
 package import Cluster
 import Storage
 
-extension ReplicatedKeyValue: KeyspaceService {
+extension ReplicatedKeyValue {
     /// The size of the largest request that counts as a read of a few keys.
     static let fewKeysBytesMax: Int = 8192
     /// The most records of a page that is read on the threads of point reads.
@@ -12,6 +12,7 @@ extension ReplicatedKeyValue: KeyspaceService {
     static let deferralsMax: Int = 256
     private static let abandoned: RequestError = .unavailable("the read did not end in time; try again, or read less")
 
+    /// Performs one request by the steps of the request layer. `consistency` is for reads, `session` for writes.
     package func perform(
         _ request: KeyspaceRequest, session: WriteSequence?, consistency: ReadConsistency,
         completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
@@ -19,6 +20,7 @@ extension ReplicatedKeyValue: KeyspaceService {
         if let refusal = refusal(of: request) { return completion(.success(refusal)) }
         guard request.canWrite else {
             return afterConfirming(consistency, orFail: completion) {
+                if let answer = self.answerInMemory(request) { return completion(.success(answer)) }
                 self.read(request, unless: { false }, completion: completion)
             }
         }
@@ -79,8 +81,9 @@ extension ReplicatedKeyValue: KeyspaceService {
         completion: @escaping @Sendable ([Result<KeyspaceAnswer, RequestError>]) -> Void
     ) {
         let countsNet = allowsChains
-        let run = WriteRun(requests: requests.map { KeyValueCommand($0, session: session, countsNet: countsNet) })
-        let proposal: Proposal = run.proposal(each: { [self] result in
+        var list = CommandList.Builder()
+        for request in requests { list.append(KeyValueCommand(request, session: session, countsNet: countsNet)) }
+        let proposal: Proposal = WriteRun(list).proposal(each: { [self] result in
             switch result {
             case .success(let answers):
                 let deferred = answers.indices.filter { answers[$0].deferral != nil }

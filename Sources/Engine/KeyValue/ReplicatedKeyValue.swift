@@ -1,4 +1,5 @@
-// The key-value service of one node: turns requests into proposals and confirmed reads. Holds no state of its own.
+// The key-value service of one node: turns requests into proposals and confirmed reads. Holds no state of its own. The
+// released ``KeyValueService`` is an adapter on ``KeyValueBatchService``, which the server calls.
 // A read that may touch the disk happens on the executor for blocking work, never on the host's thread.
 import Base
 public import Cluster
@@ -76,20 +77,21 @@ public final class ReplicatedKeyValue: KeyValueService {
         completion: @escaping @Sendable (Result<[UInt8]?, RequestError>) -> Void
     ) {
         if let error = KeyValueLimits.check(key: key) { return completion(.failure(error)) }
-        guard let store else { return completion(.failure(Self.outOfService)) }
         // This spares the closure's allocation.
-        if confirmAtOnce(consistency) { return readConfirmed(key, in: store, completion) }
-        afterConfirming(consistency, orFail: completion) { [self] in readConfirmed(key, in: store, completion) }
+        if confirmAtOnce(consistency) { return readConfirmed(key, completion) }
+        afterConfirming(consistency, orFail: completion) { [self] in readConfirmed(key, completion) }
     }
 
+    /// Reads as the request layer does, but never inside the call: a completion may begin the next read.
     private func readConfirmed(
-        _ key: [UInt8], in store: any KeyValueStore,
-        _ completion: @escaping @Sendable (Result<[UInt8]?, RequestError>) -> Void
+        _ key: [UInt8], _ completion: @escaping @Sendable (Result<[UInt8]?, RequestError>) -> Void
     ) {
-        let isAccepted: Bool = blocking.offer { [self] in
-            var bytes: Int = 0
-            if let result = value(of: key, in: store, counting: &bytes) { return completion(result) }
-            readThroughLog([key]) { completion($0[0]) }
+        let isAccepted = blocking.offer { [self] in
+            var found: [UInt8]?
+            // The buffers are only read during the calls. Without a machine, only a read from disk learns the marker.
+            let isKnown =
+                followsMachine && key.withUnsafeBytes { withValueInMemory(of: $0) { found = $0.map { Array($0) } } }
+            if isKnown { completion(.success(found)) } else { read([key], bytesMax: .max) { completion($0[0]) } }
         }
         if !isAccepted { completion(.failure(.tooManyReads)) }
     }
@@ -101,23 +103,25 @@ public final class ReplicatedKeyValue: KeyValueService {
     ) {
         guard store != nil else { return fail(.failure(Self.outOfService)) }
         if confirmAtOnce(consistency) { return body() }
-        let event: HostEvent? = confirmation(consistency, reads: 1) { confirmation in
+        confirm(consistency, reads: 1) { confirmation in
             if case .failure(let error) = confirmation { fail(.failure(error)) } else { body() }
         }
-        if let event { inbox.post(event) }
     }
 
     static let outOfService = RequestError.unavailable(
         "keyvalue is out of service on this node; its status says why")
 
+    /// Proposes a write that no entry defers.
     private func propose(
-        _ change: KeyValueChange, _ completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+        _ operation: KeyOperation, _ completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
+        var writes = KeyValueWrites()
         do throws(RequestError) {
-            inbox.post(.propose(.keyValue, try WriteRun(change).proposal(completion)))
+            try writes.append(operation)
         } catch {
-            completion(.failure(error))
+            return completion(.failure(error))
         }
+        propose(writes.drain()) { _, answer in completion(answer.answer(at: 0).result) }
     }
 }
 
@@ -150,26 +154,16 @@ extension ReplicatedKeyValue: KeyValueBatchService {
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
         guard store != nil else { return completion(.failure(Self.outOfService)) }
-        if let event = confirmation(consistency, reads: reads, completion: completion) { inbox.deliver([event]) }
-    }
-
-    /// The event that asks the host; nil if `completion` was called, because there is nothing to ask.
-    private func confirmation(
-        _ consistency: ReadConsistency, reads: Int,
-        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
-    ) -> HostEvent? {
         let mode: ReadRequest.Mode
         switch consistency {
-        case .stale:
-            completion(.success(()))
-            return nil
+        case .stale: return completion(.success(()))
         case .linearizable: mode = .confirmed
         case .lease: mode = .lease
         case .bounded(let milliseconds): mode = .heard(within: UInt64(milliseconds) * 1_000_000)
         }
         var request = ReadRequest(mode, completion: completion)
         request.count = UInt64(reads)
-        return .read(.keyValue, request)
+        inbox.deliver([.read(.keyValue, request)])
     }
 
     package func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {

@@ -223,8 +223,7 @@ extension EtcdCalls: KeyClient {
         // The parts of a transaction take more memory than their text.
         let bytes: Int = call.method == .txn ? max(call.receivedBytes, operation.byteCount) : call.receivedBytes
         guard bytes > EtcdLimits.smallRequestBytesMax else { return }
-        let canWrite: Bool = if case .keyspace(let request, _, _) = operation { request.canWrite } else { true }
-        let limit: Int = canWrite ? EtcdLimits.submittedBytesMax : EtcdLimits.submittedBytesMaxForReads
+        let limit: Int = operation.canWrite ? EtcdLimits.submittedBytesMax : EtcdLimits.submittedBytesMaxForReads
         guard submittedBytes + bytes <= limit else { throw EtcdMethod.tooManyRequests }
         submittedBytes += bytes
         call.noteSubmitted(bytes: bytes)

@@ -74,7 +74,7 @@ enum KeyMethod: CaseIterable {
         case .increment: return .one(KeyOperation(try Self.decoded(bytes) as Methods.Increment.Input))
         case .openSession:
             let _: Methods.OpenSession.Input = try Self.decoded(bytes)
-            return .one(.openSession)
+            return .one(.openSession())
         case .closeSession:
             let request: Methods.CloseSession.Input = try Self.decoded(bytes)
             return .one(.closeSession(client: request.client))

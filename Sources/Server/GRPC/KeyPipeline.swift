@@ -4,6 +4,7 @@ import Broker
 import Cluster
 import FrontEndKit
 import GRPCCore
+import KeyValue
 import StrataProtocol
 import SwiftProtobuf
 

@@ -4,6 +4,7 @@ import AccessControl
 import FrontEndKit
 import HTTPTypes
 import Hummingbird
+import KeyValue
 import NIOCore
 import Tracing
 

@@ -102,7 +102,7 @@ enum KeyRoute: CaseIterable {
         case .increment: return try Self.increment(query, bytes)
         case .openSession, .closeSession:
             _ = try HTTPBody(bytes, known: [], example: "no body", beside: query, isOptional: true)
-            if self == .openSession { return .openSession }
+            if self == .openSession { return .openSession() }
             guard let client = try query.number("client") else {
                 throw .badRequest("the parameter 'client' is missing; write /session?client=17")
             }

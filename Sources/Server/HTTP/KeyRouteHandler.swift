@@ -5,6 +5,7 @@
 import FrontEndKit
 import Glibc
 import HTTPTypes
+import KeyValue
 import NIOCore
 import NIOHTTPTypes
 import ServerConfig

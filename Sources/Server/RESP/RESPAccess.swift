@@ -76,7 +76,7 @@ struct RESPAccess {
     /// Has no default, so that a new kind of request needs a decision here.
     private func check(_ request: RESPRequest, bytes: Int) throws(AccessRefusal) {
         switch request {
-        case .get, .set, .setExpiring, .change: return
+        case .get, .put, .change: return
         // The request layer counts those that reach the store.
         case .plan(let plan) where plan.needsStore: return
         case .scan, .transaction(.exec), .transaction(.watch): return try caller.requireAuthenticated()

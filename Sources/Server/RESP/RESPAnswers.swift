@@ -99,8 +99,7 @@ struct RESPAnswers {
         case .failed(let error, let id): put(RESPReply(failure: error, request: id), at: place)
         case .refused(let refusal, _): put(RESPReply(refusal), at: place)
         case .keyspace(let answer):
-            // Without a plan, this is a write with a time to live and no condition.
-            let reply: RESPReply = RESPReply(answer, by: slots[offset: place].plan?.reply ?? { _ in .ok })
+            let reply: RESPReply = RESPReply(answer, by: slots[offset: place].plan?.reply ?? RESPPlan.replyToPut)
             put(reply, at: place)
             return reply.valueBytes
         }

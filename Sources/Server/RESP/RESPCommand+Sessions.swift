@@ -19,7 +19,7 @@ extension RESPRequest {
     fileprivate static func session(_ parser: RESPParser) -> RESPRequest {
         let count = parser.argumentCount
         switch parser.word(1) {
-        case CommandName.open: return count == 2 ? .change(.openSession) : .refusal(.wrongArity("session|open"))
+        case CommandName.open: return count == 2 ? .change(.openSession()) : .refusal(.wrongArity("session|open"))
         case CommandName.close:
             guard count == 3 else { return .refusal(.wrongArity("session|close")) }
             guard let client = number(parser, 2) else { return malformed }
@@ -45,7 +45,8 @@ extension RESPRequest {
         else { return .refusal(.error("ERR a session takes a command that writes, such as SET, DEL or INCR")) }
         let request: RESPRequest = row.request(parser)
         switch request {
-        case .set: return .change(.write(.put(key: parser.argument(1), value: parser.argument(2)), session: session))
+        case .put(let put) where put.isPlain:
+            return .change(.write(.put(key: parser.argument(1), value: parser.argument(2)), session: session))
         case .change(.write(let write, _)): return .change(.write(write, session: session))
         default:
             guard var plan = request.asPlan(parser) else { return request }

@@ -1,5 +1,5 @@
-// The commands that read and write values. GET, SET without options, and the integer increments are not plans: they
-// take the request layer's cheaper paths, which also work while a cluster is below the feature level of transactions.
+// The commands that read and write values. GET and the usual forms of SET are not plans, so that their bytes are not
+// copied. Nor are the integer increments, which also work while a cluster is below the feature level of transactions.
 import FrontEndKit
 import KeyValue
 
@@ -11,7 +11,7 @@ extension RESPCommand {
     static let stringRows: [RESPCommand] = [
         RESPCommand("get", 2, reads, .one, "Reads a key's value.") { _ in .get },
         RESPCommand("set", -3, writes, .one, "Writes a value, perhaps with a condition and a deadline.") {
-            $0.argumentCount == 3 ? .set : setWithOptions($0)
+            $0.argumentCount == 3 ? .put(RESPPut()) : setWithOptions($0)
         },
         RESPCommand("incr", 2, edits, .one, "Adds 1 to an integer.") { increment($0, by: 1) },
         RESPCommand("decr", 2, edits, .one, "Subtracts 1 from an integer.") { increment($0, by: -1) },
@@ -101,7 +101,7 @@ extension RESPCommand {
             return put(parser, valueIndex: 2, options.expiry == 0 ? .never : .unchanged, options)
         }
         return unit.read(parser, at: options.expiryIndex, mustBePositive: true) {
-            put(parser, valueIndex: 2, $0, options.condition == 0 && !options.returnsPrevious ? nil : options)
+            put(parser, valueIndex: 2, $0, options)
         }
     }
 
@@ -112,20 +112,21 @@ extension RESPCommand {
     private static func put(
         _ parser: RESPParser, valueIndex: Int, _ expiry: KeyExpiry, _ options: Options?
     ) -> RESPRequest {
-        if options == nil, case .after(let milliseconds) = expiry, milliseconds <= KeyValueWrites.timeToLiveMax {
-            return .setExpiring(valueIndex: valueIndex, milliseconds: milliseconds)
+        var put = RESPPut(valueIndex: valueIndex)
+        switch options?.condition ?? 0 {
+        case CommandName.nx: put.condition = .absent
+        case CommandName.xx: put.condition = .present
+        case CommandName.ifEqual: put.condition = .value(index: options?.conditionIndex ?? 0)
+        default: break
         }
-        var put: KeyPut = KeyPut(key: parser.argument(1), value: parser.argument(valueIndex), expiry: expiry)
-        if let options {
-            put.returnsPrevious = options.returnsPrevious
-            switch options.condition {
-            case CommandName.nx: put.condition = .absent
-            case CommandName.xx: put.condition = .present
-            case CommandName.ifEqual: put.condition = .value(parser.argument(options.conditionIndex))
-            default: break
-            }
+        if case .after(let milliseconds) = expiry, milliseconds <= BorrowedPut.timeToLiveMax {
+            put.milliseconds = milliseconds
         }
-        return .plan(.set(put))
+        let returnsPrevious = options?.returnsPrevious ?? false
+        if !returnsPrevious, put.milliseconds > 0 || expiry == .never { return .put(put) }
+        var step = parser.withPut(put) { $0.step }
+        (step.expiry, step.returnsPrevious) = (expiry, returnsPrevious)
+        return .plan(.set(step))
     }
 
     private static func getAndExpire(_ parser: RESPParser) -> RESPRequest {

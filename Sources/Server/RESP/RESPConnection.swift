@@ -270,17 +270,9 @@ extension RESPConnection {
         case .get:
             guard enter(.reading) else { return false }
             parser.withArgument(1) { requests.get($0, .linearizable, track(operations.keys.get, bytes: $0.count)) }
-        case .set:
+        case .put(let put):
             guard enter(.writing) else { return false }
-            parser.withKeyAndValue { key, value in
-                requests.put(key: key, value: value, track(operations.keys.put, bytes: key.count + value.count))
-            }
-        case .setExpiring(let index, let milliseconds):
-            guard enter(.writing) else { return false }
-            parser.withKeyAndValue(at: index) { key, value in
-                let request: KeyRequest = track(operations.keys.put, bytes: key.count + value.count)
-                requests.put(key: key, value: value, milliseconds: milliseconds, request)
-            }
+            parser.withPut(put) { requests.submit($0, track(operations.keys.put, bytes: $0.byteCount)) }
         case .change(let change):
             guard enter(.writing) else { return false }
             requests.submit(

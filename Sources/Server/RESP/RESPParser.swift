@@ -79,10 +79,19 @@ struct RESPParser {
         return withBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
     }
 
-    /// The first argument after the command's name and a later one, in place.
-    func withKeyAndValue(at index: Int = 2, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void) {
-        let (key, value) = (progress.ranges[1], progress.ranges[index])
-        withBytes { body(UnsafeRawBufferPointer(rebasing: $0[key]), UnsafeRawBufferPointer(rebasing: $0[value])) }
+    /// The arguments of a command, in place. Unsafe: they are valid only during ``RESPParser/withArguments(_:)``.
+    struct Arguments {
+        fileprivate let bytes: UnsafeRawBufferPointer
+        fileprivate let ranges: UnsafeBufferPointer<Range<Int>>
+
+        subscript(index: Int) -> UnsafeRawBufferPointer {
+            precondition(ranges.indices.contains(index), "the table has checked the number of arguments")
+            return UnsafeRawBufferPointer(rebasing: bytes[ranges[index]])
+        }
+    }
+
+    func withArguments<Value>(_ body: (Arguments) -> Value) -> Value {
+        progress.ranges.withUnsafeBufferPointer { ranges in withBytes { body(Arguments(bytes: $0, ranges: ranges)) } }
     }
 
     /// A copy whose command begins at argument `count`. Use it only to read arguments.

@@ -77,6 +77,15 @@ extension RESPPlan {
 
     static func value(of key: [UInt8]) -> RESPPlan { read(key, .records) { record, _ in RESPReply(valueOf: record) } }
 
+    /// The reply to a SET that does not ask for the previous value.
+    static func replyToPut(_ outcome: Outcome) -> RESPReply {
+        switch outcome.results.first {
+        case .put(let isWritten, _)?: isWritten ? .ok : .null
+        case .failed(let failure)?: RESPReply(failure)
+        default: .mismatch
+        }
+    }
+
     /// SET with any options.
     static func set(_ put: KeyPut) -> RESPPlan {
         let returnsPrevious: Bool = put.returnsPrevious

@@ -8,11 +8,9 @@ import KeyValue
 enum RESPRequest {
     /// `GET key`. The key stays in the parser's buffer.
     case get
-    /// `SET key value`. Both stay in the parser's buffer.
-    case set
-    /// A write with a time to live and no condition. The key is argument 1; both stay in the parser's buffer.
-    case setExpiring(valueIndex: Int, milliseconds: Int64)
-    /// SET and DELETE answer +OK, whether or not the key existed. Increments and decrements answer the new value. DEL
+    /// A SET that answers +OK, or null if its condition does not hold. Its bytes stay in the parser's buffer.
+    case put(RESPPut)
+    /// SET in a session and DELETE answer +OK, whether or not the key existed. Increments and decrements answer the new value. DEL
     /// answers the number of keys that existed.
     indirect case change(KeyOperation)
     /// Any other command on keys.
@@ -37,6 +35,22 @@ enum RESPRequest {
     case crossProtocol
 }
 
+/// Where the parts of a put stand among a command's arguments. The key is argument 1.
+struct RESPPut {
+    enum Condition {
+        case always, absent, present
+        case value(index: Int)
+    }
+
+    var valueIndex: Int = 2
+    /// The time to live; 0 for none.
+    var milliseconds: Int64 = 0
+    var condition: Condition = .always
+
+    /// Whether it has no options.
+    var isPlain: Bool { if case .always = condition { milliseconds == 0 } else { false } }
+}
+
 extension RESPRequest {
     /// Interprets the command that `parser` has just parsed.
     init(_ parser: RESPParser) {
@@ -56,11 +70,7 @@ extension RESPRequest {
         case .plan(let plan): plan
         case .reply(let reply): RESPPlan(reply)
         case .get: .value(of: parser.argument(1))
-        case .set: .set(KeyPut(key: parser.argument(1), value: parser.argument(2)))
-        case .setExpiring(let index, let milliseconds):
-            .set(
-                KeyPut(
-                    key: parser.argument(1), value: parser.argument(index), expiry: .after(milliseconds: milliseconds)))
+        case .put(let put): parser.withPut(put) { .set($0.step) }
         case .change(.write(.delete(let key), nil)): RESPPlan(.delete(.key(key))) { _ in .ok }
         case .change(.write(.deleteCounting(let keys), nil)): .delete(keys)
         case .change(.write(.increment(let key, let amount), nil)): .number(.increment(key: key, by: amount))
@@ -125,6 +135,23 @@ enum CommandName {
 }
 
 extension RESPParser {
+    /// Lends the parsed command's bytes as a put.
+    func withPut<Value>(_ put: RESPPut, _ body: (BorrowedPut) -> Value) -> Value {
+        withArguments { arguments in
+            let condition: BorrowedPut.Condition =
+                switch put.condition {
+                case .always: .always
+                case .absent: .absent
+                case .present: .present
+                case .value(let index): .value(arguments[index])
+                }
+            return body(
+                BorrowedPut(
+                    key: arguments[1], value: arguments[put.valueIndex],
+                    milliseconds: put.milliseconds == 0 ? nil : put.milliseconds, condition: condition))
+        }
+    }
+
     /// An argument for comparison with the words of ``CommandName``.
     func word(_ index: Int) -> UInt64 { withArgument(index, CommandName.pack) }
 

@@ -45,7 +45,7 @@ final class RESPTransaction {
         case .transaction(.unwatch): return enqueue(RESPPlan(.ok), bytes: 0)
         case .transaction(.exec), .transaction(.discard), .transaction(.abort): return nil
         case .scan, .info, .client, .reset, .crossProtocol: return nil
-        case .get, .set, .setExpiring, .change, .plan, .hello, .signIn, .transaction(.multi), .transaction(.watch):
+        case .get, .put, .change, .plan, .hello, .signIn, .transaction(.multi), .transaction(.watch):
             guard let plan = request.asPlan(parser), plan.session == nil else {
                 return refuse(.error("ERR Command '\(parser.text(0).lowercased())' not allowed inside a transaction"))
             }

@@ -175,13 +175,6 @@ final class NoStore: KeyValueBatchService {
         completion(.success(Self.answer))
     }
 
-    func perform(
-        _ request: KeyspaceRequest, session: WriteSequence?, consistency: ReadConsistency,
-        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
-    ) {
-        completion(.success(Self.answer))
-    }
-
     func prepareWatch(_: ReadConsistency, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         completion(.success(()))
     }

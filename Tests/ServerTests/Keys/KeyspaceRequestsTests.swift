@@ -237,7 +237,9 @@ extension FakeUsers {
         ]
         let desk = Desk()
         for request in denied { desk.submit(request, ada) }
-        bytes("r").withUnsafeBytes { desk.requests.put(key: $0, value: $0, milliseconds: 5, desk.next(ada)) }
+        bytes("r").withUnsafeBytes {
+            desk.requests.submit(BorrowedPut(key: $0, value: $0, milliseconds: 5), desk.next(ada))
+        }
         desk.loop.run()
         for tag in 0...denied.count { #expect(desk.client.words[UInt64(tag)] == "denied", "request \(tag)") }
         #expect(desk.store.seen.proposals.isEmpty && desk.store.seen.reads.isEmpty)
@@ -297,8 +299,8 @@ extension FakeUsers {
         desk.submit(steps(put("")))
         desk.submit(steps(put("b")))
         bytes("c").withUnsafeBytes {
-            desk.requests.put(key: $0, value: $0, desk.next())
-            desk.requests.put(key: $0, value: $0, milliseconds: 5, desk.next())
+            desk.requests.submit(BorrowedPut(key: $0, value: $0), desk.next())
+            desk.requests.submit(BorrowedPut(key: $0, value: $0, milliseconds: 5), desk.next())
         }
         desk.submit(steps(put("d")))
         desk.loop.run()

@@ -28,12 +28,6 @@ extension PlainKeysOnly {
     func prepareWatch(_: ReadConsistency, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         completion(.success(()))
     }
-    func perform(
-        _ request: KeyspaceRequest, session: WriteSequence?, consistency: ReadConsistency,
-        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
-    ) {
-        read(request, unless: { false }, completion: completion)
-    }
 }
 
 /// An in-memory store. Writes are applied in the order of the calls; reads run beside them. Keys that begin with

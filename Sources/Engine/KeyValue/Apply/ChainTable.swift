@@ -63,7 +63,7 @@ extension CommandAnswer {
     /// The bytes of a deferral in a chain. No ``KeyspaceAnswer`` is this short.
     static let deferredBytes: [UInt8] = [0xFF]
     /// A deferral outside a chain. Its text must never change, because members of other versions send it too.
-    static let crowdedOut: RequestError = .unavailable(
+    package static let crowdedOut: RequestError = .unavailable(
         "large requests that arrived together with this one left no room for it; send it again")
     /// The same for a request that its session has applied before.
     static let answerCrowdedOut: RequestError = .unknown("there was no room for its answer; send it again")

@@ -26,6 +26,8 @@ struct KeyspaceFieldWriter {
 
     mutating func string(_ value: [UInt8]) { bytes.append(lengthPrefixed: value) }
 
+    mutating func string(_ value: UnsafeRawBufferPointer) { bytes.append(lengthPrefixed: value) }
+
     mutating func optional<Value>(_ value: Value?, _ write: (inout KeyspaceFieldWriter, Value) -> Void) {
         flag(value != nil)
         if let value { write(&self, value) }

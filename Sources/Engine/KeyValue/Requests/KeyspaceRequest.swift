@@ -1,6 +1,5 @@
 // Requests about keys with revisions, and their answers. What the state machine refuses is an answer like any other, so
 // that sessions keep it; a `RequestError` says that a request did not get through.
-package import Cluster
 package import Storage
 
 /// What a client can ask of keys with revisions.
@@ -89,12 +88,4 @@ package enum KeyspaceRefusal: Hashable, Sendable {
 package enum KeyspaceError: Error, Sendable {
     case refused(KeyspaceRefusal)
     case storage(StorageError)
-}
-
-/// Keys with revisions, on one node. Completions run on any thread or inside the call, and must not block.
-package protocol KeyspaceService: AnyObject, Sendable {
-    /// Performs a request. `consistency` is for reads. With a `session`, a write applies at most once.
-    func perform(
-        _ request: KeyspaceRequest, session: WriteSequence?, consistency: ReadConsistency,
-        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void)
 }

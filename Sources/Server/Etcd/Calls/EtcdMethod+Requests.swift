@@ -19,7 +19,7 @@ extension EtcdMethod {
         if let session { sequence = try Self.sequence(session) }
         guard let operation = try operation(WireReader(message), sequence) else { return nil }
         guard message.count > EtcdLimits.writeBytesMax else { return operation }
-        if case .keyspace(let request, _, _) = operation, !request.canWrite { return operation }
+        guard operation.canWrite else { return operation }
         throw EtcdError.requestTooLarge
     }
 
@@ -34,7 +34,7 @@ extension EtcdMethod {
             (request, isSerializable) = (.only(.range(range.query)), range.isSerializable)
         case .put:
             let put: KeyPut = try KeyPut(message)
-            // Plain puts share one write batch, and their answer is a number.
+            // Such a put needs no more of an answer than its revision.
             if session == nil, put.lease == 0, !put.returnsPrevious, let value = put.value {
                 return .write(.put(key: put.key, value: value), session: nil)
             }

@@ -18,15 +18,23 @@ extension Caller {
         return .invalid(.sessionExpired, sentence)
     }
 
-    /// Throws unless the caller may write every key. It has no default, so that a new kind of change needs a decision.
-    func require(_ change: KeyValueChange) throws(AccessRefusal) {
-        switch change {
+    /// Throws unless the caller may do this, and returns the operation as the store may get it. It has no default, so
+    /// that a new kind of operation needs a decision.
+    func permitted(_ operation: KeyOperation) throws(AccessRefusal) -> KeyOperation {
+        switch operation {
+        case .get(let key, _): try require(.read, .key(key))
         case .write(.put(let key, _), _), .write(.delete(let key), _), .write(.increment(let key, _), _):
             try require(.write, .key(key))
         case .write(.deleteCounting(let keys), _):
             for key in keys { try require(.write, .key(key)) }
-        case .openSession, .closeSession: try require(.write, some: .key)
+        case .closeSession: try require(.write, some: .key)
+        case .openSession:
+            try require(.write, some: .key)
+            return .openSession(sessionOwner)
+        case .keyspace(let request, let session, let consistency):
+            return .keyspace(try permitted(request), session: session, consistency: consistency)
         }
+        return operation
     }
 
     /// Whether a read waits until the node's users are up to date. A caller who accepts stale values is judged by the

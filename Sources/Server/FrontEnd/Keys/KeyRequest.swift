@@ -129,25 +129,3 @@ package struct KeyOperations: Sendable {
         }
     }
 }
-
-/// What a client can ask of the key-value store.
-package enum KeyOperation: Sendable {
-    case get(key: [UInt8], ReadConsistency)
-    case write(KeyValueWrite, session: WriteSequence?)
-    /// The session belongs to the caller.
-    case openSession
-    case closeSession(client: UInt64)
-    /// `session` is for a request that can write, `consistency` for one that can't.
-    case keyspace(KeyspaceRequest, session: WriteSequence?, consistency: ReadConsistency)
-
-    /// The size of the keys and the value.
-    package var byteCount: Int {
-        switch self {
-        case .write(.put(let key, let value), _): key.count + value.count
-        case .get(let key, _), .write(.delete(let key), _), .write(.increment(let key, _), _): key.count
-        case .write(.deleteCounting(let keys), _): keys.reduce(0) { $0 + $1.count }
-        case .openSession, .closeSession: 0
-        case .keyspace(let request, _, _): request.byteCount
-        }
-    }
-}

@@ -43,67 +43,39 @@ package final class KeyRequests {
 
     /// Submits any operation.
     package func submit(_ operation: KeyOperation, _ request: KeyRequest) {
-        let change: KeyValueChange
-        switch operation {
-        // The key is copied if it is needed after the call.
-        case .get(let key, let consistency): return key.withUnsafeBytes { get($0, consistency, request) }
-        case .write(let write, let session): change = .write(write, session: session)
-        case .openSession: change = .openSession(request.caller.sessionOwner)
-        case .closeSession(let client): change = .closeSession(client: client)
-        case .keyspace(let wanted, let session, let consistency):
-            return wanted.canWrite ? write(wanted, session, request) : read(wanted, consistency, request)
+        if case .get(let key, let consistency) = operation {
+            // The key is copied if it is needed after the call.
+            return key.withUnsafeBytes { get($0, consistency, request) }
         }
-        guard let write = open.admit(request, isWrite: true) else { return }
-        let bytes = operation.byteCount
-        if mustWaitForUsers(request.caller) {
-            users.enqueue(write, bytes: bytes) { [self] in add(change, bytes: bytes, write) }
-        } else {
-            add(change, bytes: bytes, write)
-        }
+        guard let opened = open.begin(request, isWrite: operation.canWrite) else { return }
+        guard opened.isWrite, mustWaitForUsers(request.caller) else { return start(operation, opened) }
+        users.enqueue(opened, bytes: operation.byteCount) { [self] in start(operation, opened) }
     }
 
-    /// Submits a put without a session. The buffers are read only during the call.
-    package func put(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, _ request: KeyRequest) {
-        guard !request.caller.isChecked, !isBehindDeferrable(request) else {
-            return submit(.write(.put(key: Array(key), value: Array(value)), session: nil), request)
+    /// Submits a put. It is answered by a number or by a ``KeyspaceAnswer``; always by the latter if it has a condition.
+    package func submit(_ put: BorrowedPut, _ request: KeyRequest) {
+        let order = busyOrders > 0 || put.isConditional ? request.client.writeOrder : nil
+        // A put that must wait needs bytes of its own. Only a transaction has the words for refusing one.
+        if mustWaitForUsers(request.caller) || order?.mustWait == true || put.isConditional && !put.isWithinLimits {
+            return submit(put.owned, request)
         }
-        guard let write = open.admit(request, isWrite: true), started(for: write) != nil else { return }
-        do throws(RequestError) {
-            try writes.put(key: key, value: value)
-            addWriter(write)
-        } catch {
-            open.answer(write, with: .failed(error))
+        guard let write = open.begin(request, isWrite: true) else { return }
+        guard !request.caller.isChecked || admit(put.withoutValues.owned, bytes: put.byteCount, write) != nil,
+            let reads = started(for: write)
+        else { return }
+        if put.isConditional, request.caller.isUser, case .keyspace(let reading, _, _) = put.withoutValues.owned {
+            var write = write
+            write.keyspace = OpenRequest.Keyspace(reading)
+            return send(put, write, in: order, reads.store)
         }
-    }
-
-    /// Submits a put without a session, whose key ends after 1 to ``KeyValueWrites/timeToLiveMax`` milliseconds. It is
-    /// answered like a plain put. The buffers are read only during the call.
-    package func put(
-        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, milliseconds: Int64, _ request: KeyRequest
-    ) {
-        guard let write: OpenRequest = open.admit(request, isWrite: true) else { return }
-        guard mustWaitForUsers(request.caller) else {
-            return add(key: key, value: value, milliseconds: milliseconds, write)
-        }
-        let (key, value): ([UInt8], [UInt8]) = (Array(key), Array(value))
-        users.enqueue(write, bytes: key.count + value.count) { [self] in
-            // Both are copied before the call returns.
-            key.withUnsafeBytes { key in
-                value.withUnsafeBytes { add(key: key, value: $0, milliseconds: milliseconds, write) }
-            }
-        }
+        send(put, write, in: order, reads.store)
     }
 
     /// Submits a read. The buffer is read only during the call.
     package func get(_ key: UnsafeRawBufferPointer, _ consistency: ReadConsistency, _ request: KeyRequest) {
-        guard var read = open.admit(request, isWrite: false) else { return }
+        guard var read = open.begin(request, isWrite: false) else { return }
         if request.caller.isChecked {
-            do throws(AccessRefusal) {
-                try request.caller.require(.read, .key(Array(key)))
-                try request.countAgainstRates(bytes: key.count)
-            } catch {
-                return open.answer(read, with: .refused(error))
-            }
+            guard admit(.get(key: Array(key), consistency), bytes: key.count, read) != nil else { return }
             read.isCheckedAgain = request.caller.needsConfirmation(for: consistency)
         }
         guard let reads = started(for: read) else { return }
@@ -111,6 +83,47 @@ package final class KeyRequests {
             return open.answer(read, with: .failed(problem))
         }
         confirm(read, key: key, consistency, reads)
+    }
+
+    /// Admits an operation, and passes it on to the reads or to the pass's writes.
+    private func start(_ wanted: KeyOperation, _ opened: consuming OpenRequest) {
+        let caller = opened.request.caller
+        guard let operation = caller.isChecked ? admit(wanted, bytes: wanted.byteCount, opened) : wanted,
+            let reads = started(for: opened)
+        else { return }
+        if case .keyspace(let request, _, let consistency) = operation {
+            if let refusal = reads.store.refusal(of: request) { return open.answer(opened, with: .keyspace(refusal)) }
+            if !opened.isWrite || caller.isUser || request.isAdministrative {
+                opened.keyspace = OpenRequest.Keyspace(request)
+            }
+            guard opened.isWrite else {
+                opened.isCheckedAgain = caller.needsConfirmation(for: consistency)
+                return confirm(opened, key: .noKey, consistency, reads)
+            }
+        }
+        let order = opened.request.client.writeOrder
+        if let order, order.mustWait { return order.enqueue(WriteOrder.Waiter(write: operation, open: opened)) }
+        send(operation, opened, in: order, reads.store)
+    }
+
+    /// The one admission of operations on keys: permissions, rates, and the owner of the session.
+    /// - Returns: the operation as the store may get it; nil if it is refused, and so answered.
+    private func admit(_ operation: KeyOperation, bytes: Int, _ opened: OpenRequest) -> KeyOperation? {
+        let (request, caller) = (opened.request, opened.request.caller)
+        do throws(AccessRefusal) {
+            let permitted = try caller.permitted(operation)
+            if case .keyspace(.renewLease, _, _) = operation {
+                // A rate must not cost a client its leases.
+                caller.count(bytes: request.receivedBytes)
+            } else if request.operation != nil {
+                try caller.admit(bytes: max(bytes, request.receivedBytes))
+            }
+            guard let failure = caller.failure(usingSession: operation.sessionClient) else { return permitted }
+            open.answer(opened, with: .failed(failure))
+        } catch {
+            open.answer(opened, with: .refused(error))
+        }
+        return nil
     }
 
     /// Serves a read, at once or under the confirmation of this pass.
@@ -134,54 +147,6 @@ package final class KeyRequests {
     /// While earlier writes wait, later ones must not overtake them.
     private func mustWaitForUsers(_ caller: Caller) -> Bool { caller.isUser && (!users.isEmpty || !caller.isConfirmed) }
 
-    /// Checks a change by users that are up to date, and adds it to the pass's writes.
-    private func add(_ change: KeyValueChange, bytes: Int, _ write: OpenRequest) {
-        let caller = write.request.caller
-        if caller.isChecked {
-            do throws(AccessRefusal) {
-                try caller.require(change)
-                try write.request.countAgainstRates(bytes: bytes)
-            } catch {
-                return open.answer(write, with: .refused(error))
-            }
-            if let failure = caller.failure(usingSession: change.session) {
-                return open.answer(write, with: .failed(failure))
-            }
-        }
-        guard let reads = started(for: write) else { return }
-        if change.isDelete || isBehindDeferrable(write.request) { return enqueue(.change(change), write, reads.store) }
-        do throws(RequestError) {
-            try writes.append(change)
-            addWriter(write)
-        } catch {
-            open.answer(write, with: .failed(error))
-        }
-    }
-
-    private func add(
-        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, milliseconds: Int64, _ write: OpenRequest
-    ) {
-        if write.request.caller.isChecked {
-            do throws(AccessRefusal) {
-                try write.request.caller.require(.write, .key(Array(key)))
-                try write.request.countAgainstRates(bytes: key.count + value.count)
-            } catch {
-                return open.answer(write, with: .refused(error))
-            }
-        }
-        guard let reads = started(for: write) else { return }
-        if isBehindDeferrable(write.request) {
-            let put = OwnedWrite.expiringPut(key: Array(key), value: Array(value), milliseconds: milliseconds)
-            return enqueue(put, write, reads.store)
-        }
-        do throws(RequestError) {
-            try writes.put(key: key, value: value, milliseconds: milliseconds)
-            addWriter(write)
-        } catch {
-            open.answer(write, with: .failed(error))
-        }
-    }
-
     private func addWriter(_ write: consuming OpenRequest) {
         if writers == nil { writers = beginBatch() }
         writers?.append(write)
@@ -197,119 +162,83 @@ package final class KeyRequests {
         return reads
     }
 
-    // MARK: Keys with revisions
+    // MARK: Writes
 
-    private func read(_ wanted: KeyspaceRequest, _ consistency: ReadConsistency, _ request: KeyRequest) {
-        guard var read: OpenRequest = open.admit(request, isWrite: false),
-            let (permitted, reads) = check(wanted, session: nil, read)
-        else { return }
-        read.keyspace = OpenRequest.Keyspace(permitted)
-        read.isCheckedAgain = request.caller.needsConfirmation(for: consistency)
-        confirm(read, key: .noKey, consistency, reads)
-    }
-
-    private func write(_ wanted: KeyspaceRequest, _ session: WriteSequence?, _ request: KeyRequest) {
-        guard let write: OpenRequest = open.admit(request, isWrite: true) else { return }
-        guard mustWaitForUsers(request.caller) else { return add(wanted, session, write) }
-        users.enqueue(write, bytes: wanted.byteCount) { [self] in add(wanted, session, write) }
-    }
-
-    private func add(_ wanted: KeyspaceRequest, _ session: WriteSequence?, _ write: OpenRequest) {
-        guard let (permitted, reads) = check(wanted, session: session, write) else { return }
-        var write: OpenRequest = write
-        if write.request.caller.isUser || permitted.isAdministrative {
-            write.keyspace = OpenRequest.Keyspace(permitted)
+    private func send(
+        _ put: BorrowedPut, _ write: consuming OpenRequest, in order: WriteOrder?, _ store: any KeyValueBatchService
+    ) {
+        send(write, in: order, store, isDeferrable: put.isConditional, isKeyspace: put.isConditional, hasSession: false)
+        {
+            (chain, countsNet) throws(RequestError) in try writes.append(put, in: chain, countsNet: countsNet)
         }
-        enqueue(.request(permitted, session: session), write, reads.store)
     }
 
-    /// Returns the request as the store may get it, or answers it.
-    private func check(
-        _ wanted: KeyspaceRequest, session: WriteSequence?, _ admitted: OpenRequest
-    ) -> (KeyspaceRequest, ConfirmedReads)? {
-        let caller: Caller = admitted.request.caller
-        var permitted: KeyspaceRequest = wanted
-        if caller.isChecked {
-            do throws(AccessRefusal) {
-                permitted = try caller.permitted(wanted)
-                switch wanted {
-                // A rate must not cost a client its leases.
-                case .renewLease: caller.count(bytes: admitted.request.receivedBytes)
-                default: try admitted.request.countAgainstRates(bytes: wanted.byteCount)
-                }
-            } catch {
-                open.answer(admitted, with: .refused(error))
-                return nil
-            }
-            if let failure: RequestError = caller.failure(usingSession: session?.client) {
-                open.answer(admitted, with: .failed(failure))
-                return nil
-            }
+    private func send(
+        _ operation: KeyOperation, _ write: consuming OpenRequest, in order: WriteOrder?,
+        _ store: any KeyValueBatchService
+    ) {
+        let isDeferrable = operation.mayBeDeferred(
+            guardsHistory: order != nil && store.allowsChains && store.keepsHistory)
+        let (isKeyspace, hasSession) =
+            if case .keyspace(_, let session, _) = operation { (true, session != nil) } else { (false, false) }
+        send(write, in: order, store, isDeferrable: isDeferrable, isKeyspace: isKeyspace, hasSession: hasSession) {
+            (chain, countsNet) throws(RequestError) in try writes.append(operation, in: chain, countsNet: countsNet)
         }
-        guard let reads: ConfirmedReads = started(for: admitted) else { return nil }
-        guard let refusal: KeyspaceAnswer = reads.store.refusal(of: permitted) else { return (permitted, reads) }
-        open.answer(admitted, with: .keyspace(refusal))
-        return nil
-    }
-
-    // MARK: Writes that an entry may defer
-
-    private func isBehindDeferrable(_ request: KeyRequest) -> Bool {
-        busyOrders > 0 && request.client.writeOrder?.isBusy == true
-    }
-
-    private func enqueue(_ write: OwnedWrite, _ admitted: OpenRequest, _ store: any KeyValueBatchService) {
-        let order = admitted.request.client.writeOrder
-        if let order, order.mustWait { return order.enqueue(WriteOrder.Waiter(write: write, open: admitted)) }
-        send(write, admitted, in: order, store)
     }
 
     /// Adds a write whose turn has come to the pass's writes.
+    @inline(__always)  // a plain put then skips all that concerns chains
     private func send(
-        _ write: OwnedWrite, _ admitted: OpenRequest, in order: WriteOrder?, _ store: any KeyValueBatchService
+        _ write: consuming OpenRequest, in order: WriteOrder?, _ store: any KeyValueBatchService, isDeferrable: Bool,
+        isKeyspace: Bool, hasSession: Bool, append: (ChainID?, _ countsNet: Bool) throws(RequestError) -> Void
     ) {
-        let (allowsChains, isBehind) = (store.allowsChains, order?.isBusy == true)
-        let isPlain =
-            switch write {
-            case .request: false
-            // A delete copies its values to the history, and an entry with too many of them would lose that.
-            case .change(let change): !(change.isDelete && order != nil && allowsChains && store.keepsHistory)
-            case .expiringPut: true
-            }
+        let isBehind = order?.isBusy == true
+        let allowsChains = (isBehind || isDeferrable) && store.allowsChains
         var chain = isBehind ? order?.chain : nil
-        if order != nil, allowsChains, !isBehind, !isPlain {
+        if order != nil, allowsChains, !isBehind {
             chainSlot &+= 1
             chain = ChainID(slot: chainSlot, knownBreak: knownBreak)
         }
         do throws(RequestError) {
-            try writes.append(write, in: chain, countsNet: allowsChains)
+            try append(chain, allowsChains)
         } catch {
-            return open.answer(admitted, with: .failed(error))
+            return open.answer(write, with: .failed(error))
         }
-        addWriter(admitted)
-        guard isBehind || !isPlain else { return }
+        addWriter(write)
+        guard isBehind || isDeferrable else { return }
         if order != nil, !isBehind { busyOrders += 1 }
-        let number = order?.send(in: chain, isPlain: isPlain) ?? 0
-        deferrable.append(DeferrableWrite(write: write, order: order, number: number, countsNet: allowsChains))
+        let number = order?.send(in: chain, isPlain: !isDeferrable) ?? 0
+        deferrable.append(
+            DeferrableWrite(
+                order: order, number: number, isKeyspace: isKeyspace, mayUseNetSizes: !allowsChains && !hasSession))
     }
 
     /// Answers a write, or proposes it again.
-    /// - Parameter admitted: nil if the request was answered at its deadline.
+    /// - Parameters:
+    ///   - admitted: nil if the request was answered at its deadline.
+    ///   - operation: decodes the write from its run.
     private func finish(
         _ sent: DeferrableWrite, _ admitted: OpenRequest?, with applied: CommandAnswer,
-        _ store: any KeyValueBatchService
+        _ store: any KeyValueBatchService, operation: () -> KeyOperation?
     ) {
         let deferral = applied.deferral
         knownBreak = max(knownBreak, deferral ?? 0)
         var isApplied = false
         if let admitted {
-            if deferral == nil, sent.countsNet || !(store.allowsChains && sent.mayFitNet(after: applied)) {
+            let isRepeated =
+                deferral != nil || sent.mayUseNetSizes && store.allowsChains && sent.mayFitNet(after: applied)
+            if !isRepeated {
                 if case .success = applied.result { isApplied = true }
-                open.answer(admitted, with: admitted.answer(to: sent.write, from: applied))
-            } else if let order = sent.order {
-                order.takeBack(WriteOrder.Waiter(write: sent.write, open: admitted), number: sent.number)
+                open.answer(
+                    admitted, with: sent.isKeyspace ? admitted.answer(from: applied) : KeyAnswer(applied.result))
+            } else if let write = operation() {
+                if let order = sent.order {
+                    order.takeBack(WriteOrder.Waiter(write: write, open: admitted), number: sent.number)
+                } else {
+                    send(write, admitted, in: nil, store)
+                }
             } else {
-                send(sent.write, admitted, in: nil, store)
+                open.answer(admitted, with: .failed(CommandAnswer.crowdedOut))
             }
         }
         guard let order = sent.order else { return }
@@ -360,10 +289,14 @@ package final class KeyRequests {
         }
         let answered = open.mailbox.callback { [self, starts] (run: Int, result: Result<RunAnswer, RequestError>) in
             let (start, end) = (starts[run], starts[run + 1])
+            var operations: [KeyOperation?]?
             for place in 0..<end.batch - start.batch {
                 let write = batch.take(start.batch + place)
                 if start.sent < end.sent {
-                    finish(sent[start.sent + place], write, with: result.answer(at: place), store)
+                    finish(sent[start.sent + place], write, with: result.answer(at: place), store) {
+                        operations = operations ?? runs[run].operations
+                        return operations?.dropFirst(place).first ?? nil
+                    }
                 } else if let write {
                     switch result {
                     case .success(.first(let first)): open.answer(write, with: .number(first &+ UInt64(place)))
@@ -377,9 +310,8 @@ package final class KeyRequests {
 }
 
 extension OpenRequest {
-    /// What the client is told of a write that went through the log.
-    fileprivate func answer(to write: OwnedWrite, from applied: CommandAnswer) -> KeyAnswer {
-        guard case .request = write else { return KeyAnswer(applied.result) }
+    /// What the client is told of a ``KeyspaceRequest`` that went through the log.
+    fileprivate func answer(from applied: CommandAnswer) -> KeyAnswer {
         switch applied.keyspaceAnswer {
         case .failure(let error): return .failed(error)
         case .success(let answer):
@@ -388,30 +320,6 @@ extension OpenRequest {
             else { return .keyspace(answer) }
             // A refusal would say that nothing was stored.
             return .failed(.unknown("the permission to read the answer has ended; the request may have been applied"))
-        }
-    }
-}
-
-extension KeyRequest {
-    fileprivate func countAgainstRates(bytes: Int) throws(AccessRefusal) {
-        if operation != nil { try caller.admit(bytes: max(bytes, receivedBytes)) }
-    }
-}
-
-extension KeyValueChange {
-    fileprivate var isDelete: Bool {
-        switch self {
-        case .write(.delete, _), .write(.deleteCounting, _): true
-        default: false
-        }
-    }
-
-    /// The client number of the session that the change uses.
-    fileprivate var session: UInt64? {
-        switch self {
-        case .write(_, let session): session?.client
-        case .closeSession(let client): client
-        case .openSession: nil
         }
     }
 }

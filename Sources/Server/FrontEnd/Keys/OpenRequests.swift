@@ -6,7 +6,7 @@ import NIOCore
 import Synchronization
 import Tracing
 
-/// A request that the layer has admitted.
+/// A request that the layer has taken, until its answer.
 struct OpenRequest {
     /// The spans of a traced request.
     final class Spans {
@@ -86,7 +86,7 @@ final class RequestBatch {
     }
 }
 
-/// Admits requests, and gives each its one answer.
+/// Counts requests, and gives each its one answer.
 final class OpenRequests {
     /// The unanswered requests of one event loop; one more is refused as unavailable.
     static let requestsMax = 262_144
@@ -103,7 +103,7 @@ final class OpenRequests {
     init(on loop: any EventLoop) { self.loop = loop }
 
     /// Nil if there are too many requests; the request is answered then.
-    func admit(_ request: KeyRequest, isWrite: Bool) -> OpenRequest? {
+    func begin(_ request: KeyRequest, isWrite: Bool) -> OpenRequest? {
         let spans = TraceFile.isInUse ? OpenRequest.Spans(request, isWrite: isWrite) : nil
         let open = OpenRequest(
             request: request, isWrite: isWrite, spans: spans, deadline: request.begun + request.timeout)

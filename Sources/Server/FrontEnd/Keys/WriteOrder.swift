@@ -7,12 +7,14 @@ import NIOCore
 package final class WriteOrder {
     /// A write that is not in the log.
     struct Waiter {
-        let write: OwnedWrite
+        let write: KeyOperation
         var open: OpenRequest
     }
 
     /// Waiting writes are proposed until a chain has this many bytes. Each break writes them to the log once more.
     static let resumedBytesMax: Int = 256 << 10
+    /// About what a command takes in the log besides its keys and values.
+    private static let commandBytes: Int = 80
     /// After this many plain writes in a row the chain ends, because they are cheaper outside.
     static let plainWritesMax: Int = 1024
 
@@ -70,7 +72,7 @@ package final class WriteOrder {
             return nil
         }
         if exchange(&hasProgressed, with: false) { lastProgress = now() }
-        resumedBytes += waiter.write.byteCount
+        resumedBytes += waiter.write.byteCount + Self.commandBytes
         waiter.open.deadline = max(waiter.open.deadline, lastProgress + waiter.open.request.timeout)
         return waiter
     }

@@ -2,6 +2,7 @@
 import Base
 import FrontEndKit
 import GRPCCore
+import KeyValue
 import NIOCore
 
 /// A connection as the request layer's client.
