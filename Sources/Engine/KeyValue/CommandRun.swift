@@ -182,8 +182,7 @@ struct CommandRun {
         case .write(let writes): number = try keys?.write(writes, deadline: nil) ?? append(writes)
         case .expiringWrite(let writes, let milliseconds): number = try keys?.write(writes, endingIn: milliseconds)
         case .increment(let key, let by): return .number(try increment(key, by: by))
-        case .deleteCounting(let names):
-            if keys != nil { number = try keys?.deleteCounting(names) } else { number = try deleteBare(names) }
+        case .deleteCounting(let names): number = try delete(names)
         case .upkeep(let upkeep): number = try keys?.perform(upkeep)
         case .request(let request):
             let room: Int = answerRoom
@@ -209,20 +208,47 @@ struct CommandRun {
 
     private mutating func increment(_ key: [UInt8], by: Int64) throws(KeyspaceError) -> KeptAnswer {
         guard key.count <= KeyValueLimits.keyBytesMax else { throw .refused(.tooLarge("the key is too long")) }
-        let current: [UInt8]? = if keys != nil { try keys?.beginEdit(of: key) } else { try rows.row(key) }
-        var answer: KeptAnswer = KeptAnswer(.notAnInteger)
-        var value: [UInt8]?
-        if let number = current.map({ DecimalInteger.parse($0) }) ?? 0 {
-            let (sum, overflow) = number.addingReportingOverflow(by)
-            answer = overflow ? KeptAnswer(.outOfRange) : KeptAnswer(.success, value: UInt64(bitPattern: sum))
-            if !overflow { value = Array(String(sum).utf8) }
+        guard keys == nil || KeyValueLimits.check(key: key) == nil else { throw KeyspaceEntry.forbidden }
+        var result = StepResult.failed(.notAnInteger)
+        try edit { (live) throws(KeyspaceError) in result = try live.increment(key, by: by) }
+        return switch result {
+        case .number(let sum): KeptAnswer(.success, value: UInt64(bitPattern: sum))
+        case .failed(.outOfRange): KeptAnswer(.outOfRange)
+        default: KeptAnswer(.notAnInteger)
         }
-        if keys != nil {
-            try keys?.endEdit(of: key, value: value)
-        } else if let value {
-            rows.batch.putRow(key: key, value: value)
+    }
+
+    /// Returns how many of the keys existed.
+    private mutating func delete(_ names: [[UInt8]]) throws(KeyspaceError) -> UInt64 {
+        var count: UInt64 = 0
+        try edit { (live) throws(KeyspaceError) in
+            for key in names where try live.delete(key: key) != nil { count += 1 }
         }
-        return answer
+        return count
+    }
+
+    /// Runs a transaction's steps for a command of its own kind, also in a store that keeps no revisions.
+    private mutating func edit(
+        _ body: (inout LiveKeys<CommandWriter>) throws(KeyspaceError) -> Void
+    ) throws(KeyspaceError) {
+        let writer = machine.writer
+        func run(now: Int64) throws(KeyspaceError) {
+            var live = LiveKeys(writer, writer: writer, now: now, countsNet: false)
+            live.liftLimits()
+            try body(&live)
+        }
+        guard try keys?.edit(run) == nil else { return }
+        // Without a marker no value has a header.
+        writer.begin(at: KeyspaceState(marker: 0, base: 0), now: .min, limits: machine.limits)
+        try run(now: .min)
+        for change in writer.changes {
+            if let value = change.record?.value {
+                rows.batch.putRow(key: change.key, value: value)
+            } else {
+                rows.batch.deleteRow(key: change.key)
+            }
+        }
+        writer.removeAll()
     }
 
     /// Writes to a store that keeps no revisions, where an operation's sequence stands for its revision.
@@ -230,15 +256,5 @@ struct CommandRun {
         let first: UInt64 = rows.nextSequence
         rows.batch.append(contentsOf: writes)
         return first
-    }
-
-    /// Deletes from a store that keeps no revisions, and returns how many of the keys existed.
-    private func deleteBare(_ names: [[UInt8]]) throws(KeyspaceError) -> UInt64 {
-        var count: UInt64 = 0
-        for key in names where try rows.row(key) != nil {
-            rows.batch.deleteRow(key: key)
-            count += 1
-        }
-        return count
     }
 }

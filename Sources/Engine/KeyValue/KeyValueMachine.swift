@@ -28,7 +28,7 @@ public final class KeyValueMachine: StateMachine {
     private var state: KeyspaceState?
     /// The running entry's writes, and the running command's. They are kept for their memory.
     let rows: EntryRows
-    private let writer: CommandWriter
+    let writer: CommandWriter
     /// The last entry that `state` reflects, and `sessions` unless they must be read.
     private var applied: UInt64
     private var owedNanoseconds: UInt64 = 0

@@ -225,14 +225,6 @@ final class CommandWriter: KeyspaceWriter {
 
     func charge(rows count: Int, bytes: Int) throws(KeyspaceError) { try rows.count(rows: count, bytes: bytes) }
 
-    /// Reads a record, and deletes it if it is past its deadline.
-    func liveRecord(of key: [UInt8]) throws(KeyspaceError) -> KeyRecord? {
-        guard let record = try record(of: key, at: nil) else { return nil }
-        guard record.isExpired(at: now) else { return record }
-        try delete(record)
-        return nil
-    }
-
     private func storedRecord(of key: [UInt8]) throws(KeyspaceError) -> KeyRecord? {
         guard !isCleared else { return nil }
         if let lastRead, lastRead.key == key { return lastRead.record }

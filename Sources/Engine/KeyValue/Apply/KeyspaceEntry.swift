@@ -84,37 +84,15 @@ struct KeyspaceEntry {
         events.put(key: key, value: value, revision: state.revision, deadline: deadline)
     }
 
-    /// Deletes keys under one revision, and returns how many of them existed.
-    mutating func deleteCounting(_ keys: [[UInt8]]) throws(KeyspaceError) -> UInt64 {
+    /// Gives what `body` changes in the writer one revision.
+    mutating func edit(_ body: (_ now: Int64) throws(KeyspaceError) -> Void) throws(KeyspaceError) {
         begin()
-        var count: UInt64 = 0
-        for key in keys {
-            guard let record = try writer.liveRecord(of: key) else { continue }
-            try writer.delete(record)
-            count += 1
-        }
-        commit()
-        return count
-    }
-
-    /// Reads a value that ``endEdit(of:value:)`` may replace.
-    mutating func beginEdit(of key: [UInt8]) throws(KeyspaceError) -> [UInt8]? {
-        guard KeyValueLimits.check(key: key) == nil else { throw Self.forbidden }
-        begin()
-        return try writer.liveRecord(of: key)?.value
-    }
-
-    /// Replaces the value, unless `value` is nil. The key keeps its deadline and its lease.
-    mutating func endEdit(of key: [UInt8], value: [UInt8]?) throws(KeyspaceError) {
-        if let value {
-            let old: KeyRecord? = try writer.record(of: key, at: nil)
-            try writer.put(key: key, value: value, lease: old?.lease ?? 0, deadline: old?.deadline)
-        }
+        try body(now)
         commit()
     }
 
     /// What a leader never proposes.
-    private static var forbidden: KeyspaceError { .refused(.invalid("the write is not allowed")) }
+    static var forbidden: KeyspaceError { .refused(.invalid("the write is not allowed")) }
 
     // MARK: requests
 

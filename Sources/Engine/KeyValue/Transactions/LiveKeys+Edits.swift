@@ -24,6 +24,13 @@ extension LiveKeys {
         return .put(isWritten: true, previous: previous)
     }
 
+    /// Returns the deleted record; nil if there is none, or if it has another value than `ifValue`.
+    mutating func delete(key: [UInt8], ifValue: [UInt8]? = nil) throws(KeyspaceError) -> KeyRecord? {
+        guard let record = try record(of: key), ifValue == nil || ifValue == record.value else { return nil }
+        try delete(record)
+        return record
+    }
+
     mutating func increment(_ key: [UInt8], by amount: Int64) throws(KeyspaceError) -> StepResult {
         let current: KeyRecord? = try record(of: key)
         guard let number = current.map({ DecimalInteger.parse($0.value) }) ?? 0 else { return .failed(.notAnInteger) }

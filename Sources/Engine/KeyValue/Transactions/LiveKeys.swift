@@ -27,6 +27,9 @@ struct LiveKeys<Keys: KeyspaceReader> {
         walkedKeysLeft = writer == nil ? KeyspaceLimits.keysWalkedByReadMax : KeyspaceLimits.keysWalkedMax
     }
 
+    /// For the commands that are older than transactions, and that no limit refuses.
+    mutating func liftLimits() { (readBytesLeft, deletedKeysLeft) = (.max, .max) }
+
     /// The record of a key. At a given revision, a record counts until it was deleted, whatever its deadline.
     mutating func record(of key: [UInt8], at revision: UInt64? = nil) throws(KeyspaceError) -> KeyRecord? {
         guard readBytesLeft > 0 else { throw Self.readsTooMuch }

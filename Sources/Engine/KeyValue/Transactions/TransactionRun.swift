@@ -93,10 +93,9 @@ private struct TransactionRun<Keys: KeyspaceReader> {
         case .put(let put):
             return try keys.put(put)
         case .delete(.key(let key), let ifValue, let returnsPrevious):
-            guard let record = try keys.record(of: key), ifValue == nil || ifValue == record.value else {
+            guard let record = try keys.delete(key: key, ifValue: ifValue) else {
                 return .deleted(count: 0, previous: [])
             }
-            try keys.delete(record)
             return .deleted(count: 1, previous: returnsPrevious ? [record] : [])
         case .delete(.span(let from, let to), _, let returnsPrevious):
             let records: [KeyRecord] = try keys.delete(from: from, to: to, withValues: returnsPrevious)
