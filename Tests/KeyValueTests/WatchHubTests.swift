@@ -294,15 +294,11 @@ private func anyRange(_ random: inout SeededRandom) -> KeyRange {
         #expect(replica.open(.all, returnsPrevious: true).seen.end == .refused(.historyIsOff))
     }
 
-    @Test func changesThatAreNotToldEndWatchesUnlessTheyAreRolledBack() {
+    @Test func changesThatAreNotToldEndWatches() {
         let replica = Replica()
         let listener = replica.open(.all)
         var list = ChangeList(after: 0, reserving: 0)
         [UInt8]([1]).withUnsafeBytes { list.put(key: $0, value: $0, revision: 1, deadline: 9) }
-        let mark = list.mark
-        list.delete(key: [1], revision: 2, previous: nil)
-        list.interrupt(at: 3)
-        list.rollBack(to: mark)
         replica.hub.ring.append(list, through: 1)
         replica.drain(listener)
         list = ChangeList(after: 1, reserving: 0)

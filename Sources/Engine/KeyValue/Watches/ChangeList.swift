@@ -7,13 +7,6 @@ import Base
 
 /// The changes of one entry, in the order of their revisions.
 struct ChangeList: Sendable {
-    /// A state to return to.
-    struct Mark: Sendable {
-        fileprivate let count: Int
-        fileprivate let start: Int
-        fileprivate let after: UInt64
-    }
-
     /// A change that is not decoded yet.
     struct Change {
         let revision: UInt64
@@ -42,12 +35,6 @@ struct ChangeList: Sendable {
     var isEmpty: Bool { start == bytes.count }
     /// The memory that the list holds.
     var byteCount: Int { bytes.capacity }
-    var mark: Mark { Mark(count: bytes.count, start: start, after: after) }
-
-    mutating func rollBack(to mark: Mark) {
-        bytes.removeLast(bytes.count - mark.count)
-        (start, after) = (mark.start, mark.after)
-    }
 
     /// Notes that the changes of a revision are too many to tell. Watches can't pass it.
     mutating func interrupt(at revision: UInt64) { (start, after) = (bytes.count, revision) }
