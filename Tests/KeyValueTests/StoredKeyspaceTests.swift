@@ -77,7 +77,7 @@ private final class RowBench {
 }
 
 /// Counts the rows that walks visit, and notes where they begin.
-private final class CountedRows: RowSource {
+final class CountedRows: RowSource {
     let rows: StoreRows
     var visited = 0
     var starts: [[UInt8]] = []

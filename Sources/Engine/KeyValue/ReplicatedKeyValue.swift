@@ -14,7 +14,7 @@ public final class ReplicatedKeyValue: KeyValueService {
     /// Runs reads that walk many keys.
     let scanning: any BlockingExecutor
     let status: KeyspaceStatus
-    let counts: RangeCounts = RangeCounts()
+    let counts: RangeCounts
     /// Whether a state machine keeps `status` up to date.
     private let followsMachine: Bool
     let wallClock: @Sendable () -> Int64
@@ -41,6 +41,7 @@ public final class ReplicatedKeyValue: KeyValueService {
         self.status = status ?? KeyspaceStatus(clock: { 0 })
         followsMachine = status != nil
         self.watches = watches
+        counts = RangeCounts(following: watches?.ring)
         self.blocking = blocking
         self.scanning = scanning
         self.wallClock = wallClock

@@ -1,6 +1,7 @@
 // A list in pages asks with each page for the number of keys that remain, as etcd's API does. Walking them each time
 // would make the list's cost grow with the square of its length. The keys of a revision never change, so the count of
-// a later page follows from that of an earlier one and the keys between the two.
+// a later page follows from that of an earlier one and the keys between the two. The count of a later revision
+// follows from that of an earlier one and the changes since, so a first page needs no walk either.
 import Synchronization
 
 /// The newest counts that one node has made. Any thread may use it.
@@ -17,15 +18,50 @@ final class RangeCounts: Sendable {
     /// Fewer keys are walked again.
     static let keysMin: Int = 128
 
+    /// The changes that are read in place of a walk, for each key of it. Passing a change is that much cheaper.
+    static let changeBytesPerKey: Int = 512
+
+    private let ring: ChangeRing?
     /// The oldest comes first.
     private let counts: Mutex<[Count]> = Mutex([])
 
-    /// The count that begins nearest before `from`, among those of the same end and revision.
-    func nearest(before from: [UInt8], to: [UInt8]?, at revision: UInt64) -> Count? {
-        counts.withLock { counts in
-            counts.lazy.filter { $0.revision == revision && $0.to == to && $0.from.lexicographicallyPrecedes(from) }
-                .max { $0.from.lexicographicallyPrecedes($1.from) }
+    init(following ring: ChangeRing? = nil) { self.ring = ring }
+
+    /// A count at `revision` with the same end, which begins as near before `from` as is known, or there.
+    /// - Parameter floor: history has been on since this revision.
+    func nearest(to from: [UInt8], end to: [UInt8]?, at revision: UInt64, floor: UInt64) -> Count? {
+        let known = counts.withLock { counts in
+            counts.lazy
+                .filter {
+                    $0.revision >= floor && $0.revision <= revision && $0.to == to
+                        && !from.lexicographicallyPrecedes($0.from)
+                }
+                .max {
+                    $0.revision == $1.revision ? $0.from.lexicographicallyPrecedes($1.from) : $0.revision < $1.revision
+                }
         }
+        return known.flatMap { $0.revision == revision ? $0 : advanced($0, to: revision) }
+    }
+
+    /// Nil if the ring lacks some of the changes, or if they are so many that a walk is shorter.
+    private func advanced(_ count: Count, to revision: UInt64) -> Count? {
+        let bytesMax = count.keys * Self.changeBytesPerKey
+        guard let slice = ring?.slice(from: count.revision + 1, through: revision, bytesMax: bytesMax),
+            slice.through >= revision
+        else { return nil }
+        var keys = count.keys
+        for list in slice.lists {
+            list.forEach { change in
+                if change.keysAdded != 0, change.revision > count.revision, change.revision <= revision,
+                    !change.key.lexicographicallyPrecedes(count.from),
+                    count.to.map({ change.key.lexicographicallyPrecedes($0) }) ?? true
+                {
+                    keys += change.keysAdded
+                }
+                return change.revision <= revision
+            }
+        }
+        return Count(from: count.from, to: count.to, revision: revision, keys: keys)
     }
 
     func note(_ count: Count) {

@@ -57,7 +57,7 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
         if from.isEmpty, to == nil, revision == nil, let known = rows.userKeyCount { return min(known, limit) }
         guard let counts, hasHistory else { return try walkedCount(from: from, to: to, at: revision, limit: limit) }
         var keys: Int = limit
-        if let revision, let earlier = counts.nearest(before: from, to: to, at: revision) {
+        if let earlier = counts.nearest(to: from, end: to, at: revision ?? state.revision, floor: floor) {
             let end: [UInt8] = to.flatMap { $0.lexicographicallyPrecedes(from) ? $0 : nil } ?? from
             // If more keys lie behind than ahead, a walk of the rest is shorter.
             let half: Int = min(earlier.keys / 2, limit)

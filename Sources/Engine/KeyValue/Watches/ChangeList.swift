@@ -15,6 +15,8 @@ struct ChangeList: Sendable {
         /// For ``ChangeList/event(at:)``.
         let offset: Int
         let byteCount: Int
+        /// 1 if it creates the key, -1 if it deletes it, else 0. Only known with history.
+        let keysAdded: Int
     }
 
     private static let isPut: UInt8 = 1
@@ -115,7 +117,8 @@ struct ChangeList: Sendable {
                     reader.skipRecord()
                 }
                 let change: Change = Change(
-                    revision: revision, key: key, offset: offset, byteCount: reader.position - offset)
+                    revision: revision, key: key, offset: offset, byteCount: reader.position - offset,
+                    keysAdded: (flags & Self.isPut == 0 ? 0 : 1) - (flags & Self.hasPrevious == 0 ? 0 : 1))
                 guard body(change) else { return false }
             }
             return true
