@@ -17,6 +17,8 @@ struct KeyValueCommand {
         case deleteCounting(keys: [[UInt8]])
         /// Answered with the store's revision, and with a ``KeyspaceAnswer`` as bytes.
         case request(KeyspaceRequest)
+        /// A request without a session that need not be decoded.
+        case conditionalPut(EncodedPut)
         /// Answered with the Unix time of the entry's stamp.
         case upkeep(Upkeep)
         /// Puts that share a time to live. Answered like `write`.
@@ -38,7 +40,7 @@ struct KeyValueCommand {
         case .write, .increment, .openSession, .closeSession: 0
         case .deleteCounting: FeatureLevel.countingDelete
         case .openOwnedSession: FeatureLevel.accessControl
-        case .request, .upkeep, .expiringWrite: FeatureLevel.keyspace
+        case .request, .conditionalPut, .upkeep, .expiringWrite: FeatureLevel.keyspace
         }
     }
 
@@ -59,7 +61,7 @@ struct KeyValueCommand {
         case .deleteCounting(let keys): return KeyValueLimits.check(deleting: keys)
         case .upkeep(.expire(let keys)): return keys.lazy.compactMap { KeyValueLimits.check(key: $0.key) }.first
         // An invalid request is refused when it is applied, so that it does not fail the others of its proposal.
-        case .openSession, .openOwnedSession, .closeSession, .request, .upkeep: return nil
+        case .openSession, .openOwnedSession, .closeSession, .request, .conditionalPut, .upkeep: return nil
         }
     }
 }
@@ -184,7 +186,7 @@ enum CommandList {
             case .openOwnedSession: .openOwnedSession
             case .closeSession: .closeSession
             case .deleteCounting: .deleteCounting
-            case .request: .request
+            case .request, .conditionalPut: .request
             case .upkeep: .upkeep
             case .expiringWrite: .expiringWrite
             }
@@ -204,6 +206,7 @@ enum CommandList {
                 bytes.append(contentsOf: key)
             }
         case .request(let request): request.encode(into: &bytes)
+        case .conditionalPut(let put): bytes.append(contentsOf: put.bytes)
         case .upkeep(let upkeep): upkeep.encode(into: &bytes)
         case .expiringWrite(let batch, let milliseconds):
             bytes.append(littleEndian: milliseconds)
@@ -325,7 +328,8 @@ enum CommandList {
             guard let slot = reader.read(UInt8.self), let known = reader.read(UInt64.self) else { return nil }
             chain = ChainID(slot: slot, knownBreak: known)
         }
-        guard let action = decodeAction(kind, from: &reader) else { return nil }
+        let put = kind == .request && session == nil ? EncodedPut(reader.rest) : nil
+        guard let action = put.map({ .conditionalPut($0) }) ?? decodeAction(kind, from: &reader) else { return nil }
         return KeyValueCommand(action: action, session: session, chain: chain, countsNet: first & netFlag != 0)
     }
 

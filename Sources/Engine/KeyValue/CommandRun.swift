@@ -184,12 +184,13 @@ struct CommandRun {
         case .increment(let key, let by): return .number(try increment(key, by: by))
         case .deleteCounting(let names): number = try delete(names)
         case .upkeep(let upkeep): number = try keys?.perform(upkeep)
-        case .request(let request):
-            let room: Int = answerRoom
-            guard let answer = try keys?.perform(request, countsNet: command.countsNet, answerRoom: room) else {
-                return .crowdedOut
+        case .request(let request): return try execute(request, countsNet: command.countsNet)
+        case .conditionalPut(let put):
+            if let done = put.withPut({ keys?.performInPlace($0) }) {
+                return .answer(revision: done.revision, bytes: done.bytes)
             }
-            return .answer(revision: answer.revision, bytes: answer.bytes)
+            guard let request = put.request else { throw KeyspaceEntry.forbidden }
+            return try execute(request, countsNet: command.countsNet)
         case .openSession: number = open(client: rows.nextSequence)
         case .openOwnedSession(let owner): number = open(client: owner.client(at: rows.nextSequence))
         case .closeSession(let client):
@@ -199,6 +200,14 @@ struct CommandRun {
         // Only a list of the second form holds commands that need `keys`, and it has switched the store.
         guard let number else { throw .refused(.invalid("the store keeps no revisions")) }
         return .number(KeptAnswer(.success, value: number))
+    }
+
+    private mutating func execute(_ request: KeyspaceRequest, countsNet: Bool) throws(KeyspaceError) -> Executed {
+        let room = answerRoom
+        guard let answer = try keys?.perform(request, countsNet: countsNet, answerRoom: room) else {
+            return .crowdedOut
+        }
+        return .answer(revision: answer.revision, bytes: answer.bytes)
     }
 
     private func open(client: UInt64) -> UInt64 {

@@ -16,7 +16,7 @@ extension KeyValueCommand {
     var grows: Bool {
         switch action {
         case .write(let batch): batch.grows
-        case .increment, .expiringWrite: true
+        case .increment, .expiringWrite, .conditionalPut: true
         case .request(let request): request.grows
         case .openSession, .openOwnedSession, .closeSession, .deleteCounting, .upkeep: false
         }

@@ -212,6 +212,9 @@ extension KeyValueCommand {
             let puts = batch.map { KeyPut(key: $0.key, value: $0.value, expiry: .after(milliseconds: milliseconds)) }
             request = .transaction(KeyTransaction(then: puts.map { .put($0) }))
         case .request(let own): request = own
+        case .conditionalPut(let put):
+            guard let own = put.request else { return nil }
+            request = own
         case .upkeep: return nil
         }
         return .keyspace(request, session: session, consistency: .linearizable)

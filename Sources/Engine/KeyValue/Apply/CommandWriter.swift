@@ -253,5 +253,6 @@ final class CommandWriter: KeyspaceWriter {
         throw .refused(.tooLarge("the request writes or replaces too much for one step of the log; split it"))
     }
 
-    private static func size(of key: [UInt8]) -> Int { key.count * rowsPerKey + overheadBytes }
+    /// What a change of a key counts besides its values.
+    static func size(of key: some Collection<UInt8>) -> Int { key.count * rowsPerKey + overheadBytes }
 }

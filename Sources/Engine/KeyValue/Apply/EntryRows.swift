@@ -94,6 +94,21 @@ final class EntryRows: RowSource {
         return value
     }
 
+    /// Shows a row without a copy, and counts nothing. The bytes are valid until `body` returns.
+    /// - Returns: false if the store fails; `body` did not run then.
+    func peek(_ key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        catchUp()
+        if !writes.isEmpty, let place = place(of: key, hash: Self.hash(key)) {
+            batch.bytes.withUnsafeBytes { bytes in body(writes[place].value.map { .init(rebasing: bytes[$0]) }) }
+        } else if isInDeletedSpan(key) {
+            body(nil)
+        } else if !store.withValueInMemory(of: key, body) {
+            guard case .success(let value) = Result(catching: { try store.get(Array(key)) }) else { return false }
+            if let value { value.withUnsafeBytes { body($0) } } else { body(nil) }
+        }
+        return true
+    }
+
     func forEachRow(
         from: [UInt8], to: [UInt8]?,
         _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(KeyspaceError) -> Bool
@@ -132,9 +147,14 @@ final class EntryRows: RowSource {
         while continues, next < own.count { try visitOwn() }
     }
 
-    func count(rows: Int, bytes: Int) throws(KeyspaceError) {
+    /// Counts reads that are known to be within the limit.
+    func add(rows: Int, bytes: Int) {
         rowsRead += rows
         bytesRead += bytes
+    }
+
+    func count(rows: Int, bytes: Int) throws(KeyspaceError) {
+        add(rows: rows, bytes: bytes)
         guard let limit, rowsRead > limit.rowsRead || bytesRead > limit.bytesRead else { return }
         throw .refused(.tooLarge("the request reads too much for one step of the log; split it"))
     }

@@ -77,10 +77,15 @@ struct KeyspaceEntry {
 
     /// Writes a record without reading or allocating.
     private mutating func putBlind(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, deadline: Int64?) {
+        putRecord(key: key, value: value, deadline: deadline)
+        if let deadline { putDue(key, deadline: deadline, isBlind: true) }
+    }
+
+    /// Writes a record and its event under the next revision. History must be off.
+    private mutating func putRecord(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, deadline: Int64?) {
         state.revision += 1
         let header: RecordHeader = RecordHeader(modRevision: state.revision, deadline: deadline)
         rows.batch.putRecord(key: key, header: header, marker: state.marker, value: value)
-        if let deadline { putDue(key, deadline: deadline, isBlind: true) }
         events.put(key: key, value: value, revision: state.revision, deadline: deadline)
     }
 
@@ -123,6 +128,39 @@ struct KeyspaceEntry {
         guard bytes.count <= answerRoom else { return nil }
         commit()
         return (revision, bytes)
+    }
+
+    /// Performs a conditional put as ``perform(_:countsNet:answerRoom:)`` would, but copies nothing.
+    /// - Returns: nil if it meets history, a lease, an expired key, a limit or a failure. Nothing has changed then.
+    mutating func performInPlace(_ put: BorrowedPut) -> (revision: UInt64, bytes: [UInt8])? {
+        let (end, overflow) = now.addingReportingOverflow(put.milliseconds ?? 0)
+        guard !state.hasHistory, !overflow, !rows.work.exceeds(limits.entry) else { return nil }
+        var cost = Work(rowsRead: 1, bytesWritten: CommandWriter.size(of: put.key) + put.value.count)
+        var old: RecordHeader?
+        var holds = put.condition.holds(for: nil)
+        let isRead = rows.peek(put.key) { stored in
+            guard let stored else { return }
+            let (header, start) = state.header(of: stored)
+            (old, cost.bytesRead) = (header, stored.count)
+            holds = put.condition.holds(for: UnsafeRawBufferPointer(rebasing: stored[start...]))
+        }
+        guard isRead, old?.lease ?? 0 == 0, now <= old?.deadline ?? .max, !cost.exceeds(limits.request) else {
+            return nil
+        }
+        rows.add(rows: cost.rowsRead, bytes: cost.bytesRead)
+        if holds {
+            let deadline = put.milliseconds == nil ? nil : end
+            putRecord(key: put.key, value: put.value, deadline: deadline)
+            if deadline != old?.deadline {
+                if let old = old?.deadline {
+                    KeyspaceRows.due(put.key, at: DuePosition(put.key, deadline: old), into: &dueRow)
+                    rows.batch.deleteRow(key: dueRow)
+                }
+                if let deadline { putDue(put.key, deadline: deadline, isBlind: false) }
+            }
+        }
+        let answer = KeyspaceAnswer(revision: state.revision, now: now, outcome: holds ? .putWritten : .putNotWritten)
+        return (state.revision, answer.encoded)
     }
 
     /// A refusal is thrown before anything but the writer has changed.
@@ -286,6 +324,17 @@ struct KeyspaceEntry {
     private mutating func startHistoryAgain() {
         state.revision += 1
         history.raiseFloor(to: state.revision, state: &state)
+    }
+}
+
+extension BorrowedPut.Condition {
+    fileprivate func holds(for value: UnsafeRawBufferPointer?) -> Bool {
+        switch self {
+        case .always: true
+        case .absent: value == nil
+        case .present: value != nil
+        case .value(let compared): value?.hasSameBytes(as: compared) == true
+        }
     }
 }
 

@@ -58,6 +58,13 @@ struct KeyspaceFieldReader {
 
     private init(_ bytes: ArraySlice<UInt8>) { rest = bytes }
 
+    /// Reads all that is left, if it is exactly these bytes.
+    mutating func takeRest(if bytes: [UInt8]) -> Bool {
+        guard rest.count == bytes.count, rest.elementsEqual(bytes) else { return false }
+        rest = []
+        return true
+    }
+
     private mutating func byte() throws -> UInt8 {
         guard let value = rest.popFirst() else { throw Malformed() }
         return value

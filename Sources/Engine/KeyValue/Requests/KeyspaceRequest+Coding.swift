@@ -23,51 +23,21 @@ extension KeyspaceRequest {
     }
 }
 
-extension BorrowedPut {
-    /// Appends the bytes of the request that has ``step`` as its only step. The put must have a condition.
-    func encode(into bytes: inout [UInt8]) {
-        KeyspaceFieldWriter.append(to: &bytes) { writer in
-            writer.choice(RequestKind.transaction)
-            writer.number(0)
-            writer.number(1)
-            writer.choice(StepKind.put)
-            writer.string(key)
-            writer.flag(true)
-            writer.string(value)
-            writer.choice(milliseconds == nil ? ExpiryKind.never : ExpiryKind.after)
-            if let milliseconds { writer.signed(milliseconds) }
-            writer.flag(true)
-            writer.signed(0)
-            switch condition {
-            case .always: writer.choice(ConditionKind.always)
-            case .absent: writer.choice(ConditionKind.absent)
-            case .present: writer.choice(ConditionKind.present)
-            case .value(let compared):
-                writer.choice(ConditionKind.value)
-                writer.string(compared)
-            }
-            writer.flag(false)
-            writer.number(0)
-            writer.flag(false)
-        }
-    }
-}
-
-private enum RequestKind: UInt8 {
+enum RequestKind: UInt8 {
     case transaction, blindTransaction, grantLease, renewLease, revokeLease, describeLease, listLeases, compact
     case setHistory
 }
 
-private enum StepKind: UInt8 {
+enum StepKind: UInt8 {
     case range, put, delete, deleteAll, increment, incrementDecimal, append, overwrite, expire, copy, anyKey
     case transaction, part
 }
 
 private enum TargetKind: UInt8 { case value, modRevision, createRevision, version, lease, lastChange }
 
-private enum ExpiryKind: UInt8 { case never, unchanged, after, at }
+enum ExpiryKind: UInt8 { case never, unchanged, after, at }
 
-private enum ConditionKind: UInt8 { case always, absent, present, value }
+enum ConditionKind: UInt8 { case always, absent, present, value }
 
 extension KeyspaceFieldWriter {
     fileprivate mutating func request(_ request: KeyspaceRequest) {

@@ -60,6 +60,12 @@ package struct BufferReader {
     }
 }
 
+extension UnsafeRawBufferPointer {
+    package func hasSameBytes(as other: UnsafeRawBufferPointer) -> Bool {
+        count == other.count && compare(self, other) == 0
+    }
+}
+
 extension [UInt8] {
     /// `withUnsafeBytes` with a typed error, which the standard library's version loses.
     @inline(__always)  // forwards only
