@@ -196,10 +196,10 @@ public final class KeyValueMachine: StateMachine {
             }
             let isList: Bool = CommandList.isList(entry.payload)
             if !isList, state == nil {
-                guard let batch = try? WriteBatch(validating: Array(entry.payload)) else {
-                    return try skip(entry, at: position)
+                let first = try BorrowedBatch.validating(entry.payload) { (batch) throws(StorageError) in
+                    try store.apply(borrowed: batch, at: position)
                 }
-                let first = try store.apply(batch, at: position)
+                guard let first else { return try skip(entry, at: position) }
                 applied = entry.index
                 return .success(first)
             }
@@ -229,10 +229,13 @@ public final class KeyValueMachine: StateMachine {
 
     /// Applies a write batch to a store that keeps revisions. Returns the first revision; nil if it is unreadable.
     private func applyPlain(_ entry: CommittedEntry, at position: LogPosition) throws(StorageError) -> UInt64? {
-        guard let state, let batch = try? WriteBatch(validating: Array(entry.payload)) else { return nil }
+        guard let state else { return nil }
         var keys: KeyspaceEntry = begin(entry, from: state, stamp: CommandList.Stamp(time: state.clusterTime))
         do throws(KeyspaceError) {
-            _ = try keys.write(batch, deadline: nil)
+            let first = try BorrowedBatch.validating(entry.payload) { (batch) throws(KeyspaceError) in
+                try keys.write(batch, deadline: nil)
+            }
+            if first == nil { return nil }
         } catch {
             if case .storage(let failure) = error { throw failure }
             return nil

@@ -56,8 +56,12 @@ struct KeyspaceEntry {
         return try write(batch, deadline: overflow ? .max : deadline)
     }
 
-    /// Applies puts and deletes, each under a revision of its own, and returns the first of those.
     mutating func write(_ batch: WriteBatch, deadline: Int64?) throws(KeyspaceError) -> UInt64 {
+        try batch.lend { (batch) throws(KeyspaceError) in try write(batch, deadline: deadline) }
+    }
+
+    /// Applies puts and deletes, each under a revision of its own, and returns the first of those.
+    mutating func write(_ batch: BorrowedBatch, deadline: Int64?) throws(KeyspaceError) -> UInt64 {
         let first: UInt64 = state.revision + 1
         try batch.forEachOperation { (kind, key, value) throws(KeyspaceError) in
             guard kind != .deleteRange, KeyValueLimits.check(key: key, valueBytes: value.count) == nil else {

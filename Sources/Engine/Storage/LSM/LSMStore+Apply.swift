@@ -8,6 +8,10 @@ extension LSMStore {
 
     /// Applies one log entry to the memtable and returns the sequence of its first operation.
     public func apply(_ batch: WriteBatch, at position: LogPosition) throws(StorageError) -> UInt64 {
+        try batch.lend { (batch) throws(StorageError) in try write(batch, at: position) }
+    }
+
+    func write(_ batch: BorrowedBatch, at position: LogPosition) throws(StorageError) -> UInt64 {
         try writer.withLock { (writer) throws(StorageError) -> UInt64 in
             if let failure = writer.failure { throw failure }
             guard position.index > writer.applied.index else {
@@ -33,7 +37,7 @@ extension LSMStore {
 
     /// Allocates all nodes of a batch, so that it is inserted whole or not at all.
     @inline(never)  // the arena never comes here
-    private func reserve(_ batch: WriteBatch, bytes: Int, _ writer: inout Writer) throws(StorageError) {
+    private func reserve(_ batch: BorrowedBatch, bytes: Int, _ writer: inout Writer) throws(StorageError) {
         if writer.active.reserve(batch) { return }
         // A new memtable has all its window numbers (see `EntryHeap`), and the flush of the old one frees memory.
         try seal(&writer, roomFor: bytes)
@@ -43,28 +47,23 @@ extension LSMStore {
     }
 
     /// - Returns: the number of deletes in the batch.
-    private func insert(_ batch: WriteBatch, into memtable: MemTable, firstSequence: UInt64) -> UInt64 {
+    private func insert(_ batch: BorrowedBatch, into memtable: MemTable, firstSequence: UInt64) -> UInt64 {
         var deletes: UInt64 = 0
-        let bytes = batch.bytes.span.bytes
-        let inserted = bytes.withUnsafeBytes { buffer in
-            var cursor = BatchCursor(buffer)
-            var sequence = firstSequence
-            let isScattered = batch.count > 1 && memtable.list.isScattered
-            while true {
-                if isScattered, cursor.seen % SkipList.approachMax == 0 { memtable.list.approach(cursor) }
-                guard let operation = cursor.next() else { break }
-                let fits =
-                    operation.kind == .deleteRange
-                    ? insertRange(operation, into: memtable, sequence: sequence)
-                    : memtable.insert(
-                        key: operation.key, sequence: sequence, kind: operation.kind, value: operation.value)
-                precondition(fits, "a memtable has the room that was reckoned for the batch")
-                if operation.kind != .put { deletes &+= 1 }
-                sequence += 1
-            }
-            return cursor.seen
+        var cursor = BatchCursor(batch.bytes)
+        var sequence = firstSequence
+        let isScattered = batch.count > 1 && memtable.list.isScattered
+        while true {
+            if isScattered, cursor.seen % SkipList.approachMax == 0 { memtable.list.approach(cursor) }
+            guard let operation = cursor.next() else { break }
+            let fits =
+                operation.kind == .deleteRange
+                ? insertRange(operation, into: memtable, sequence: sequence)
+                : memtable.insert(key: operation.key, sequence: sequence, kind: operation.kind, value: operation.value)
+            precondition(fits, "a memtable has the room that was reckoned for the batch")
+            if operation.kind != .put { deletes &+= 1 }
+            sequence += 1
         }
-        precondition(inserted == batch.count, "a batch holds as many operations as it counts")
+        precondition(cursor.seen == batch.count, "a batch holds as many operations as it counts")
         return deletes
     }
 

@@ -121,7 +121,7 @@ public struct WriteBatch: Sendable, Hashable {
         guard value <= StorageLimits.valueBytesMax else { throw .valueTooLong(bytes: value) }
     }
 
-    private static func validate(_ buffer: UnsafeRawBufferPointer) throws(StorageError) -> Int {
+    static func validate(_ buffer: UnsafeRawBufferPointer) throws(StorageError) -> Int {
         guard buffer.count >= headerBytes else { throw .invalidBatch("\(buffer.count) bytes are less than a header") }
         var cursor = BatchCursor(buffer)
         while let operation = cursor.next() {
@@ -175,16 +175,6 @@ extension WriteBatch {
     /// Makes room for an encoded size of `bytes`.
     package mutating func reserveCapacity(bytes count: Int) {
         bytes.reserveCapacity(count)
-    }
-
-    /// Visits the operations in order without copying them. The bytes are valid until `body` returns.
-    package func forEachOperation<Failure: Error>(
-        _ body: (OperationKind, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(Failure) -> Void
-    ) throws(Failure) {
-        try bytes.span.bytes.withUnsafeBytes { (buffer) throws(Failure) in
-            var cursor: BatchCursor = BatchCursor(buffer)
-            while let operation = cursor.next() { try body(operation.kind, operation.key, operation.value) }
-        }
     }
 
     private mutating func begin(_ kind: OperationKind, row key: UnsafeRawBufferPointer) {

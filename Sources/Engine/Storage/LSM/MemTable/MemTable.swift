@@ -19,23 +19,21 @@ final class MemTable: Sendable {
     }
 
     /// The most bytes that a batch can take in the skip list.
-    static func bytesNeeded(for batch: WriteBatch) -> Int {
+    static func bytesNeeded(for batch: BorrowedBatch) -> Int {
         batch.bytes.count + batch.count * SkipList.bytesNeeded(keyBytes: 0, valueBytes: 0)
     }
 
     /// Allocates the nodes of a batch, which must be inserted next. See ``SkipList/needsReservation``.
     /// - Returns: false if there is no memory for all of them; the memtable is then unchanged.
-    func reserve(_ batch: WriteBatch) -> Bool {
-        batch.bytes.withUnsafeBytes { bytes in
-            var cursor = BatchCursor(bytes)
-            return list.reserve {
-                while let operation = cursor.next() {
-                    if operation.kind != .deleteRange { return (operation.key.count, operation.value.count) }
-                    // A range takes one node, for a delete of its first key. An empty range takes none.
-                    if compare(operation.key, operation.value) < 0 { return (operation.key.count, 0) }
-                }
-                return nil
+    func reserve(_ batch: BorrowedBatch) -> Bool {
+        var cursor = BatchCursor(batch.bytes)
+        return list.reserve {
+            while let operation = cursor.next() {
+                if operation.kind != .deleteRange { return (operation.key.count, operation.value.count) }
+                // A range takes one node, for a delete of its first key. An empty range takes none.
+                if compare(operation.key, operation.value) < 0 { return (operation.key.count, 0) }
             }
+            return nil
         }
     }
 
