@@ -46,22 +46,32 @@ extension LSMStore {
         }
     }
 
+    /// Puts of an empty value that the key has already are left out. Rows that mark a deadline are repeated so.
     /// - Returns: the number of deletes in the batch.
     private func insert(_ batch: BorrowedBatch, into memtable: MemTable, firstSequence: UInt64) -> UInt64 {
         var deletes: UInt64 = 0
         var cursor = BatchCursor(batch.bytes)
         var sequence = firstSequence
         let isScattered = batch.count > 1 && memtable.list.isScattered
+        // Reserved nodes must all be used.
+        let skipsRepeats = memtable.hasWorkingIndex && !memtable.list.needsReservation
+        var wasRepeat = skipsRepeats
         while true {
-            if isScattered, cursor.seen % SkipList.approachMax == 0 { memtable.list.approach(cursor) }
+            if isScattered, cursor.seen % SkipList.approachMax == 0 {
+                memtable.list.approach(cursor, withEmptyPuts: !wasRepeat)
+            }
             guard let operation = cursor.next() else { break }
+            defer { sequence += 1 }
+            if skipsRepeats, operation.isEmptyPut {
+                wasRepeat = memtable.hasEmptyValue(at: operation.key)
+                if wasRepeat { continue }
+            }
             let fits =
                 operation.kind == .deleteRange
                 ? insertRange(operation, into: memtable, sequence: sequence)
                 : memtable.insert(key: operation.key, sequence: sequence, kind: operation.kind, value: operation.value)
             precondition(fits, "a memtable has the room that was reckoned for the batch")
             if operation.kind != .put { deletes &+= 1 }
-            sequence += 1
         }
         precondition(cursor.seen == batch.count, "a batch holds as many operations as it counts")
         return deletes

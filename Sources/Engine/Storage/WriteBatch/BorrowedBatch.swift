@@ -24,6 +24,10 @@ package struct BorrowedBatch {
     }
 }
 
+extension BatchOperation {
+    var isEmptyPut: Bool { value.isEmpty && kind == .put }
+}
+
 extension WriteBatch {
     /// Lends the batch until `body` returns.
     package func lend<Value, Failure: Error>(_ body: (BorrowedBatch) throws(Failure) -> Value) throws(Failure) -> Value

@@ -90,6 +90,14 @@ final class MemTable: Sendable {
         return list.fields(node, placement).kind == .delete ? .deleted : .found(node)
     }
 
+    /// Whether the newest version of a key is here, is live, and has an empty value.
+    func hasEmptyValue(at key: UnsafeRawBufferPointer) -> Bool {
+        guard case .found(let node) = find(key, hash: keyHash(key), sequence: SkipList.sequenceMax) else {
+            return false
+        }
+        return list.value(of: node).isEmpty
+    }
+
     private static let versionStepsMax = 16
 
     @inline(__always)  // one caller

@@ -29,16 +29,22 @@ extension SkipList {
 
     /// Brings the nodes around the next ``approachMax`` keys of a batch into the caches. For the writer, before it
     /// inserts them.
-    func approach(_ operations: BatchCursor) {
-        if let heap { approach(operations, heap) } else { approach(operations, InArena()) }
+    func approach(_ operations: BatchCursor, withEmptyPuts: Bool = true) {
+        if let heap {
+            approach(operations, withEmptyPuts, heap)
+        } else {
+            approach(operations, withEmptyPuts, InArena())
+        }
     }
 
-    private func approach(_ operations: BatchCursor, _ placement: some NodePlacement) {
+    private func approach(_ operations: BatchCursor, _ withEmptyPuts: Bool, _ placement: some NodePlacement) {
         withUnsafeTemporaryAllocation(of: SkipListWalk.self, capacity: Self.approachMax) { walks in
             var operations = operations
             var count = 0
             let top = Int(height.pointee.load(ordering: .relaxed)) &- 1
-            while count < Self.approachMax, let operation = operations.next() {
+            for _ in 0..<Self.approachMax {
+                guard let operation = operations.next() else { break }
+                guard withEmptyPuts || !operation.isEmptyPut else { continue }
                 let query = SkipListQuery(operation.key, trailer: 0)
                 walks.initializeElement(
                     at: count,
