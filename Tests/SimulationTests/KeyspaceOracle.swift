@@ -185,10 +185,14 @@ final class KeyspaceOracle {
         clients[number].due = time
     }
 
-    /// The plain reads that gave a value which nobody wrote, which had expired, or which had been missing.
+    /// The plain reads that gave a value which nobody wrote, which was replaced, had expired, or had been missing.
     func wrongPlainReads(in history: KeyspaceHistory) -> [String] {
         var writers: [String: KeyspaceHistory.Call] = [:]
+        var replacements: [String: [KeyspaceHistory.Call]] = [:]
         for call in calls {
+            if case .done = call.outcome {
+                for write in call.writes { replacements[write.key, default: []].append(call) }
+            }
             for value in call.writes.compactMap(\.value) { writers[value] = call }
         }
         let misses = Dictionary(grouping: plainReads.filter { $0.value == nil }, by: \.key)
@@ -196,6 +200,9 @@ final class KeyspaceOracle {
             guard let value = read.value, !history.initial.contains(where: { $0.value == value }) else { return nil }
             guard let writer = writers[value] else { return "GET \(read.key) gave \(Array(value.utf8))" }
             guard writer.outcome != .unknown else { return nil }
+            if replacements[read.key, default: []].contains(where: { $0.start > writer.end && $0.end < read.start }) {
+                return "stale read: GET \(read.key) gave \(value) after it was replaced"
+            }
             if misses[read.key, default: []].contains(where: { $0.start > writer.end && $0.end < read.start }) {
                 return "GET \(read.key) gave \(value) after it had been missing"
             }

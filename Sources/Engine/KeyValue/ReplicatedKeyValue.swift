@@ -172,6 +172,13 @@ extension ReplicatedKeyValue: KeyValueBatchService {
         let isKnown: Bool? = store?.withValueInMemory(of: key) { stored in
             guard let stored else { return body(nil) }
             guard let start = valueStart(in: stored) else { return isLive = false }
+            #if KEYSPACE_MUTANTS
+            if KeyspaceMutant.isOn(.staleRead),
+                let earlier = KeyspaceMutant.earlierValue(of: Array(key), now: Array(stored[start...]))
+            {
+                return earlier.withUnsafeBytes { body($0) }
+            }
+            #endif
             body(UnsafeRawBufferPointer(rebasing: stored[start...]))
         }
         return isKnown == true && isLive
