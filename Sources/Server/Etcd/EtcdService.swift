@@ -18,8 +18,6 @@ package final class EtcdService: Sendable {
     let tracer: TraceFile?
     /// What the node's ``JoinedRange``s hold.
     let joinedBytes: Atomic<Int> = Atomic(0)
-    /// The shares of all ``UnsentBytes``.
-    let unsentBytes: Atomic<Int> = Atomic(0)
     private let status: OperationMetrics
     private let signIn: OperationMetrics
 

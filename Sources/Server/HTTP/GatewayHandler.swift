@@ -152,7 +152,7 @@ final class GatewayHandler: ChannelDuplexHandler, RemovableChannelHandler {
         let calls: GatewayCalls =
             self.calls ?? GatewayCalls(service, connection: self, accepted: connection, on: context.eventLoop)
         self.calls = calls
-        if unsent == nil { unsent = UnsentBytes(service) }
+        if unsent == nil { unsent = UnsentBytes(in: service.authenticator.connections.output) }
         isReading = true
         expectsContinue = head.headerFields[.expect] != nil
         let authenticator: Authenticator = service.authenticator
@@ -213,7 +213,7 @@ final class GatewayHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// - Parameter waited: the time since a write was last completed.
     private func watchReader(waited: TimeAmount = .zero) {
         guard unsentBytes > 0, readerDeadline == nil, let context else { return }
-        let pause: TimeAmount = .seconds(Int64(UnsentBytes.holdSecondsMax))
+        let pause: TimeAmount = .seconds(Int64(OutputBudget.holdSecondsMax))
         readerDeadline = context.eventLoop.assumeIsolated().scheduleTask(in: pause) { () -> Void in
             if waited + pause >= HTTPConnectionHandler.flushTimeMax || self.unsent?.isOverBudget == true {
                 self.context?.close(promise: nil)

@@ -36,15 +36,17 @@ package struct HTTPRoutes: Sendable {
     /// Where clients reach this node, by listener.
     package let addresses: [(listener: String, address: String)]
     package let exposure: Exposure?
-    let watchStreams: WatchStream.Count = WatchStream.Count()
+    let watchStreams: WatchStream.Count
 
     init(
         layer: RequestLayer, node: any NodeStatusService, hashes: any StateHashService,
         cluster: (any ClusterAdministration & ClusterApplicants & ClusterReports)? = nil,
         metrics: @escaping @Sendable () -> String,
         pending: PendingRequests, operations: HTTPOperations, authenticator: Authenticator,
-        addresses: [(listener: String, address: String)] = [], exposure: Exposure? = nil
+        addresses: [(listener: String, address: String)] = [], exposure: Exposure? = nil,
+        watchStreams: WatchStream.Count
     ) {
+        self.watchStreams = watchStreams
         self.addresses = addresses
         self.exposure = exposure
         self.layer = layer

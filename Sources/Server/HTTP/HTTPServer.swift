@@ -46,10 +46,11 @@ package struct HTTPServer: Service {
             address: .hostname(address.host, port: address.port), backlog: 1024,
             availableConnectionsDelegate: .maximum(Self.connectionsMax, logger: logger))
         let operations = HTTPOperations(requests)
+        watchStreams = WatchStream.Count(budget: connections.output)
         let handlers: HTTPRoutes = HTTPRoutes(
             layer: layer, node: node, hashes: hashes, cluster: cluster, metrics: metrics, pending: pending,
-            operations: operations, authenticator: authenticator, addresses: addresses, exposure: exposure)
-        watchStreams = handlers.watchStreams
+            operations: operations, authenticator: authenticator, addresses: addresses, exposure: exposure,
+            watchStreams: watchStreams)
         application = Application(
             responder: handlers.responder { table in for add in routes { add(table) } },
             server: HTTPServerBuilder { responder in

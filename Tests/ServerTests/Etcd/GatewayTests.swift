@@ -69,7 +69,8 @@ import Testing
         init(problem: String? = nil) throws {
             let store = store
             service = EtcdService(
-                node: Node(problem: problem), layer: RequestLayer { .success(store) }, authenticator: .off,
+                node: Node(problem: problem), layer: RequestLayer { .success(store) },
+                authenticator: Authenticator(AccessSettings()),
                 metrics: RequestMetrics())
             try channel.pipeline.syncOperations.addHandler(socket)
             try SharedPortHTTP(etcd: service, logger: Logger(label: "test")).serve(
@@ -236,14 +237,14 @@ import Testing
         wire.socket.isRead = false
         wire.store.write(["a"], valueBytes: UnsentBytes.stepBytes)
         wire.send()
-        let pause = TimeAmount.seconds(Int64(UnsentBytes.holdSecondsMax))
+        let pause = TimeAmount.seconds(Int64(OutputBudget.holdSecondsMax))
         wire.channel.embeddedEventLoop.advanceTime(by: pause)
-        #expect(wire.channel.isActive && wire.service.unsentBytes.load(ordering: .relaxed) == UnsentBytes.stepBytes)
-        wire.service.unsentBytes.add(UnsentBytes.nodeBytesMax, ordering: .relaxed)
+        #expect(wire.channel.isActive && wire.service.output.usedBytes == UnsentBytes.stepBytes)
+        wire.service.output.change(by: OutputBudget.defaultBytesMax)
         wire.channel.embeddedEventLoop.advanceTime(by: pause)
         wire.send()
         #expect(!wire.channel.isActive)
-        #expect(wire.service.unsentBytes.load(ordering: .relaxed) == UnsentBytes.nodeBytesMax)
+        #expect(wire.service.output.usedBytes == OutputBudget.defaultBytesMax)
     }
 
     @Test func aShareIsKeptUntilItsAnswerIsWritten() throws {
@@ -282,8 +283,10 @@ import Testing
         let (ports, port) = AsyncStream<Int>.makeStream()
         let server = HTTPServer(
             address: ListenAddress(host: "127.0.0.1", port: 0), layer: layer, node: FakeNode(), hashes: FakeHashes(),
-            pending: PendingRequests(group: group), group: group, logger: logger, authenticator: .off,
-            etcd: EtcdService(node: Node(), layer: layer, authenticator: .off, metrics: RequestMetrics()),
+            pending: PendingRequests(group: group), group: group, logger: logger,
+            authenticator: Authenticator(AccessSettings()),
+            etcd: EtcdService(
+                node: Node(), layer: layer, authenticator: Authenticator(AccessSettings()), metrics: RequestMetrics()),
             metrics: { "" }, onListening: { port.yield($0) })
         let services = ServiceGroup(configuration: .init(services: [server], logger: logger))
         let running = Task { try await services.run() }

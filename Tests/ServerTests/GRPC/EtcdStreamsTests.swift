@@ -10,6 +10,11 @@ import Testing
 @testable import EtcdFrontEnd
 @testable import FrontEndKit
 @testable import GRPCFrontEnd
+@testable import ServerConfig
+
+extension EtcdService {
+    var output: OutputBudget { authenticator.connections.output }
+}
 
 @Suite(.shared) struct EtcdStreamsTests {
     private struct Node: EtcdNodeSource {
@@ -25,7 +30,8 @@ import Testing
     private final class Share {}
 
     private let service = EtcdService(
-        node: Node(), layer: RequestLayer { .success(FakeStore()) }, authenticator: .off, metrics: RequestMetrics())
+        node: Node(), layer: RequestLayer { .success(FakeStore()) }, authenticator: Authenticator(AccessSettings()),
+        metrics: RequestMetrics())
 
     /// Opens the calls 1, 3, 5 and so on, whose windows are empty.
     private func open(_ methods: [EtcdMethod]) throws -> (GRPCWire, EtcdStreams) {
@@ -74,7 +80,7 @@ import Testing
         #expect(try resets(on: wire, in: 10) == ["1 reset 2", "5 reset 2", "7 reset 2"])
         #expect(share == nil && streams.room(forCall: 9) == .free)
         try wire.finish()
-        #expect(service.unsentBytes.load(ordering: .relaxed) == 0)
+        #expect(service.output.usedBytes == 0)
     }
 
     @Test func aShareEndsWithItsAnswerThoughTheStreamStaysOpen() throws {
@@ -103,13 +109,13 @@ import Testing
     @Test func whileTheNodesBudgetIsSpentOnlyThoseWhoHoldItSuffer() throws {
         let (wire, streams) = try open([.leaseKeepAlive, .leaseKeepAlive])
         let (other, modest) = try open([.leaseKeepAlive])
-        service.unsentBytes.add(UnsentBytes.nodeBytesMax, ordering: .relaxed)
+        service.output.change(by: OutputBudget.defaultBytesMax)
         modest.send([], [1], on: 1)
         #expect(fill(1, of: streams, with: [UInt8](repeating: 2, count: 1 << 20)) == 1)
         #expect(streams.room(forCall: 3) == .full && modest.room(forCall: 1) == .free)
         #expect(try resets(on: wire, in: 10) == ["1 reset 2"] && resets(on: other, in: 10) == [])
         #expect(streams.room(forCall: 3) == .free)
-        #expect(service.unsentBytes.load(ordering: .relaxed) == UnsentBytes.nodeBytesMax)
+        #expect(service.output.usedBytes == OutputBudget.defaultBytesMax)
         try wire.finish()
         try other.finish()
     }
@@ -123,7 +129,7 @@ import Testing
         }
         try wire.write(ByteBuffer(message: []), on: 37, isLast: true)
         #expect(try wire.sent().filter { $0.contains("status") } == ["33 status 13", "37 status 8"])
-        #expect(service.unsentBytes.load(ordering: .relaxed) == 2 * EtcdStreams.writeBytesMax)
+        #expect(service.output.usedBytes == 2 * EtcdStreams.writeBytesMax)
         try wire.finish()
     }
 

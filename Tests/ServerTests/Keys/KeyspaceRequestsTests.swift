@@ -176,9 +176,9 @@ private final class Streams {
     let count: WatchStream.Count
     private var channels: [EmbeddedChannel] = []
 
-    init(unsentBytesMax: Int) { count = WatchStream.Count(unsentBytesMax: unsentBytesMax) }
+    init(unsentBytesMax: Int) { count = WatchStream.Count(budget: OutputBudget(bytesMax: 2 * unsentBytesMax)) }
 
-    var unsent: Int { count.budget.unsent.load(ordering: .relaxed) }
+    var unsent: Int { count.budget.usedBytes }
 
     func open(_ prefix: String, reads: Bool, following node: FakeNode? = nil) throws -> WatchSocket {
         let socket = WatchSocket(reads: reads)
@@ -357,7 +357,7 @@ extension FakeUsers {
     }
 
     @Test func aLargeValueReachesManyWatchersInTurns() throws {
-        let streams = Streams(unsentBytesMax: WatchOutput.unsentBytesMax)
+        let streams = Streams(unsentBytesMax: 128 << 20)
         defer { streams.finish() }
         let sockets = try (0..<12).map { _ in try streams.open("a/", reads: true) }
         streams.desk.store.change("a/1", at: 1, valueBytes: WatchOutput.turnBytesMax / 40)
@@ -370,7 +370,7 @@ extension FakeUsers {
     }
 
     @Test(arguments: [1, 4_000]) func manyWatchersOfOneKeyAreServedInTurns(valueBytes: Int) throws {
-        let streams = Streams(unsentBytesMax: WatchOutput.unsentBytesMax)
+        let streams = Streams(unsentBytesMax: 128 << 20)
         defer { streams.finish() }
         let sockets = try (0..<300).map { _ in try streams.open("a/", reads: true) }
         streams.desk.store.change("a/1", at: 1, valueBytes: valueBytes)
@@ -382,7 +382,7 @@ extension FakeUsers {
     }
 
     @Test func watchesOutlastAnElectionAndEndWithoutALeader() throws {
-        let (streams, node) = (Streams(unsentBytesMax: WatchOutput.unsentBytesMax), FakeNode())
+        let (streams, node) = (Streams(unsentBytesMax: 128 << 20), FakeNode())
         defer { streams.finish() }
         let sockets = try (0..<200).map { _ in try streams.open("a/", reads: true, following: node) }
         let stale = try streams.open("a/", reads: true)

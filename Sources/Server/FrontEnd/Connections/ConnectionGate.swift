@@ -16,6 +16,7 @@ package final class ConnectionGate: Sendable {
     package let certificates: NodeCertificates?
     /// Whether a connection is a stranger until it is marked as authenticated.
     package let isSecured: Bool
+    package let output: OutputBudget = OutputBudget()
 
     private let strangerStreams = SharedBudget(totalMax: ConnectionLimits.strangerStreamsMax)
     private let unfinishedBytes = SharedBudget(totalMax: ConnectionLimits.unfinishedBytesMax)

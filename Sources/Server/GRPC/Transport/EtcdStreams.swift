@@ -66,7 +66,7 @@ final class EtcdStreams {
     init(_ connection: GRPCConnection, _ service: EtcdService) {
         self.connection = connection
         session = connection.session
-        unsent = UnsentBytes(service)
+        unsent = UnsentBytes(in: service.authenticator.connections.output)
         calls = EtcdCalls(service, connection: connection.accepted, transport: self, on: connection.loop)
     }
 
@@ -140,7 +140,7 @@ extension EtcdStreams {
     /// Resets the streams that are not read. Go's clients resume a watch after INTERNAL_ERROR, but not after CANCEL.
     func tick() {
         guard unsent.count > 0 else { return }
-        let secondsMax: Int = unsent.isOverBudget ? UnsentBytes.holdSecondsMax : Self.stallSecondsMax
+        let secondsMax: Int = unsent.isOverBudget ? OutputBudget.holdSecondsMax : Self.stallSecondsMax
         for stream in session.streams.values where stream.unsentBytes > 0 {
             guard case .etcd = stream.call.route,
                 stream.call.noteStall(tickSeconds: ConnectionControl.tickSeconds) >= secondsMax

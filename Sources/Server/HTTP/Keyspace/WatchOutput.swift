@@ -1,34 +1,20 @@
 // Bounds what watches have encoded and not yet sent, and what an event loop does for them in one go. A stream has one
-// write under way. A small one only waits for its turn. A large one needs room in the node's budget; without it, the
-// stream gives its events back and waits in line as a mere cursor. While the budget is spent, slow readers are cut.
+// write under way. A small one only waits for its turn. A large one needs room in half of the node's budget; else the
+// stream gives its events back and waits in line as a mere cursor. While there is no room, slow readers are cut.
 //
 // NIO reads its sockets only when no task is due. So a turn must never begin before a whole pause without writes.
 import FrontEndKit
 import KeyValue
 import NIOCore
-import Synchronization
 
 /// The writes of the watches of one event loop.
 final class WatchOutput {
-    /// The unsent bytes of all loops. Each loop may exceed the limit by one batch, so that none is shut out.
-    final class Budget: Sendable {
-        let bytesMax: Int
-        let unsent: Atomic<Int> = Atomic(0)
-
-        init(bytesMax: Int) { self.bytesMax = bytesMax }
-
-        var isSpent: Bool { unsent.load(ordering: .relaxed) >= bytesMax }
-    }
-
-    static let unsentBytesMax: Int = 128 * 1024 * 1024
     /// Events of at most this size need no room.
     static let smallBytesMax: Int = 4096
     /// After this many bytes, the loop does other work for ``turnPause``.
     static let turnBytesMax: Int = 4 * 1024 * 1024
     /// The same after this many small writes, or this many large ones.
     static let turnWritesMax: Int = 128
-    /// The seconds that a large write may take while the budget is spent.
-    static let holdSecondsMax: Int = 5
     private static let turnPause: TimeAmount = .microseconds(100)
     /// How often arriving batches may extend the pause. They can fill it, so that the loop reads no socket.
     private static let extraPausesMax: Int = 16
@@ -49,7 +35,7 @@ final class WatchOutput {
     }
 
     let leader: LeaderMonitor
-    private let budget: Budget
+    private let budget: OutputBudget
     private let loop: any EventLoop
     private var writes: [ObjectIdentifier: Write] = [:]
     /// Each stream at most once.
@@ -71,7 +57,7 @@ final class WatchOutput {
     private var sweeps: Int = 0
     private var isSweepDue: Bool = false
 
-    init(budget: Budget, on loop: any EventLoop) {
+    init(budget: OutputBudget, on loop: any EventLoop) {
         self.budget = budget
         self.loop = loop
         leader = LeaderMonitor(on: loop)
@@ -115,7 +101,8 @@ final class WatchOutput {
     /// What a large write counts in a turn.
     private static func cost(ofBytes bytes: Int) -> Int { max(bytes, turnBytesMax / turnWritesMax) }
 
-    private var hasRoom: Bool { writes.isEmpty || !budget.isSpent }
+    /// Each loop may exceed the limit by one batch, so that none is shut out.
+    private var hasRoom: Bool { writes.isEmpty || !budget.isHalfSpent }
 
     /// The text of a large batch, which takes room until ``finishWrite(of:)``; nil if the stream may not write it yet.
     /// - Parameter wasCalled: the stream has come to the head of the line.
@@ -125,7 +112,7 @@ final class WatchOutput {
         guard hasRoom, turnBytes < Self.turnBytesMax, wasCalled || line.isEmpty else { return nil }
         let (bytes, isNew) = largeText.encode(batch, as: &text)
         writes[ObjectIdentifier(stream)] = Write(stream: stream, bytes: bytes.capacity, begun: sweeps)
-        budget.unsent.add(bytes.capacity, ordering: .relaxed)
+        budget.change(by: bytes.capacity)
         turnBytes += Self.cost(ofBytes: bytes.readableBytes + (isNew ? batch.events.count * Self.encodingBytes : 0))
         hasWritten = true
         scheduleTurn(in: Self.turnPause)
@@ -136,7 +123,7 @@ final class WatchOutput {
     /// Frees the room of a stream's write, if it took any.
     func finishWrite(of stream: WatchStream) {
         guard let write: Write = writes.removeValue(forKey: ObjectIdentifier(stream)) else { return }
-        budget.unsent.subtract(write.bytes, ordering: .relaxed)
+        budget.change(by: -write.bytes)
     }
 
     /// Puts a stream in line for events that it has given back. One that was called in vain keeps its place.
@@ -191,8 +178,8 @@ final class WatchOutput {
     private func sweep() {
         isSweepDue = false
         sweeps += 1
-        if budget.isSpent {
-            let overdue: [Write] = writes.values.filter { sweeps - $0.begun > Self.holdSecondsMax }
+        if budget.isHalfSpent {
+            let overdue: [Write] = writes.values.filter { sweeps - $0.begun > OutputBudget.holdSecondsMax }
             for write in overdue { write.stream.cut() }
         }
         if !writes.isEmpty { scheduleSweep() }

@@ -30,10 +30,10 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
     /// The open streams of a listener.
     final class Count: Sendable {
         fileprivate let value: Atomic<Int> = Atomic(0)
-        let budget: WatchOutput.Budget
+        let budget: OutputBudget
         private let outputs: Mutex<[ObjectIdentifier: NIOLoopBound<WatchOutput>]> = Mutex([:])
 
-        init(unsentBytesMax: Int = WatchOutput.unsentBytesMax) { budget = WatchOutput.Budget(bytesMax: unsentBytesMax) }
+        init(budget: OutputBudget) { self.budget = budget }
 
         /// Call it on that loop.
         fileprivate func output(on loop: any EventLoop) -> WatchOutput {

@@ -1,0 +1,50 @@
+// The node's one budget for answers and events that wait for their clients, over every protocol. Spending it refuses
+// nobody: watches pause, fetches shrink, and connections that hold a share and do not read are cut soon.
+import ServerConfig
+import Synchronization
+
+/// The unsent bytes of all connections. Any thread may use it.
+package final class OutputBudget: Sendable {
+    /// A message that many connections share counts for each.
+    package static let defaultBytesMax: Int = max(
+        128 << 20, min(256 << 20, Int(clamping: ResourceLimits.own.memoryLimitBytes ?? .max) / 4))
+    /// How long a client that holds a share may not read while the budget is spent.
+    package static let holdSecondsMax: Int = 5
+
+    package let bytesMax: Int
+    private let used: Atomic<Int> = Atomic(0)
+
+    package init(bytesMax: Int = OutputBudget.defaultBytesMax) { self.bytesMax = bytesMax }
+
+    package var usedBytes: Int { used.load(ordering: .relaxed) }
+    package var availableBytes: Int { max(0, bytesMax - usedBytes) }
+    package var isSpent: Bool { usedBytes >= bytesMax }
+    /// What can wait without holding memory waits from here on.
+    package var isHalfSpent: Bool { usedBytes >= bytesMax / 2 }
+
+    package func change(by bytes: Int) { used.add(bytes, ordering: .relaxed) }
+}
+
+/// The unsent bytes of one connection, on its event loop. The node counts whole steps, so small answers share nothing.
+package final class UnsentBytes {
+    static let stepBytes: Int = 16 * 1024
+
+    package private(set) var count: Int = 0
+    private let budget: OutputBudget
+    private var share: Int = 0
+
+    package init(in budget: OutputBudget) { self.budget = budget }
+
+    deinit { budget.change(by: -share) }
+
+    /// Whether the node's budget is spent, and this connection holds a part of it.
+    package var isOverBudget: Bool { share > 0 && budget.isSpent }
+
+    package func change(by bytes: Int) {
+        count += bytes
+        let steps = count - count % Self.stepBytes
+        guard steps != share else { return }
+        budget.change(by: steps - share)
+        share = steps
+    }
+}
