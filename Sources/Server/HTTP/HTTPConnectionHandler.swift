@@ -1,9 +1,6 @@
 // Enforces the HTTP/1.1 rules that apply to every route: exactly one Host, `100 Continue` only when the body is needed,
-// no body in an answer to HEAD, and a graceful close.
-//
-// If a socket is closed while the client still sends, the kernel resets it and the answer is lost. If it is neither
-// closed nor read, the client hangs. So after the last answer the handler half-closes the connection and discards
-// further input, within limits (RFC 9112 §9.6). It never reorders answers: its own wait for all earlier ones.
+// no body in an answer to HEAD, and which answer is the last (RFC 9112 §9.6). All reads and writes of the connection
+// pass through here, so its ``ConnectionFlow`` is here too. It never reorders answers: its own wait for all earlier ones.
 import FrontEndKit
 import NIOCore
 import NIOHTTP1
@@ -25,12 +22,12 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     static let headFieldsMax = 200
     /// Unanswered requests of a connection that has not authenticated to a secured node.
     static let strangerRequestsMax = 8
-    /// How long a client may take to read the last answer: as long as on a connection that stays open.
-    static let flushTimeMax = TimeAmount.seconds(HTTPServer.idleSecondsMax)
-    /// How much, and for how long, a client may keep sending after the last answer before it is disconnected.
-    static let drainedBytesMax = 64 * 1024 * 1024
-    static let drainTimeMax = TimeAmount.seconds(30)
-    static let drainSilenceMax = TimeAmount.seconds(2)
+    /// A client may take as long to read the last answer as on a connection that stays open. It may still be sending a
+    /// large body then.
+    static let timeouts: ConnectionFlow.Timeouts = ConnectionFlow.Timeouts(
+        closing: ConnectionFlow.unreadTimeMax, silence: .seconds(2), linger: .seconds(30))
+    /// What an answer counts as unsent besides its body.
+    private static let frameBytes: Int = 128
 
     /// A request that was passed on and whose answer has not ended.
     private struct Exchange {
@@ -42,24 +39,9 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         var isLast = false
     }
 
-    private enum Phase {
-        case open
-        /// No further request is accepted. The refusal follows the earlier answers, unless one ends the connection.
-        case refusing(HTTPResponseStatus, String)
-        /// The last answer is written, but the socket has not accepted all of it.
-        case flushing
-        /// The last answer is out.
-        case draining
-
-        var isEnding: Bool {
-            switch self {
-            case .open, .refusing: false
-            case .flushing, .draining: true
-            }
-        }
-    }
-
-    private var phase = Phase.open
+    let flow: ConnectionFlow
+    /// No further request is accepted. The refusal follows the earlier answers, unless one ends the connection.
+    private var refusal: (status: HTTPResponseStatus, sentence: String)?
     /// Oldest first.
     private var exchanges: [Exchange] = []
     /// The newest request's body has not ended.
@@ -68,29 +50,30 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     private var decoderStep: RequestDecoder.NextStep = .proceed
     /// The deadline of that body; nil before its first part. Hummingbird times out slow heads and idle connections.
     private var bodyDeadline: NIODeadline?
-    /// Completes when the socket has accepted the newest answer that kept the connection open.
-    private var answerWritten: EventLoopFuture<Void>?
-    private var isInputClosed = false
-    /// Whether the server has begun to shut down.
-    private(set) var isQuiescing: Bool = false
-    private var drainedBytes = 0
-    private var drainUntil = NIODeadline.distantFuture
-    private var lastRead = NIODeadline.now()
-    private var timer: Scheduled<Void>?
     private let connection: AcceptedConnection?
 
-    init(connection: AcceptedConnection? = nil) { self.connection = connection }
-
-    func handlerRemoved(context: ChannelHandlerContext) {
-        timer?.cancel()
+    init(connection: AcceptedConnection? = nil, gate: ConnectionGate = ConnectionGate()) {
+        self.connection = connection
+        flow = ConnectionFlow(Self.timeouts, gate: gate)
     }
+
+    func handlerAdded(context: ChannelHandlerContext) { flow.attach(to: context) }
+
+    func handlerRemoved(context: ChannelHandlerContext) { flow.detach() }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        flow.detach()
+        context.fireChannelInactive()
+    }
+
+    private var takesRequests: Bool { refusal == nil && flow.stage == .open }
 
     // MARK: In
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let part = unwrapInboundIn(data)
         if case .head = part { decoderStep = .proceed }
-        guard case .open = phase else { return drop(part, context) }
+        guard takesRequests else { return drop(part) }
         switch part {
         case .head(let head):
             if let problem = Self.problem(of: head) { return refuse(problem.0, problem.1, context) }
@@ -142,29 +125,28 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         return nil
     }
 
-    private func drop(_ part: HTTPServerRequestPart, _ context: ChannelHandlerContext) {
-        lastRead = context.eventLoop.now
-        guard case .body(let bytes) = part else { return }
-        drainedBytes += bytes.readableBytes
-        if drainedBytes > Self.drainedBytesMax { context.close(promise: nil) }
+    private func drop(_ part: HTTPServerRequestPart) {
+        if case .body(let bytes) = part { flow.discard(bytes: bytes.readableBytes) } else { flow.discard(bytes: 0) }
     }
 
+    func read(context: ChannelHandlerContext) { flow.read() }
+
     func channelReadComplete(context: ChannelHandlerContext) {
-        if phase.isEnding { context.read() }
+        // The route may have stopped reading.
+        if !flow.takesAnswers { flow.read() }
         context.fireChannelReadComplete()
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event is ChannelShouldQuiesceEvent || event is ConnectionDrain {
-            isQuiescing = true
+            flow.noteStop()
             // Hummingbird's handler closes after the last answer and keeps its event. The second event ends a stream.
             context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
             return context.fireUserInboundEventTriggered(ConnectionDrain())
         }
         if case ChannelEvent.inputClosed = event {
-            isInputClosed = true
-            if case .flushing = phase { return }
-            if case .draining = phase { return context.close(promise: nil) }
+            flow.noteInputClosed()
+            guard flow.takesAnswers else { return }
         }
         context.fireUserInboundEventTriggered(event)
     }
@@ -173,10 +155,10 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         // After a parse error, the decoder hands all further input on as errors.
         if case ByteToMessageDecoderError.dataReceivedInErrorState(_, let bytes) = error {
-            return drop(.body(bytes), context)
+            return drop(.body(bytes))
         }
         guard let error = error as? HTTPParserError else { return context.fireErrorCaught(error) }
-        guard case .open = phase else { return }
+        guard takesRequests else { return }
         guard !isReading else { return context.fireErrorCaught(error) }
         if error == .headerOverflow {
             refuse(
@@ -214,20 +196,20 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
                 head.headers.replaceOrAdd(name: "Connection", value: "keep-alive")
             }
             context.write(wrapOutboundOut(.head(head)), promise: promise)
-        case .body:
-            if exchange.isHead { promise?.succeed() } else { context.write(data, promise: promise) }
+        case .body(let body):
+            if exchange.isHead {
+                promise?.succeed()
+            } else {
+                flow.write(data, bytes: body.readableBytes, promise: promise)
+            }
         case .end:
             exchanges.removeFirst()
-            if exchange.isLast {
-                drain(afterWriting: data, promise, context)
-            } else {
-                let written = promise ?? context.eventLoop.makePromise(of: Void.self)
-                answerWritten = written.futureResult
-                context.write(data, promise: written)
-                answerRefused(context)
-            }
+            flow.write(data, bytes: Self.frameBytes, isAwaited: true, promise: promise)
+            if exchange.isLast { flow.end() } else { answerRefused(context) }
         }
     }
+
+    func flush(context: ChannelHandlerContext) { flow.flush() }
 
     func triggerUserOutboundEvent(context: ChannelHandlerContext, event: Any, promise: EventLoopPromise<Void>?) {
         guard event is HTTPBodyWanted else { return context.triggerUserOutboundEvent(event, promise: promise) }
@@ -239,24 +221,20 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     }
 
     func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
-        if mode == .output, !phase.isEnding, let answerWritten {
-            drain(after: answerWritten, context)
-            context.flush()
-        }
-        // Its output is closed already, or will be as soon as the answer is out.
-        if phase.isEnding, mode == .output { return promise?.succeed() ?? () }
-        context.close(mode: mode, promise: promise)
+        guard mode == .output else { return context.close(mode: mode, promise: promise) }
+        flow.end()
+        promise?.succeed()
     }
 
     // MARK: The end of a connection
 
     private func refuse(_ status: HTTPResponseStatus, _ sentence: String, _ context: ChannelHandlerContext) {
-        phase = .refusing(status, sentence)
+        refusal = (status, sentence)
         answerRefused(context)
     }
 
     private func answerRefused(_ context: ChannelHandlerContext) {
-        guard case .refusing(let status, let sentence) = phase, exchanges.isEmpty else { return }
+        guard let (status, sentence) = refusal, flow.takesAnswers, exchanges.isEmpty else { return }
         var text = JSONText()
         text.write("success", false)
         text.write("error", sentence)
@@ -268,45 +246,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
             wrapOutboundOut(.head(HTTPResponseHead(version: .http1_1, status: status, headers: headers))),
             promise: nil)
         context.write(wrapOutboundOut(.body(.byteBuffer(body))), promise: nil)
-        drain(afterWriting: wrapOutboundOut(.end(nil)), nil, context)
-    }
-
-    private func drain(
-        afterWriting end: NIOAny, _ promise: EventLoopPromise<Void>?, _ context: ChannelHandlerContext
-    ) {
-        let written = promise ?? context.eventLoop.makePromise(of: Void.self)
-        drain(after: written.futureResult, context)
-        context.writeAndFlush(end, promise: written)
-    }
-
-    /// Closing a socket or its output discards pending writes, so both wait for `written`.
-    private func drain(after written: EventLoopFuture<Void>, _ context: ChannelHandlerContext) {
-        phase = .flushing
-        timer?.cancel()
-        timer = context.eventLoop.assumeIsolated().scheduleTask(in: Self.flushTimeMax) { context.close(promise: nil) }
-        written.assumeIsolated().whenComplete { _ in self.startDraining(context) }
-    }
-
-    private func startDraining(_ context: ChannelHandlerContext) {
-        phase = .draining
-        timer?.cancel()
-        guard context.channel.isActive else { return }
-        guard !isInputClosed else { return context.close(promise: nil) }
-        lastRead = context.eventLoop.now
-        drainUntil = lastRead + Self.drainTimeMax
-        watch(context)
-        context.close(mode: .output, promise: nil)
-        // The route may have stopped reading, so request more input here.
-        context.read()
-    }
-
-    private func watch(_ context: ChannelHandlerContext) {
-        let due = min(drainUntil, lastRead + Self.drainSilenceMax)
-        guard context.eventLoop.now < due else { return context.close(promise: nil) }
-        let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        timer = context.eventLoop.scheduleTask(deadline: due) {
-            let (handler, context) = bound.value
-            if context.channel.isActive { handler.watch(context) }
-        }
+        flow.write(wrapOutboundOut(.end(nil)), bytes: Self.frameBytes, isAwaited: true)
+        flow.end()
     }
 }

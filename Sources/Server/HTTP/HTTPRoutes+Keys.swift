@@ -1,4 +1,4 @@
-// The key routes behind Hummingbird, for the requests that ``KeyRouteHandler`` passes on: those with new credentials, a
+// The key routes behind Hummingbird, for the requests that ``DirectKeyRoutes`` passes on: those with new credentials, a
 // large or chunked body, or a mistake. The route table has admitted and counts them.
 import AccessControl
 import FrontEndKit

@@ -56,7 +56,7 @@ package struct HTTPServer: Service {
             server: HTTPServerBuilder { responder in
                 HTTPConnections(responder: responder, metrics: requests.http, gate: connections, etcd: etcd) {
                     connection, loop in
-                    KeyRouteHandler(
+                    DirectKeyRoutes(
                         requests: layer.requests(on: loop), operations: operations.keys, authenticator: authenticator,
                         connection: connection)
                 }
@@ -82,17 +82,17 @@ package struct HTTPServer: Service {
     }
 }
 
-/// Hummingbird's HTTP/1 with ``HTTPConnectionHandler``, ``KeyRouteHandler`` and ``GatewayHandler`` on every connection.
+/// Hummingbird's HTTP/1 with ``HTTPConnectionHandler`` and ``RouteDispatcher`` on every connection.
 private struct HTTPConnections: ServerChildChannel {
     private let http: HTTP1Channel
     private let metrics: ConnectionMetrics
     private let gate: ConnectionGate
     private let etcd: EtcdService?
-    private let keyRoutes: @Sendable (AcceptedConnection, any EventLoop) -> KeyRouteHandler
+    private let keyRoutes: @Sendable (AcceptedConnection, any EventLoop) -> DirectKeyRoutes
 
     init(
         responder: @escaping HTTPChannelHandler.Responder, metrics: ConnectionMetrics, gate: ConnectionGate,
-        etcd: EtcdService?, keyRoutes: @escaping @Sendable (AcceptedConnection, any EventLoop) -> KeyRouteHandler
+        etcd: EtcdService?, keyRoutes: @escaping @Sendable (AcceptedConnection, any EventLoop) -> DirectKeyRoutes
     ) {
         self.keyRoutes = keyRoutes
         self.gate = gate
@@ -110,10 +110,9 @@ private struct HTTPConnections: ServerChildChannel {
                 .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 256, maximum: 65_536))
             try ConnectionMeter.install(on: channel, metrics)
             let connection = try gate.accept(channel, on: .http)
-            try pipeline.addHandlers(RequestDecoder.handlers(for: connection, logger: logger))
-            // Behind Hummingbird's own handler, which must see every request to time out and to stop connections.
-            try pipeline.addHandler(keyRoutes(connection, channel.eventLoop))
-            if let etcd { try pipeline.addHandler(GatewayHandler(etcd, connection: connection, isLast: false)) }
+            let keys = keyRoutes(connection, channel.eventLoop)
+            try pipeline.addHandlers(
+                RequestDecoder.handlers(for: connection, gate: gate, keys: keys, etcd: etcd, logger: logger))
             return try HTTP1Channel.Value(
                 wrappingChannelSynchronously: channel, configuration: .init(isOutboundHalfClosureEnabled: true))
         }

@@ -1,6 +1,7 @@
 // NIO's decoder expects another protocol after a request with `Upgrade`, and after CONNECT: it stops parsing and keeps
 // all further input. This server never changes the protocol (RFC 9110 §7.8), so a new decoder goes on in its place.
 // The new decoder must begin exactly between two requests, and unparsed input must never grow without a limit.
+import EtcdFrontEnd
 import FrontEndKit
 import HummingbirdCore
 import Logging
@@ -40,13 +41,18 @@ struct RequestDecoder: ByteToMessageDecoder {
 
     private init(before connection: HTTPConnectionHandler) { self.connection = connection }
 
-    /// The handlers between the bytes of a connection and its routes.
-    static func handlers(for accepted: AcceptedConnection, logger: Logger) -> [any ChannelHandler] {
-        let connection = HTTPConnectionHandler(connection: accepted)
+    /// The handlers between the bytes of a connection and Hummingbird's task.
+    static func handlers(
+        for accepted: AcceptedConnection, gate: ConnectionGate, keys: DirectKeyRoutes?, etcd: EtcdService?,
+        logger: Logger
+    ) -> [any ChannelHandler] {
+        let connection = HTTPConnectionHandler(connection: accepted, gate: gate)
         return [
             WriteCoalescer(), HTTPResponseEncoder(), ByteToMessageHandler(RequestDecoder(before: connection)),
             connection, HTTP1ToHTTPServerCodec(secure: false),
             HTTPConnectionStateHandler(idleTimeout: .seconds(HTTPServer.idleSecondsMax), logger: logger),
+            // Behind Hummingbird's own handler, which must see every request to time out and to stop connections.
+            RouteDispatcher(connection.flow, keys: keys, gateway: etcd.map { GatewayRoutes($0, connection: accepted) }),
         ]
     }
 

@@ -19,8 +19,8 @@ package struct SharedPortHTTP: SharedPortProtocol {
 
     package func serve(_ connection: AcceptedConnection, on channel: any Channel, executor: EventLoopExecutor) throws {
         try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
-        let pipeline = channel.pipeline.syncOperations
-        try pipeline.addHandlers(RequestDecoder.handlers(for: connection, logger: logger))
-        try pipeline.addHandler(GatewayHandler(etcd, connection: connection, isLast: true))
+        try channel.pipeline.syncOperations.addHandlers(
+            RequestDecoder.handlers(
+                for: connection, gate: etcd.authenticator.connections, keys: nil, etcd: etcd, logger: logger))
     }
 }

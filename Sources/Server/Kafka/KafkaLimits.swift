@@ -1,4 +1,5 @@
 // The bounds of Kafka connections. Those that all listeners share are in `ConnectionLimits`.
+import FrontEndKit
 import NIOCore
 import ServerConfig
 
@@ -12,12 +13,12 @@ enum KafkaLimits {
     /// Requests of one connection without an answer, and their bytes. Beyond either, the node stops reading.
     static let pipelinedRequestsMax: Int = 1024
     static let pipelinedBytesMax: Int = 32 * 1024 * 1024
-    /// Bytes of unanswered requests and unsent answers of all connections. The largest request always fits.
+    /// Bytes of unanswered requests of all connections. The largest request always fits.
     static let nodeBytesMax: Int = max(
         128 << 20, min(512 << 20, Int(clamping: ResourceLimits.own.memoryLimitBytes ?? .max) / 4))
     /// A connection that holds less is not counted against ``nodeBytesMax``, which saves a lock for each request.
     static let uncountedBytesMax: Int = 16 * 1024
-    /// What a Fetch may return however little of ``nodeBytesMax`` is left.
+    /// What a Fetch may return however little of the node's ``OutputBudget`` is left.
     static let fetchBytesMin: Int = 64 * 1024
     /// Topics that one Metadata request creates. The client asks again for the others.
     static let createdTopicsMax: Int = 16
@@ -27,11 +28,7 @@ enum KafkaLimits {
     static let creationWaitMax: Duration = .seconds(15)
     /// The length of an error message.
     static let messageBytesMax: Int = 2048
-    /// How long a connection may be silent. It is Kafka's default, which clients expect.
-    static let idleTimeMax: TimeAmount = .minutes(10)
-    /// How long a client may take to read the last answers, and then to close its side.
-    static let closingTimeMax: TimeAmount = .seconds(15)
-    static let lingerTimeMax: TimeAmount = .seconds(1)
-    /// The interval at which a connection looks at its time limits.
-    static let watchPeriod: TimeAmount = .seconds(10)
+    /// The idle time is Kafka's default, which clients expect.
+    static let timeouts: ConnectionFlow.Timeouts = ConnectionFlow.Timeouts(
+        closing: .seconds(15), silence: .seconds(1), linger: .seconds(1), idle: .minutes(10))
 }

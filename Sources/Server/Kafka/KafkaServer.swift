@@ -59,7 +59,7 @@ package final class KafkaServer: SharedPortProtocol {
     let entries: [Int16: Entry]
     /// Counts requests that end their connection before a handler sees them.
     let refused: OperationMetrics
-    /// Bytes of unanswered requests and of unsent answers.
+    /// Bytes of unanswered requests.
     let budget: SharedBudget
     private let budgetBytes: Int
     /// The Fetch requests that run or wait.
@@ -107,9 +107,9 @@ package final class KafkaServer: SharedPortProtocol {
     /// Whether half of the budget is used. Connections then hold one request at a time, so that none has to be closed.
     var isShortOfMemory: Bool { budget.available < budgetBytes / 2 }
 
-    /// One Fetch's share of what is left of the budget.
+    /// One Fetch's share of what is left of the budget for unsent bytes.
     var fetchBytesMax: Int {
-        let share: Int = budget.available / max(fetches.load(ordering: .relaxed), 1)
+        let share: Int = authenticator.connections.output.availableBytes / max(fetches.load(ordering: .relaxed), 1)
         return min(max(share, KafkaLimits.fetchBytesMin), BrokerLimits.fetchBytesMax)
     }
 }

@@ -1,45 +1,25 @@
-// The answers of one RESP connection, which leave in the order of the requests whatever the order of their arrival.
+// Encodes the answers of one RESP connection as they become due, and bounds what its requests hold.
 import FrontEndKit
 import KeyValue
 import NIOCore
 
 /// Orders and encodes answers.
 struct RESPAnswers {
-    private struct Slot {
-        /// Nil while the store works on it.
-        var reply: RESPReply?
-        /// The size of the request's key and value.
-        var bytes = 0
+    /// How the store's answer becomes a reply.
+    private struct Expected {
         /// Answered with the number that the write gave, not with +OK.
-        var isNumber = false
-        var plan: PlanInFlight?
-    }
-
-    /// What is needed of a plan while the store works on it.
-    private final class PlanInFlight {
-        let reply: (RESPPlan.Outcome) -> RESPReply
-        let isBarrier: Bool
-        let isWriteWithValues: Bool
-
-        init(_ plan: RESPPlan, isWriteWithValues: Bool) {
-            reply = plan.reply
-            isBarrier = plan.isBarrier
-            self.isWriteWithValues = isWriteWithValues
-        }
+        var isNumber: Bool = false
+        var isBarrier: Bool = false
+        var isWriteWithValues: Bool = false
+        /// That of a plan.
+        var reply: ((RESPPlan.Outcome) -> RESPReply)?
     }
 
     /// The protocol's version. Change it only while ``count`` is 0.
     var version = 2
-    /// From the oldest request whose answer is not encoded.
-    private var slots = CircularBuffer<Slot>()
-    /// The tag of the first slot.
-    private(set) var oldest: UInt64 = 0
+    private var queue: AnswerQueue<Expected, RESPReply> = AnswerQueue()
     private var output = ByteBuffer()
-    private var heldBytes = 0
-    /// Requests that are with the store, and their size.
-    private(set) var inFlight = 0
-    private var bytesInFlight = 0
-    /// Those of them that write and return values.
+    /// The requests in flight that write and return values.
     private(set) var writesWithValues: Int = 0
     /// A barrier is in flight; no further request may start.
     private var isBlocked: Bool = false
@@ -49,90 +29,80 @@ struct RESPAnswers {
     private(set) var isOver = false
 
     /// The requests whose answers are not encoded yet.
-    var count: Int { slots.count }
+    var count: Int { queue.count }
+    /// Those of them that are with the store.
+    var inFlight: Int { queue.openCount }
+    /// The tag of the oldest of them, or else of the next request.
+    var oldest: UInt64 { queue.oldest }
+    var hasOutput: Bool { output.readableBytes > 0 }
 
     var allowsRequest: Bool {
-        !hasLast && !isBlocked && slots.count < RESPLimits.pipelinedRequestsMax
-            && bytesInFlight < RESPLimits.pipelinedBytesMax && heldBytes < RESPLimits.heldReplyBytesMax
+        !hasLast && !isBlocked && queue.count < RESPLimits.pipelinedRequestsMax
+            && queue.openBytes < RESPLimits.pipelinedBytesMax && queue.heldBytes < RESPLimits.heldReplyBytesMax
             && output.readableBytes < RESPLimits.outputBytesMax
     }
 
     /// The oldest request must not wait for the answers that wait for it.
     func hasRoom(for tag: UInt64) -> Bool {
-        output.readableBytes < RESPLimits.outputBytesMax && (tag == oldest || heldBytes < RESPLimits.heldReplyBytesMax)
+        output.readableBytes < RESPLimits.outputBytesMax
+            && (tag == oldest || queue.heldBytes < RESPLimits.heldReplyBytesMax)
     }
 
     /// Reserves the place of the store's answer, and returns its tag.
     mutating func expect(bytes: Int, isNumber: Bool = false) -> UInt64 {
-        inFlight += 1
-        bytesInFlight += bytes
-        slots.append(Slot(bytes: bytes, isNumber: isNumber))
-        return oldest + UInt64(slots.count - 1)
+        queue.expect(Expected(isNumber: isNumber), bytes: bytes)
     }
 
     /// Reserves the place of a plan's answer, and returns its tag.
     mutating func expect(_ plan: RESPPlan, bytes: Int, isWriteWithValues: Bool) -> UInt64 {
-        let tag: UInt64 = expect(bytes: bytes)
-        slots[offset: slots.count - 1].plan = PlanInFlight(plan, isWriteWithValues: isWriteWithValues)
         isBlocked = plan.isBarrier
         if isWriteWithValues { writesWithValues += 1 }
-        return tag
+        return queue.expect(
+            Expected(isBarrier: plan.isBarrier, isWriteWithValues: isWriteWithValues, reply: plan.reply), bytes: bytes)
     }
 
     /// Adds an answer that needs no store.
-    mutating func append(_ reply: RESPReply) { put(reply, at: Int(expect(bytes: 0) - oldest)) }
+    mutating func append(_ reply: RESPReply) { put(reply, for: queue.next) }
 
-    /// Returns the bytes to count as sent.
+    /// Returns the bytes to count as sent. While ``count`` is 0, a read may be answered without a place.
     mutating func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
-        let place = Int(tag - oldest)
+        var expected: Expected?
+        if case .value = answer {} else if tag != queue.next { expected = queue.openRequest(tag) }
+        if expected?.isBarrier == true { isBlocked = false }
+        if expected?.isWriteWithValues == true { writesWithValues -= 1 }
         switch answer {
-        case .value(let value?) where place == 0 && !isOver:
+        case .value(let value?) where tag == oldest && !isOver:
             // The usual read: the value is copied once.
             RESPReply.writeBulk(value, to: &output)
-            inFlight -= 1
-            bytesInFlight -= slots.removeFirst().bytes
-            oldest += 1
-            encodeFinished()
-        case .value(let value): put(value.map { .bulk(Array($0)) } ?? .null, at: place)
+            skipOldest()
+        case .value(let value): put(value.map { .bulk(Array($0)) } ?? .null, for: tag)
         case .number(let number):
-            put(slots[offset: place].isNumber ? .integer(Int(truncatingIfNeeded: number)) : .ok, at: place)
-        case .failed(let error, let id): put(RESPReply(failure: error, request: id), at: place)
-        case .refused(let refusal, _): put(RESPReply(refusal), at: place)
+            put(expected?.isNumber == true ? .integer(Int(truncatingIfNeeded: number)) : .ok, for: tag)
+        case .failed(let error, let id): put(RESPReply(failure: error, request: id), for: tag)
+        case .refused(let refusal, _): put(RESPReply(refusal), for: tag)
         case .keyspace(let answer):
-            let reply: RESPReply = RESPReply(answer, by: slots[offset: place].plan?.reply ?? RESPPlan.replyToPut)
-            put(reply, at: place)
+            let reply = RESPReply(answer, by: expected?.reply ?? RESPPlan.replyToPut)
+            put(reply, for: tag)
             return reply.valueBytes
         }
         return if case .value(let value?) = answer { value.count } else { 0 }
     }
 
-    private mutating func put(_ reply: RESPReply, at place: Int) {
-        inFlight -= 1
-        bytesInFlight -= slots[offset: place].bytes
-        if let plan = slots[offset: place].plan.take() {
-            if plan.isBarrier { isBlocked = false }
-            if plan.isWriteWithValues { writesWithValues -= 1 }
-        }
+    private mutating func put(_ reply: RESPReply, for tag: UInt64) {
         hasLast = hasLast || reply.endsConnection
-        if place == 0, !isOver {
+        if tag == oldest, !isOver {
             encode(reply)
-            encodeFinished()
-        } else {
-            heldBytes += reply.size
-            slots[offset: place].reply = reply
+            return skipOldest()
         }
+        queue.hold(reply, bytes: reply.size, for: tag == queue.next ? expect(bytes: 0) : tag)
     }
 
-    private mutating func encodeFinished() {
-        while !isOver, let reply = slots.first?.reply {
-            heldBytes -= reply.size
-            encode(reply)
-        }
+    private mutating func skipOldest() {
+        queue.skipOldest()
+        while !isOver, let reply = queue.popDue() { encode(reply) }
     }
 
     private mutating func encode(_ reply: RESPReply) {
-        slots.removeFirst()
-        oldest += 1
         reply.write(to: &output, version: version)
         isOver = reply.endsConnection
     }

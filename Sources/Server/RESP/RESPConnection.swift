@@ -11,17 +11,9 @@ import KeyValue
 import NIOCore
 
 /// The channel handler of one connection.
-final class RESPConnection: ChannelDuplexHandler {
+final class RESPConnection: StreamHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
-    typealias OutboundOut = ByteBuffer
-
-    private enum Stage {
-        case open
-        /// The last answer is written; further input is discarded.
-        case ending
-        case closed
-    }
 
     /// The kind of the requests in flight. Reads and writes are never in flight together.
     private enum Phase {
@@ -34,24 +26,13 @@ final class RESPConnection: ChannelDuplexHandler {
     private let cursors: RESPCursors
     private let operations: RESPOperations
     let writeOrder: WriteOrder? = WriteOrder()
+    let flow: ConnectionFlow
 
-    private var context: ChannelHandlerContext?
-    /// This connection, for timers to carry; nil once closed, which breaks the cycle.
-    private var handle: NIOLoopBound<RESPConnection>?
-    private var stage = Stage.open
-    private var isInputClosed = false
-    /// The socket has accepted all output, so closing it discards nothing.
-    private var isLastAnswerSent = false
-    private var isDraining = false
+    /// The store has given answers that are not written yet.
     private var isTouched = false
-    private var isWritable = true
     /// Reads wait in the request layer until their answers have room.
     private var lacksRoom = false
-    /// The channel asked for a read while requests had to wait.
-    private var isReadWanted = false
     private var isStalled = false
-    private var isProceeding = false
-    private var isProceedWanted = false
 
     private var parser = RESPParser()
     private let transaction: RESPTransaction = RESPTransaction()
@@ -63,17 +44,15 @@ final class RESPConnection: ChannelDuplexHandler {
     private var answers = RESPAnswers()
     private var phase = Phase.reading
 
-    private var watchdog: RepeatedTask?
-    private var unfinished = UnfinishedRequest()
     /// The start time of the current batch of requests, on the monotonic clock.
     private var now: UInt64 = 0
-    private var deadline: Scheduled<Void>?
 
     /// - Parameter id: the connection's number, see ``RESPClient/id``.
     init(
         requests: KeyRequests, information: RESPInformation, cursors: RESPCursors, id: UInt64,
         operations: RESPOperations, authenticator: Authenticator
     ) {
+        flow = ConnectionFlow(RESPLimits.timeouts, gate: authenticator.connections)
         access = RESPAccess(authenticator)
         self.operations = operations
         client = RESPClient(id: id)
@@ -83,138 +62,50 @@ final class RESPConnection: ChannelDuplexHandler {
     }
 }
 
-// MARK: - Channel events
+// MARK: - The flow
 
 extension RESPConnection {
-    func handlerAdded(context: ChannelHandlerContext) {
-        self.context = context
-        let handle = NIOLoopBound(self, eventLoop: context.eventLoop)
-        self.handle = handle
-        let period = TimeAmount.milliseconds(RESPLimits.answerMillisecondsMax)
-        watchdog = context.eventLoop.scheduleRepeatedTask(initialDelay: period, delay: period) { _ in
-            handle.value.checkProgress()
-        }
-    }
+    func receive(_ bytes: ByteBuffer) { parser.append(bytes) }
 
-    func handlerRemoved(context: ChannelHandlerContext) {
-        release()
-    }
+    var takesInput: Bool { !isStalled }
+    var isAnswered: Bool { answers.count == 0 && !answers.hasOutput }
 
-    func channelInactive(context: ChannelHandlerContext) {
-        release()
-        context.fireChannelInactive()
-    }
+    var nextRequest: (number: UInt64, isUnfinished: Bool) { (answers.oldest, !isStalled && parser.bufferedBytes > 0) }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard stage == .open else { return }
-        parser.append(unwrapInboundIn(data))
-    }
-
-    func channelReadComplete(context: ChannelHandlerContext) {
-        proceed()
-        context.fireChannelReadComplete()
-    }
-
-    func channelWritabilityChanged(context: ChannelHandlerContext) {
-        isWritable = context.channel.isWritable
-        proceed()
-        context.fireChannelWritabilityChanged()
-    }
-
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        switch event {
-        case ChannelEvent.inputClosed:
-            isInputClosed = true
-            if stage == .open { proceed() } else if isLastAnswerSent { context.close(promise: nil) }
-        case is ConnectionDrain:
-            isDraining = true
-            proceed()
-        default:
-            context.fireUserInboundEventTriggered(event)
-        }
-    }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // The socket is broken; there is nobody to tell.
-        context.close(promise: nil)
-    }
-
-    /// Applies backpressure: delays the channel's reads while requests wait.
-    func read(context: ChannelHandlerContext) {
-        if isStalled, stage == .open { isReadWanted = true } else { context.read() }
-    }
-
-    private func release() {
-        stage = .closed
-        watchdog?.cancel()
-        deadline?.cancel()
-        watchdog = nil
-        deadline = nil
-        handle = nil
-        context = nil
-        dropRequests()
-    }
-
-    private func dropRequests() {
-        answers = RESPAnswers()
-        held = nil
+    func flowChanged(to stage: ConnectionFlow.Stage) {
+        guard stage == .flushing || stage == .closed else { return }
+        if stage == .flushing { flow.write(NIOAny(ByteBuffer()), bytes: 0, isAwaited: true) }
+        (answers, held, parser) = (RESPAnswers(), nil, RESPParser())
         transaction.reset()
-        if lacksRoom { requests.resume(self) }
+        if exchange(&lacksRoom, with: false) { requests.resume(self) }
     }
 
-    /// Disconnects a client that sends too slowly.
-    private func checkProgress() {
-        let awaited = answers.count == 0 && !isStalled && parser.bufferedBytes > 0 ? answers.oldest : nil
-        if let context, unfinished.isOverdue(awaited, now: context.eventLoop.now) { context.close(promise: nil) }
+    func advance() {
+        while flow.takesAnswers, let channel = flow.context?.channel {
+            if lacksRoom, flow.isWritable {
+                lacksRoom = false
+                requests.resume(self)
+            }
+            isStalled = !startRequests(channel)
+            guard writeAnswers(), isStalled || lacksRoom else { break }
+        }
+        if flow.isInputClosed, !isStalled, isAnswered { flow.end() }
     }
 }
 
 // MARK: - Requests
 
 extension RESPConnection {
-    /// Makes as much progress as possible. Writing and flushing may re-enter this handler. Such a call is deferred
-    /// until the current step ends, so that each step sees a consistent state.
-    private func proceed() {
-        isProceedWanted = true
-        guard !isProceeding else { return }
-        isProceeding = true
-        while isProceedWanted {
-            isProceedWanted = false
-            step()
-        }
-        isProceeding = false
-    }
-
-    /// Starts requests, writes finished answers, and resumes reading if there is room.
-    private func step() {
-        guard stage == .open, let context else { return }
-        while true {
-            if lacksRoom, isWritable {
-                lacksRoom = false
-                requests.resume(self)
-            }
-            isStalled = !startRequests(context)
-            guard writeAnswers(context), stage == .open, isStalled || lacksRoom else { break }
-        }
-        guard stage == .open else { return }
-        if answers.count == 0, isDraining || (isInputClosed && !isStalled) {
-            end(context)
-        } else if !isStalled, isReadWanted {
-            isReadWanted = false
-            context.read()
-        }
-    }
-
     /// Returns true if all buffered requests were started and more may start now.
-    private func startRequests(_ context: ChannelHandlerContext) -> Bool {
+    private func startRequests(_ channel: any Channel) -> Bool {
         now = MonotonicClock.now()
-        access.tryCertificate(of: context.channel)
-        while stage == .open, !isDraining, !access.isWaiting {
-            guard isWritable, answers.allowsRequest else { return false }
+        access.tryCertificate(of: channel)
+        while flow.stage == .open, !access.isWaiting {
+            guard flow.isWritable, answers.allowsRequest else { return false }
             if held == nil {
                 do {
                     guard try parser.parse() else { return true }
-                    held = access.screen(RESPRequest(parser), bytes: parser.argumentBytes, on: context.channel)
+                    held = access.screen(RESPRequest(parser), bytes: parser.argumentBytes, on: channel)
                 } catch {
                     reply(.fatal("ERR Protocol error: \(error.sentence)"))
                     return false
@@ -223,7 +114,7 @@ extension RESPConnection {
             guard let request = held, start(request) else { return false }
             held = nil
             // The outcome of a sign-in runs in its place.
-            if !access.isWaiting { parser.consume() }
+            if !access.isWaiting, flow.stage == .open { parser.consume() }
         }
         return false
     }
@@ -240,7 +131,7 @@ extension RESPConnection {
         case .plan(let plan): return run(plan)
         case .scan(let scan): return runOrQueue(scan.plan(cursors))
         case .info(let sections):
-            let port: Int = context?.channel.localAddress?.port ?? 0
+            let port: Int = flow.context?.channel.localAddress?.port ?? 0
             return runOrQueue(information.plan(sections: sections, port: port), replyBytes: RESPLimits.reportBytes)
         case .transaction(let control):
             let plan: RESPPlan = transaction.perform(control)
@@ -254,9 +145,7 @@ extension RESPConnection {
             answers.version = 2
             client.rename(to: [])
             reply(.status("RESET"))
-        case .crossProtocol:
-            stage = .ending
-            context?.close(promise: nil)
+        case .crossProtocol: flow.cut()
         case .hello(let wanted):
             // Answers of earlier requests are still to be written in the old version.
             guard answers.count == 0 else { return false }
@@ -265,7 +154,7 @@ extension RESPConnection {
             reply(.greeting(version: answers.version, id: client.id))
         case .signIn(let credentials, let hello): signIn(credentials, hello)
         case .client(let request):
-            let plan: RESPPlan = client.plan(request, version: answers.version, channel: context?.channel)
+            let plan: RESPPlan = client.plan(request, version: answers.version, channel: flow.context?.channel)
             return runOrQueue(plan, replyBytes: RESPLimits.reportBytes)
         case .get:
             guard enter(.reading) else { return false }
@@ -308,12 +197,13 @@ extension RESPConnection {
 
     /// Starts authentication. Later commands are not parsed until its outcome is queued.
     private func signIn(_ credentials: Credentials, _ hello: RESPHello?) {
-        guard let handle, let channel = context?.channel else { return }
+        guard let channel = flow.context?.channel else { return }
+        let handle = NIOLoopBound(self, eventLoop: channel.eventLoop)
         access.beginSignIn(credentials, on: channel) { result in
             let connection = handle.value
-            guard connection.stage == .open else { return }
+            guard connection.flow.stage == .open else { return }
             connection.held = connection.access.endSignIn(result, hello)
-            connection.proceed()
+            connection.flow.proceed()
         }
     }
 
@@ -350,68 +240,30 @@ extension RESPConnection {
 
 extension RESPConnection: KeyClient {
     func room(for tag: UInt64) -> AnswerRoom {
-        guard stage == .open else { return .gone }
-        if isWritable, answers.hasRoom(for: tag) { return .free }
+        guard flow.takesAnswers else { return .gone }
+        if flow.isWritable, answers.hasRoom(for: tag) { return .free }
         lacksRoom = true
         return .full
     }
 
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
-        guard stage == .open else { return 0 }
+        guard flow.takesAnswers else { return 0 }
         isTouched = true
         return answers.accept(answer, to: tag)
     }
 
     func sendAnswers() {
-        if isTouched { proceed() }
+        if isTouched { flow.proceed() }
     }
 
     /// Sends the answers that are due, and returns whether there were any. Ends the connection after a final answer.
-    private func writeAnswers(_ context: ChannelHandlerContext) -> Bool {
+    private func writeAnswers() -> Bool {
         isTouched = false
-        guard stage == .open, let output = answers.drainOutput() else { return false }
-        context.write(wrapOutboundOut(output), promise: nil)
-        if answers.isOver { end(context) } else { context.flush() }
+        guard flow.takesAnswers, let output = answers.drainOutput() else { return false }
+        flow.write(NIOAny(output), bytes: output.readableBytes)
+        if answers.isOver { flow.end() } else { flow.flush() }
         answers.reuse(consume output)
         return true
-    }
-
-    /// Flushes, closes the sending side, and waits briefly for the client to close. Closing a socket with unread input
-    /// would reset it, which can discard answers in transit.
-    private func end(_ context: ChannelHandlerContext) {
-        guard stage == .open, let handle else { return }
-        stage = .ending
-        dropRequests()
-        parser = RESPParser()
-        closeWithin(RESPLimits.answerMillisecondsMax, handle: handle)
-        let flushed = context.eventLoop.makePromise(of: Void.self)
-        context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: flushed)
-        flushed.futureResult.whenComplete { _ in
-            let connection = handle.value
-            guard let context = connection.context else { return }
-            connection.isLastAnswerSent = true
-            if connection.isInputClosed {
-                context.close(promise: nil)
-            } else {
-                context.close(mode: .output, promise: nil)
-                connection.closeWithin(
-                    connection.isDraining
-                        ? RESPLimits.shutdownLingerMillisecondsMax : RESPLimits.lingerMillisecondsMax,
-                    handle: handle)
-            }
-        }
-        // Keep reading, to notice when the client closes.
-        if isReadWanted {
-            isReadWanted = false
-            context.read()
-        }
-    }
-
-    private func closeWithin(_ milliseconds: Int64, handle: NIOLoopBound<RESPConnection>) {
-        deadline?.cancel()
-        deadline = handle.eventLoop.scheduleTask(in: .milliseconds(milliseconds)) {
-            handle.value.context?.close(promise: nil)
-        }
     }
 }
 

@@ -1,5 +1,7 @@
 // The bounds of the RESP front end. Those that all listeners share are in `ConnectionLimits`.
+import FrontEndKit
 import KeyValue
+import NIOCore
 
 /// Limits of one RESP connection and of the listener.
 enum RESPLimits {
@@ -50,11 +52,9 @@ enum RESPLimits {
     static let connectionsMax = 10_000
     /// An output buffer that grew beyond this is given back when it's empty.
     static let idleBufferBytesMax = 16 * 1024
-    /// After the last answer the server waits this long for the client to close first, because a reset could discard
-    /// answers.
-    static let lingerMillisecondsMax: Int64 = 1000
-    /// The same while the server shuts down.
-    static let shutdownLingerMillisecondsMax: Int64 = 100
+    static let timeouts: ConnectionFlow.Timeouts = ConnectionFlow.Timeouts(
+        closing: .milliseconds(answerMillisecondsMax), silence: .seconds(1), linger: .seconds(1),
+        lingerAtStop: .milliseconds(100))
     /// How long a request waits for the store. Also how long a client may take to read the last answers.
     static let answerMillisecondsMax: Int64 = 15_000
     /// Bytes of answers that are collected into one write.

@@ -214,7 +214,7 @@ import Testing
             wire.store.write(["a"], valueBytes: 6000)
             text += wire.send()
         }
-        #expect(text.utf8.count < GatewayHandler.unsentBytesMax + 9000)
+        #expect(text.utf8.count < RouteDispatcher.unsentBytesMax + 9000)
         wire.socket.isRead = true
         text += wire.send()
         let revisions = text.components(separatedBy: #""mod_revision":""#).dropFirst()
@@ -226,7 +226,7 @@ import Testing
         defer { wire.finish() }
         wire.socket.isRead = false
         #expect(statuses(wire.send(String(repeating: get("/version"), count: 1000))).count < 400)
-        wire.channel.embeddedEventLoop.advanceTime(by: HTTPConnectionHandler.flushTimeMax)
+        wire.channel.embeddedEventLoop.advanceTime(by: ConnectionFlow.unreadTimeMax)
         #expect(!wire.channel.isActive)
     }
 
@@ -253,13 +253,13 @@ import Testing
         defer { wire.finish() }
         wire.send(post("/v3/watch", Self.watch))
         wire.socket.isRead = false
-        wire.store.write(["a"], valueBytes: GatewayHandler.unsentBytesMax)
+        wire.store.write(["a"], valueBytes: RouteDispatcher.unsentBytesMax)
         wire.send()
         weak var share: Share?
         do {
             let made = Share()
             share = made
-            try wire.channel.pipeline.syncOperations.handler(type: GatewayHandler.self).keep(made)
+            try wire.channel.pipeline.syncOperations.handler(type: RouteDispatcher.self).gateway?.keep(made)
         }
         #expect(share != nil)
         wire.socket.isRead = true

@@ -110,21 +110,18 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
         }
         let pipeline: ChannelPipeline.SynchronousOperations = channel.pipeline.syncOperations
         let connection: HTTPConnectionHandler = try pipeline.handler(type: HTTPConnectionHandler.self)
-        guard !connection.isQuiescing else { throw Self.stopping }
+        guard !connection.flow.isStopping else { throw Self.stopping }
         let handlers: [any RemovableChannelHandler] = try [
             pipeline.handler(type: HTTPResponseEncoder.self),
             pipeline.handler(type: ByteToMessageHandler<RequestDecoder>.self), connection,
             pipeline.handler(type: HTTP1ToHTTPServerCodec.self),
-            pipeline.handler(type: HTTPConnectionStateHandler.self), pipeline.handler(type: KeyRouteHandler.self),
+            pipeline.handler(type: HTTPConnectionStateHandler.self), pipeline.handler(type: RouteDispatcher.self),
             pipeline.handler(type: WriteCoalescer.self),
         ]
         // This frees all receive buffers but the first.
         try channel.syncOptions?.setOption(.maxMessagesPerRead, value: 1)
         try pipeline.addHandler(self, position: .before(handlers[0]))
         for handler in handlers { pipeline.removeHandler(handler, promise: nil) }
-        if let gateway = try? pipeline.handler(type: GatewayHandler.self) {
-            pipeline.removeHandler(gateway, promise: nil)
-        }
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
@@ -248,7 +245,7 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
         let bytes: ByteBuffer = events.readableBytes > 0 ? events : text.position(named: "progress")
         isSending = true
         context.writeAndFlush(wrapOutboundOut(.byteBuffer(bytes))).assumeIsolated().whenComplete { self.didSend($0) }
-        if isSending, !isEnded { close(after: HTTPConnectionHandler.flushTimeMax) }
+        if isSending, !isEnded { close(after: ConnectionFlow.unreadTimeMax) }
     }
 
     private func didSend(_ result: Result<Void, any Error>) {
@@ -264,7 +261,7 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
     /// Many streams may end for one reason, so the last event waits for its turn too.
     func end(_ problem: HTTPProblem) {
         output?.inTurn { [self] in
-            if !isEnded { endNow(problem, within: HTTPConnectionHandler.flushTimeMax) }
+            if !isEnded { endNow(problem, within: ConnectionFlow.unreadTimeMax) }
         }
     }
 

@@ -1,5 +1,6 @@
 // The answers of one connection. Handlers finish on any thread and in any order; a client gets its answers in the order
 // of its requests. Answers that finish together wake the event loop once, and leave in one write.
+import FrontEndKit
 import NIOCore
 import Synchronization
 
@@ -41,55 +42,19 @@ struct KafkaAnswerSlot: Sendable {
     func fill(_ make: @escaping @Sendable () throws -> KafkaAnswer) { mailbox.post((number, make)) }
 }
 
-/// The requests that have started and whose answers are not written yet, oldest first.
-struct KafkaAnswers {
-    /// A request with its handler's context, if it has a handler.
-    struct Request {
-        let bytes: Int
-        var isPipelined: Bool = false
-        var handling: (context: KafkaContext, entry: KafkaServer.Entry)?
-    }
+/// A request that has started, with its handler's context if it has a handler.
+struct StartedRequest {
+    var isPipelined: Bool = false
+    var handling: (context: KafkaContext, entry: KafkaServer.Entry)?
+}
 
-    private var queue: CircularBuffer<(request: Request, answer: KafkaAnswer?)> = CircularBuffer()
-    private(set) var requestBytes: Int = 0
-    /// The number of the next request.
-    private(set) var next: UInt64 = 0
-    /// The bytes of answers that wait for an earlier one.
-    private(set) var heldBytes: Int = 0
-
-    var isEmpty: Bool { queue.isEmpty }
-
+extension AnswerQueue<StartedRequest, KafkaAnswer> {
     /// The request that runs alone, if there is one.
-    var exclusive: KafkaContext? { queue.first.flatMap { $0.request.isPipelined ? nil : $0.request.handling?.context } }
+    var exclusive: KafkaContext? { first.flatMap { $0.isPipelined ? nil : $0.handling?.context } }
 
     func allowsRequest(isPipelined: Bool) -> Bool {
-        guard let oldest: Request = queue.first?.request else { return true }
-        return isPipelined && oldest.isPipelined && queue.count < KafkaLimits.pipelinedRequestsMax
-            && requestBytes + heldBytes < KafkaLimits.pipelinedBytesMax
-    }
-
-    /// Reserves the place of a request's answer, and returns its number.
-    mutating func expect(_ request: Request) -> UInt64 {
-        queue.append((request, nil))
-        requestBytes += request.bytes
-        next += 1
-        return next - 1
-    }
-
-    /// Returns the request; nil if it has an answer already.
-    mutating func accept(_ answer: KafkaAnswer, to number: UInt64) -> Request? {
-        let place: Int = queue.count - Int(next - number)
-        guard place >= 0, queue[offset: place].answer == nil else { return nil }
-        queue[offset: place].answer = answer
-        heldBytes += answer.frame?.readableBytes ?? 0
-        return queue[offset: place].request
-    }
-
-    /// Removes the oldest request if it has its answer.
-    mutating func popDue() -> KafkaAnswer? {
-        guard let answer: KafkaAnswer = queue.first?.answer else { return nil }
-        requestBytes -= queue.removeFirst().request.bytes
-        heldBytes -= answer.frame?.readableBytes ?? 0
-        return answer
+        guard let first else { return true }
+        return isPipelined && first.isPipelined && count < KafkaLimits.pipelinedRequestsMax
+            && openBytes + heldBytes < KafkaLimits.pipelinedBytesMax
     }
 }

@@ -13,19 +13,9 @@ import ServerConfig
 import Synchronization
 
 /// The channel handler of one connection.
-final class KafkaConnection: ChannelDuplexHandler {
+final class KafkaConnection: StreamHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
-    typealias OutboundOut = ByteBuffer
-
-    private enum Stage {
-        case open
-        /// No more requests start; those that have started are still answered.
-        case finishing
-        /// The last answer is written.
-        case ending
-        case closed
-    }
 
     /// Whether the next request may start, as far as the users' lease and the rates go.
     private enum Clearance {
@@ -41,147 +31,62 @@ final class KafkaConnection: ChannelDuplexHandler {
     private let session: KafkaSession
     private let server: KafkaServer
     private let executor: EventLoopExecutor
+    let flow: ConnectionFlow
 
-    private var context: ChannelHandlerContext?
     /// This connection, for timers and other threads to carry. Both are nil once closed, which breaks the cycle.
     private var handle: NIOLoopBound<KafkaConnection>?
     private var mailbox: KafkaMailbox?
-    private var stage: Stage = .open
     private var clearance: Clearance = .unasked
     private var throttle: KafkaThrottle = KafkaThrottle()
-    private var isInputClosed: Bool = false
     /// A request waits.
     private var isStalled: Bool = false
-    private var isReadWanted: Bool = false
-    private var isProceeding: Bool = false
-    private var isProceedWanted: Bool = false
 
     private var input: ByteBuffer = ByteBuffer()
-    private var answers: KafkaAnswers = KafkaAnswers()
-    /// Bytes that the socket has not accepted yet, and the number of writes that it has.
-    private var unsentBytes: Int = 0
-    private var sentWrites: UInt64 = 0
-    /// What the connection holds of the node's budget.
+    private var answers: AnswerQueue<StartedRequest, KafkaAnswer> = AnswerQueue()
+    /// What the connection holds of the node's budget for requests.
     private var budgetedBytes: Int = 0
-
-    private var watchdog: RepeatedTask?
-    private var deadline: Scheduled<Void>?
-    private var unfinished: UnfinishedRequest = UnfinishedRequest()
-    private var unread: UnfinishedRequest = UnfinishedRequest()
-    /// Since when no request has started or run.
-    private var idle: (next: UInt64, since: NIODeadline)?
 
     init(_ session: KafkaSession, executor: EventLoopExecutor) {
         self.session = session
         self.executor = executor
         server = session.server
+        flow = ConnectionFlow(KafkaLimits.timeouts, gate: server.authenticator.connections)
     }
 }
 
-// MARK: - Channel events
+// MARK: - The flow
 
 extension KafkaConnection {
-    func handlerAdded(context: ChannelHandlerContext) {
-        let handle: NIOLoopBound<KafkaConnection> = NIOLoopBound(self, eventLoop: context.eventLoop)
-        self.context = context
-        self.handle = handle
-        mailbox = KafkaMailbox { handle.eventLoop.execute { handle.value.collectAnswers() } }
-        let period: TimeAmount = KafkaLimits.watchPeriod
-        watchdog = context.eventLoop.scheduleRepeatedTask(initialDelay: period, delay: period) { _ in
-            handle.value.checkProgress()
-        }
-    }
-
-    func handlerRemoved(context: ChannelHandlerContext) { release() }
-
-    func channelInactive(context: ChannelHandlerContext) {
-        release()
-        context.fireChannelInactive()
-    }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard stage == .open else { return }
+    func receive(_ bytes: ByteBuffer) {
         if input.readableBytes == 0 {
-            input = unwrapInboundIn(data)
+            input = bytes
         } else {
             input.discardReadBytes()
-            input.writeImmutableBuffer(unwrapInboundIn(data))
+            input.writeImmutableBuffer(bytes)
         }
     }
 
-    func channelReadComplete(context: ChannelHandlerContext) {
-        proceed()
-        context.fireChannelReadComplete()
-    }
+    var takesInput: Bool { !isStalled || throttle.readsAhead(of: input) && !server.isShortOfMemory }
+    var isAnswered: Bool { answers.count == 0 }
 
-    func channelWritabilityChanged(context: ChannelHandlerContext) {
-        proceed()
-        context.fireChannelWritabilityChanged()
-    }
+    var nextRequest: (number: UInt64, isUnfinished: Bool) { (answers.next, !isStalled && input.readableBytes > 0) }
 
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        switch event {
-        case ChannelEvent.inputClosed:
-            isInputClosed = true
-            answers.exclusive?.end.reach()
-            if stage == .ending, unsentBytes == 0 { context.close(promise: nil) }
-        case is ConnectionDrain: finish()
-        default: return context.fireUserInboundEventTriggered(event)
+    func flowChanged(to stage: ConnectionFlow.Stage) {
+        if stage == .open, let loop = flow.context?.eventLoop {
+            let handle = NIOLoopBound(self, eventLoop: loop)
+            self.handle = handle
+            mailbox = KafkaMailbox { handle.eventLoop.execute { handle.value.collectAnswers() } }
+            return
         }
-        proceed()
-    }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
-
-    func read(context: ChannelHandlerContext) {
-        if mayRead { context.read() } else { isReadWanted = true }
-    }
-
-    private var mayRead: Bool { !isStalled || throttle.readsAhead(of: input) && !server.isShortOfMemory }
-
-    private func release() {
-        stage = .closed
-        watchdog.take()?.cancel()
-        deadline.take()?.cancel()
-        context = nil
-        handle = nil
-        input = ByteBuffer()
+        (isStalled, input) = (false, ByteBuffer())
         answers.exclusive?.end.reach()
-        if answers.isEmpty { mailbox = nil }
+        guard stage == .closed else { return }
+        handle = nil
+        if isAnswered { mailbox = nil }
         server.budget.release(exchange(&budgetedBytes, with: 0), of: session.connection)
     }
 
-    /// Closes the connection of a client that sends or reads too slowly, or that has been silent for long.
-    private func checkProgress() {
-        guard let context else { return }
-        let now: NIODeadline = context.eventLoop.now
-        let isQuiet: Bool = answers.isEmpty && unsentBytes == 0
-        if !isQuiet || idle?.next != answers.next { idle = isQuiet ? (answers.next, now) : nil }
-        if unread.isOverdue(unsentBytes > 0 ? sentWrites : nil, now: now) {
-            server.authenticator.connections.count(.slowReader)
-            context.close(promise: nil)
-        } else if unfinished.isOverdue(isQuiet && !isStalled && input.readableBytes > 0 ? answers.next : nil, now: now)
-        {
-            context.close(promise: nil)
-        } else if let idle, now - idle.since >= KafkaLimits.idleTimeMax {
-            context.close(promise: nil)
-        }
-    }
-}
-
-// MARK: - Requests
-
-extension KafkaConnection {
-    /// Makes as much progress as possible. A flush may re-enter this handler; such a call waits for the step's end.
-    private func proceed() {
-        isProceedWanted = true
-        guard !isProceeding else { return }
-        isProceeding = true
-        while exchange(&isProceedWanted, with: false) { step() }
-        isProceeding = false
-    }
-
-    private func step() {
+    func advance() {
         writeAnswers()
         do {
             isStalled = try startRequests()
@@ -189,17 +94,22 @@ extension KafkaConnection {
             server.refused.record(since: MonotonicClock.now(), .rejected)
             finish(because: (error as? AccessRefusal)?.sentence ?? "\(error)")
         }
-        if isInputClosed, !isStalled { finish() }
-        if stage == .finishing, answers.isEmpty { end() }
-        if mayRead, exchange(&isReadWanted, with: false) { context?.read() }
+        if flow.isInputClosed {
+            answers.exclusive?.end.reach()
+            if !isStalled { flow.finish() }
+        }
         settleBudget()
     }
+}
 
+// MARK: - Requests
+
+extension KafkaConnection {
     /// Starts the requests that have arrived. Returns whether one is left that must wait.
     private func startRequests() throws -> Bool {
-        while stage == .open, let channel: any Channel = context?.channel, let length: Int = try nextLength() {
+        while flow.stage == .open, let length: Int = try nextLength() {
             let hasRoom: Bool =
-                answers.allowsRequest(isPipelined: true) && (answers.isEmpty || !server.isShortOfMemory)
+                answers.allowsRequest(isPipelined: true) && (isAnswered || !server.isShortOfMemory)
             if length > KafkaLimits.strangerRequestBytesMax {
                 // The rest of a large request is read only when it can start, and only from a client that may send it.
                 guard hasRoom else { return true }
@@ -207,8 +117,8 @@ extension KafkaConnection {
             }
             let first: Int = input.readerIndex + KafkaFrame.lengthBytes
             guard let frame: ByteBuffer = input.getSlice(at: first, length: length) else { break }
-            guard hasRoom, channel.isWritable, try start(frame) else { return true }
-            guard stage == .open else { break }
+            guard hasRoom, flow.isWritable, try start(frame) else { return true }
+            guard flow.stage == .open else { break }
             input.moveReaderIndex(to: first + length)
             if input.readableBytes == 0 { input = ByteBuffer() }
         }
@@ -230,7 +140,8 @@ extension KafkaConnection {
         guard let mailbox else { return false }
         let bytes: Int = frame.readableBytes
         if session.exchange == .inBareFrame {
-            let slot: KafkaAnswerSlot = KafkaAnswerSlot(number: answers.expect(.init(bytes: bytes)), mailbox: mailbox)
+            let slot: KafkaAnswerSlot = KafkaAnswerSlot(
+                number: answers.expect(StartedRequest(), bytes: bytes), mailbox: mailbox)
             Task(executorPreference: executor) { [session, message = Array(buffer: frame)] in
                 let answer: KafkaAnswer = await SessionHandlers.authenticate(bare: message, session)
                 slot.fill { answer }
@@ -245,11 +156,10 @@ extension KafkaConnection {
             let admission: KafkaSession.Admission = try admit(entry.api, bytes: bytes, body: rest)
         else { return false }
         let request: KafkaContext = KafkaContext(header, session, admission)
-        let slot: KafkaAnswerSlot = KafkaAnswerSlot(
-            number: answers.expect(.init(bytes: bytes, isPipelined: entry.api.isPipelined, handling: (request, entry))),
-            mailbox: mailbox)
+        let started = StartedRequest(isPipelined: entry.api.isPipelined, handling: (request, entry))
+        let slot = KafkaAnswerSlot(number: answers.expect(started, bytes: bytes), mailbox: mailbox)
         if entry.api.key == .fetch { server.fetches.add(1, ordering: .relaxed) }
-        if isInputClosed { request.end.reach() }
+        if flow.isInputClosed { request.end.reach() }
         do {
             try entry.api.start(rest, request, slot, executor)
         } catch {
@@ -265,8 +175,8 @@ extension KafkaConnection {
         guard header.key == KafkaAPIKey.apiVersions.rawValue else {
             throw Violation(description: "version \(header.version) of API \(header.key) is not supported")
         }
-        guard answers.isEmpty else { return false }
-        KafkaAnswerSlot(number: answers.expect(.init(bytes: 0)), mailbox: mailbox).fill { [server] in
+        guard isAnswered else { return false }
+        KafkaAnswerSlot(number: answers.expect(StartedRequest(), bytes: 0), mailbox: mailbox).fill { [server] in
             KafkaAnswer(frame: try SessionHandlers.refuseVersion(header, server))
         }
         return true
@@ -304,19 +214,14 @@ extension KafkaConnection {
 
     private func resume(_ clearance: Clearance) {
         self.clearance = clearance
-        proceed()
+        flow.proceed()
     }
 
     /// Starts no more requests, and ends the waits of those that run.
-    private func finish(because reason: String? = nil) {
-        if let reason {
-            server.logger.debug(
-                "closing a Kafka connection", metadata: ["client": "\(session.connection.address)", "why": "\(reason)"])
-        }
-        guard stage == .open else { return }
-        (stage, isStalled, input) = (.finishing, false, ByteBuffer())
-        answers.exclusive?.end.reach()
-        close(within: KafkaLimits.closingTimeMax)
+    private func finish(because reason: String) {
+        server.logger.debug(
+            "closing a Kafka connection", metadata: ["client": "\(session.connection.address)", "why": "\(reason)"])
+        flow.finish()
     }
 }
 
@@ -330,8 +235,10 @@ extension KafkaConnection {
             do { answer = try make() } catch {
                 answer = KafkaAnswer(closesBecause: "an answer can't be written: \(error)")
             }
-            guard let (request, entry) = answers.accept(answer, to: number)?.handling else { continue }
+            guard let started = answers.openRequest(number) else { continue }
             let bytes: Int = answer.frame?.readableBytes ?? 0
+            answers.hold(answer, bytes: bytes, for: number)
+            guard let (request, entry) = started.handling else { continue }
             if request.terms.countsBytes, !request.terms.isDeclined { request.caller.count(bytes: bytes) }
             if !entry.api.isPipelined { request.record(in: entry.metrics) }
             if entry.api.key == .fetch {
@@ -339,8 +246,9 @@ extension KafkaConnection {
                 entry.metrics.count(received: 0, sent: bytes)
             }
         }
-        proceed()
-        if stage == .closed, answers.isEmpty { mailbox = nil }
+        guard flow.stage == .closed else { return flow.proceed() }
+        while answers.popDue() != nil {}
+        if isAnswered { mailbox = nil }
     }
 
     private func writeAnswers() {
@@ -349,26 +257,17 @@ extension KafkaConnection {
             if let frame: ByteBuffer = answer.frame { frames.append(frame) }
             if let reason: String = answer.closesBecause { finish(because: reason) }
         }
-        guard let context, let handle, let last: ByteBuffer = frames.popLast() else { return }
-        let bytes: Int = frames.reduce(last.readableBytes) { $0 + $1.readableBytes }
-        let sent: EventLoopPromise<Void> = context.eventLoop.makePromise()
-        unsentBytes += bytes
-        sent.futureResult.whenComplete { _ in handle.value.noteSent(bytes) }
-        for frame in frames { context.write(wrapOutboundOut(frame), promise: nil) }
-        context.writeAndFlush(wrapOutboundOut(last), promise: sent)
-    }
-
-    private func noteSent(_ bytes: Int) {
-        unsentBytes -= bytes
-        sentWrites += 1
-        if stage == .ending, unsentBytes == 0 { closeOutput() }
-        if !isProceeding { settleBudget() }
+        guard !frames.isEmpty else { return }
+        for (place, frame) in frames.enumerated() {
+            flow.write(NIOAny(frame), bytes: frame.readableBytes, isAwaited: place == frames.count - 1)
+        }
+        flow.flush()
     }
 
     /// Counts what the connection holds. If the node's budget is exceeded, the connection that holds most is closed.
     private func settleBudget() {
-        guard stage != .closed else { return }
-        let held: Int = input.readableBytes + answers.requestBytes + answers.heldBytes + unsentBytes
+        guard flow.stage != .closed else { return }
+        let held: Int = input.readableBytes + answers.openBytes + answers.heldBytes
         let counted: Int = held > KafkaLimits.uncountedBytesMax ? held : 0
         let change: Int = counted - exchange(&budgetedBytes, with: counted)
         if change < 0 { server.budget.release(-change, of: session.connection) }
@@ -376,24 +275,5 @@ extension KafkaConnection {
         else { return }
         server.authenticator.connections.count(.evicted)
         largest.close()
-    }
-
-    private func end() {
-        stage = .ending
-        if unsentBytes == 0 { closeOutput() }
-    }
-
-    /// Lets the client close first. Closing a socket with unread input resets it, which can discard answers in transit.
-    private func closeOutput() {
-        guard let context else { return }
-        if isInputClosed { return context.close(promise: nil) }
-        close(within: KafkaLimits.lingerTimeMax)
-        context.close(mode: .output, promise: nil)
-    }
-
-    private func close(within time: TimeAmount) {
-        guard let handle else { return }
-        deadline?.cancel()
-        deadline = handle.eventLoop.scheduleTask(in: time) { handle.value.context?.close(promise: nil) }
     }
 }

@@ -1,7 +1,5 @@
-// Answers ordinary requests for keys on the event loop, without a task. It passes everything else on to Hummingbird,
-// unchanged and in order, also every request with a mistake: so an error's wording exists once.
-//
-// It serves one request at a time, and none while Hummingbird has one. So answers keep their order.
+// Answers ordinary requests for keys on the event loop, without a task. It gives everything else back for Hummingbird,
+// also every request with a mistake: so an error's wording exists once.
 import FrontEndKit
 import Glibc
 import HTTPTypes
@@ -11,21 +9,10 @@ import NIOHTTPTypes
 import ServerConfig
 import Tracing
 
-/// The handler in front of Hummingbird's task. It lives on its connection's event loop.
-final class KeyRouteHandler: ChannelDuplexHandler, RemovableChannelHandler {
-    typealias InboundIn = HTTPRequestPart
-    typealias InboundOut = HTTPRequestPart
-    typealias OutboundIn = HTTPResponsePart
-    typealias OutboundOut = HTTPResponsePart
-
+/// The requests for keys of one connection, one at a time. It lives on the connection's event loop.
+final class DirectKeyRoutes {
     /// The largest body that is parsed on the event loop.
     static let bodyBytesMax = 64 * 1024
-
-    private enum Input {
-        case part(HTTPRequestPart)
-        case end
-        case failure(any Error)
-    }
 
     /// A request whose head is that of an ordinary request for keys.
     private struct Arrival {
@@ -41,19 +28,12 @@ final class KeyRouteHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private let authenticator: Authenticator
     private let connection: AcceptedConnection
 
-    private var context: ChannelHandlerContext?
-    /// What came behind the running request. The socket is not read while there is any.
-    private var waiting = CircularBuffer<Input>()
-    private var isReadWanted = false
+    /// Nil once the connection is closed.
+    var dispatcher: RouteDispatcher?
     private var arrival: Arrival?
     /// The operation that the request layer has, and its answer until that is written.
     private var running: KeyOperation?
     private var answer: JSONAnswer?
-    /// Completes when the socket has accepted the newest answer of this handler.
-    private var answerWritten: EventLoopFuture<Void>?
-    /// Requests that Hummingbird has not answered yet.
-    private var passedCount = 0
-    private var isProceeding = false
     private var date = DateField()
 
     init(requests: KeyRequests, operations: KeyOperations, authenticator: Authenticator, connection: AcceptedConnection)
@@ -64,65 +44,17 @@ final class KeyRouteHandler: ChannelDuplexHandler, RemovableChannelHandler {
         self.connection = connection
     }
 
-    func handlerAdded(context: ChannelHandlerContext) { self.context = context }
+    var isBusy: Bool { running != nil }
 
-    func handlerRemoved(context: ChannelHandlerContext) {
-        self.context = nil
-        waiting.removeAll()
+    /// False if the request is for Hummingbird.
+    func begin(_ head: HTTPRequest) -> Bool {
+        arrival = recognize(head)
+        return arrival != nil
     }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) { enqueue(.part(unwrapInboundIn(data))) }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { enqueue(.failure(error)) }
-
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if case ChannelEvent.inputClosed = event { enqueue(.end) } else { context.fireUserInboundEventTriggered(event) }
-    }
-
-    func channelWritabilityChanged(context: ChannelHandlerContext) {
-        context.fireChannelWritabilityChanged()
-        sendAnswers()
-    }
-
-    func read(context: ChannelHandlerContext) {
-        if waiting.isEmpty { context.read() } else { isReadWanted = true }
-    }
-
-    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        if case .end = unwrapOutboundIn(data) { passedCount = max(0, passedCount - 1) }
-        context.write(data, promise: promise)
-    }
-
-    private func enqueue(_ input: Input) {
-        waiting.append(input)
-        _ = proceed()
-    }
-
-    /// Handles input until a request has to wait. Returns whether some was passed on.
-    private func proceed() -> Bool {
-        guard !isProceeding else { return false }
-        isProceeding = true
-        defer { isProceeding = false }
-        var hasPassed = false
-        while let context {
-            if let answer = answer.take() { send(answer, context) }
-            guard running == nil, let input = waiting.first else { break }
-            // A client that does not read its answers gets no further ones.
-            if case .part(.head) = input, passedCount == 0, !context.channel.isWritable { break }
-            waiting.removeFirst()
-            guard !take(input) else { continue }
-            pass(input, context)
-            hasPassed = true
-        }
-        return hasPassed
-    }
-
-    /// False if the input is for Hummingbird.
-    private func take(_ input: Input) -> Bool {
+    /// Takes what follows a head. False if it is for Hummingbird, after ``giveBack()``.
+    func take(_ input: HTTPInput) -> Bool {
         switch input {
-        case .part(.head(let head)):
-            arrival = passedCount == 0 ? admit(head) : nil
-            return arrival != nil
         case .part(.body(let bytes)) where arrival != nil:
             if arrival?.body.readableBytes == 0 {
                 arrival?.body = bytes
@@ -131,37 +63,25 @@ final class KeyRouteHandler: ChannelDuplexHandler, RemovableChannelHandler {
             }
             return true
         case .part(.end): return arrival.map(submit) ?? false
-        case .part(.body), .end, .failure: return false
+        case .part, .end, .failure: return false
         }
     }
 
-    private func pass(_ input: Input, _ context: ChannelHandlerContext) {
-        if let begun = arrival.take() {
-            pass(.part(.head(begun.head)), context)
-            if begun.body.readableBytes > 0 { pass(.part(.body(begun.body)), context) }
-        }
-        switch input {
-        case .part(let part):
-            if case .head = part { passedCount += 1 }
-            context.fireChannelRead(wrapInboundOut(part))
-        case .end:
-            // If Hummingbird has seen no request, it closes the connection at once, which discards pending writes.
-            (answerWritten ?? context.eventLoop.makeSucceededVoidFuture()).assumeIsolated().whenComplete { _ in
-                self.context?.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
-            }
-        case .failure(let error): context.fireErrorCaught(error)
-        }
+    /// The parts that were taken of a request that is not served here after all.
+    func giveBack() -> [HTTPRequestPart] {
+        guard let begun = arrival.take() else { return [] }
+        return [.head(begun.head)] + (begun.body.readableBytes > 0 ? [.body(begun.body)] : [])
     }
 }
 
 // MARK: - Requests
 
-extension KeyRouteHandler {
+extension DirectKeyRoutes {
     private static let routes: [(path: [UInt8], methods: [HTTPRequest.Method], route: KeyRoute)] =
         KeyRoute.allCases.map { (Array($0.path.utf8), $0.methods, $0) }
 
     /// Nil unless the request is for keys, has a small body, and comes from a caller who is known already.
-    private func admit(_ head: HTTPRequest) -> Arrival? {
+    private func recognize(_ head: HTTPRequest) -> Arrival? {
         let fields = head.headerFields
         guard let target = head.path?.utf8, fields[.expect] == nil, fields[.transferEncoding] == nil,
             fields[.contentLength].map({ Int($0) ?? .max }) ?? 0 <= Self.bodyBytesMax,
@@ -196,8 +116,8 @@ extension KeyRouteHandler {
 
 // MARK: - Answers
 
-extension KeyRouteHandler: KeyClient {
-    func room(for tag: UInt64) -> AnswerRoom { context == nil ? .gone : .free }
+extension DirectKeyRoutes: KeyClient {
+    func room(for tag: UInt64) -> AnswerRoom { dispatcher == nil ? .gone : .free }
 
     func accept(_ result: KeyAnswer, to tag: UInt64) -> Int {
         guard let running else { return 0 }
@@ -210,24 +130,21 @@ extension KeyRouteHandler: KeyClient {
         }
     }
 
-    func sendAnswers() {
-        // Hummingbird's task is woken at the end of a read.
-        if proceed() { context?.fireChannelReadComplete() }
-        guard waiting.isEmpty, isReadWanted else { return }
-        isReadWanted = false
-        context?.read()
-    }
+    func sendAnswers() { dispatcher?.flow.proceed() }
 
-    private func send(_ answer: JSONAnswer, _ context: ChannelHandlerContext) {
+    /// Writes the running request's answer, if it has come.
+    func sendAnswer() {
+        guard let answer = answer.take(), let dispatcher else { return }
         running = nil
         var head = HTTPResponse(status: answer.status, headerFields: answer.headers)
         head.headerFields.reserveCapacity(answer.headers.count + 3)
         head.headerFields.append(Self.contentType)
         head.headerFields.append(HTTPField(name: .contentLength, value: String(answer.body.readableBytes)))
         head.headerFields.append(date.current())
-        context.write(wrapOutboundOut(.head(head)), promise: nil)
-        context.write(wrapOutboundOut(.body(answer.body)), promise: nil)
-        answerWritten = context.writeAndFlush(wrapOutboundOut(.end(nil)))
+        dispatcher.send(.head(head))
+        dispatcher.send(.body(answer.body))
+        dispatcher.send(.end(nil))
+        dispatcher.flush()
     }
 
     private static let contentType = HTTPField(name: .contentType, value: "application/json")

@@ -1,0 +1,78 @@
+// Keeps the answers of one connection in the order of its requests, whatever the order in which they are ready.
+// Everything is inlinable, because each request passes here and the front ends are other modules.
+public import NIOCore
+
+/// The requests that have started and whose answers have not left, oldest first. They are numbered from 0.
+@usableFromInline
+package struct AnswerQueue<Request, Answer> {
+    @usableFromInline
+    struct Place {
+        @usableFromInline var request: Request
+        @usableFromInline var answer: Answer?
+        /// Of the request, and then of its answer.
+        @usableFromInline var bytes: Int
+
+        @inlinable
+        init(_ request: Request, bytes: Int) { (self.request, self.answer, self.bytes) = (request, nil, bytes) }
+    }
+
+    @usableFromInline var places: CircularBuffer<Place> = CircularBuffer()
+    /// The number of the oldest request, or of the next one if there is none.
+    @usableFromInline package var oldest: UInt64 = 0
+    /// The requests that have no answer yet, and their bytes.
+    @usableFromInline package var openCount: Int = 0
+    @usableFromInline package var openBytes: Int = 0
+    /// The bytes of the answers that wait for an earlier one.
+    @usableFromInline package var heldBytes: Int = 0
+
+    @inlinable package init() {}
+
+    @inlinable package var count: Int { places.count }
+    @inlinable package var next: UInt64 { oldest + UInt64(places.count) }
+    @inlinable package var first: Request? { places.first?.request }
+
+    /// Reserves the place of a request's answer, and returns its number.
+    @inlinable
+    package mutating func expect(_ request: Request, bytes: Int) -> UInt64 {
+        places.append(Place(request, bytes: bytes))
+        openCount += 1
+        openBytes += bytes
+        return next - 1
+    }
+
+    /// The request of this number; nil if it has an answer already.
+    @inlinable
+    package func openRequest(_ number: UInt64) -> Request? {
+        guard number >= oldest, places[offset: Int(number - oldest)].answer == nil else { return nil }
+        return places[offset: Int(number - oldest)].request
+    }
+
+    /// Keeps the answer to an open request until it is due.
+    @inlinable
+    package mutating func hold(_ answer: Answer, bytes: Int, for number: UInt64) {
+        let place = Int(number - oldest)
+        openCount -= 1
+        openBytes -= exchange(&places[offset: place].bytes, with: bytes)
+        heldBytes += bytes
+        places[offset: place].answer = answer
+    }
+
+    /// Removes the oldest request, which is open, because the caller has written its answer. Without any, it counts
+    /// one that was answered before it needed a place.
+    @inlinable
+    package mutating func skipOldest() {
+        oldest += 1
+        guard !places.isEmpty else { return }
+        openCount -= 1
+        openBytes -= places.removeFirst().bytes
+    }
+
+    /// Removes the oldest request if it has its answer.
+    @inlinable
+    package mutating func popDue() -> Answer? {
+        guard openCount < places.count, let answer = places.first?.answer else { return nil }
+        oldest += 1
+        heldBytes -= places.removeFirst().bytes
+        return answer
+    }
+}

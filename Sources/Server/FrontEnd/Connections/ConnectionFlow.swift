@@ -1,0 +1,311 @@
+// The life of one client connection, for RESP, HTTP and Kafka. The protocol's handler parses and encodes; this pauses
+// reads, counts what is unsent, cuts clients that send or read too slowly, and ends the connection in order:
+//
+//   open - finishing - flushing - lingering - closed
+//
+// Closing a socket with unread input resets it, which discards answers in transit. So a connection that ends closes
+// only its output, and lets the client close first.
+package import NIOCore
+import ServerConfig
+
+/// What a ``ConnectionFlow`` asks of its protocol. All calls run on the connection's event loop.
+package protocol FlowOwner: AnyObject {
+    /// Starts requests and writes answers, as far as that is possible. It is never re-entered.
+    func advance()
+
+    /// False while requests wait, so that the socket must not be read.
+    var takesInput: Bool { get }
+
+    /// Whether each request that has started is answered, and the answer written.
+    var isAnswered: Bool { get }
+
+    /// The number of the next request, and whether the node waits for the rest of it. Asked now and then.
+    var nextRequest: (number: UInt64, isUnfinished: Bool) { get }
+
+    func flowChanged(to stage: ConnectionFlow.Stage)
+
+    /// The socket has taken these bytes. It may be called inside a write.
+    func didSend(_ bytes: Int)
+}
+
+/// The state machine of one connection. It lives on the connection's event loop.
+package final class ConnectionFlow {
+    /// A connection only moves forward through these, and may skip any.
+    package enum Stage: Comparable {
+        case open
+        /// No request starts; those that have started are still answered.
+        case finishing
+        /// The last answer is written, but the socket has not taken all of it.
+        case flushing
+        /// The output is closed, and input is discarded.
+        case lingering
+        case closed
+    }
+
+    /// The time limits that differ between protocols.
+    package struct Timeouts: Sendable {
+        /// From the end of `open` until the socket has taken the last answer.
+        var closing: TimeAmount
+        /// How long the client may then be silent, and how long it may go on sending.
+        var silence: TimeAmount
+        var linger: TimeAmount
+        /// The same while the node stops.
+        var lingerAtStop: TimeAmount
+        /// A connection without requests; nil for no limit.
+        var idle: TimeAmount?
+
+        package init(
+            closing: TimeAmount, silence: TimeAmount, linger: TimeAmount, lingerAtStop: TimeAmount? = nil,
+            idle: TimeAmount? = nil
+        ) {
+            (self.closing, self.silence, self.linger) = (closing, silence, linger)
+            (self.lingerAtStop, self.idle) = (lingerAtStop ?? linger, idle)
+        }
+    }
+
+    /// How long a client may read nothing of what is unsent.
+    package static let unreadTimeMax: TimeAmount = .seconds(120)
+    /// What a client may send after the last answer.
+    package static let discardedBytesMax: Int = 64 * 1024 * 1024
+    /// The interval at which ``watchRequests()`` looks.
+    package static let watchPeriod: TimeAmount = .seconds(10)
+    /// Small writes are counted together, so that few of them need a promise.
+    private static let uncountedBytesMax: Int = 4096
+    private static let readerPeriod: TimeAmount = .seconds(Int64(OutputBudget.holdSecondsMax))
+
+    package private(set) var stage: Stage = .open
+    package private(set) var isInputClosed: Bool = false
+    /// Whether the node has asked the connection to end.
+    package private(set) var isStopping: Bool = false
+    package private(set) var isWritable: Bool = true
+    /// That of the handler through which all reads and writes pass. Nil once closed.
+    package private(set) var context: ChannelHandlerContext?
+    /// Nil once closed, which breaks the cycle.
+    package var owner: (any FlowOwner)?
+
+    private let timeouts: Timeouts
+    private let gate: ConnectionGate
+    private var isReadWanted: Bool = false
+    private var isOccupied: Bool = false
+    private var isAdvanceWanted: Bool = false
+    private var isAdvanceScheduled: Bool = false
+
+    private let unsent: UnsentBytes
+    private var uncountedBytes: Int = 0
+    /// Of the writes with a promise.
+    private var openWrites: Int = 0
+    private var completedWrites: UInt64 = 0
+    private var discardedBytes: Int = 0
+    private var lastInput: NIODeadline = .distantPast
+
+    private var deadline: Scheduled<Void>?
+    private var readerCheck: Scheduled<Void>?
+    private var requestCheck: Scheduled<Void>?
+    private var unfinished: UnfinishedRequest = UnfinishedRequest()
+    private var idle: (next: UInt64, since: NIODeadline)?
+
+    package init(_ timeouts: Timeouts, gate: ConnectionGate) {
+        self.timeouts = timeouts
+        self.gate = gate
+        unsent = UnsentBytes(in: gate.output)
+    }
+
+    /// Whether answers can still be written.
+    package var takesAnswers: Bool { stage == .open || stage == .finishing }
+    /// What the socket has not taken, but for the last few small writes.
+    package var unsentBytes: Int { unsent.count }
+    /// Whether the socket has taken every write that was awaited.
+    package var isFlushed: Bool { openWrites == 0 }
+
+    package func attach(to context: ChannelHandlerContext) {
+        self.context = context
+        owner?.flowChanged(to: .open)
+    }
+
+    /// The channel is closed, or another handler has taken it over.
+    package func detach() {
+        guard stage != .closed else { return }
+        for timer in [deadline.take(), readerCheck.take(), requestCheck.take()] { timer?.cancel() }
+        unsent.change(by: -unsent.count)
+        context = nil
+        enter(.closed)
+        owner = nil
+    }
+
+    private func enter(_ next: Stage) {
+        stage = next
+        owner?.flowChanged(to: next)
+    }
+}
+
+// MARK: - Input
+
+extension ConnectionFlow {
+    /// Lets the owner advance. A write can lead here again; such a call waits for the end of the running one.
+    package func proceed() {
+        isAdvanceWanted = true
+        guard !isOccupied else { return }
+        isOccupied = true
+        while exchange(&isAdvanceWanted, with: false), let owner {
+            owner.advance()
+            if stage == .finishing, owner.isAnswered { end() }
+            if isReadWanted { read() }
+        }
+        isOccupied = false
+    }
+
+    /// The same in a task of its own, for a caller that must not be re-entered.
+    package func proceedLater() {
+        guard let context, !exchange(&isAdvanceScheduled, with: true) else { return }
+        context.eventLoop.assumeIsolated().execute {
+            self.isAdvanceScheduled = false
+            self.proceed()
+        }
+    }
+
+    /// Runs `body`. If that makes progress possible, the owner advances later.
+    package func withoutProceeding(_ body: () -> Void) {
+        guard !exchange(&isOccupied, with: true) else { return body() }
+        body()
+        isOccupied = false
+        if isAdvanceWanted { proceedLater() }
+    }
+
+    /// Passes the channel's wish to read on, or keeps it until the owner takes input again.
+    package func read() {
+        isReadWanted = stage == .open && owner?.takesInput == false
+        if !isReadWanted { context?.read() }
+    }
+
+    /// Counts input that comes too late to be served.
+    package func discard(bytes: Int) {
+        guard let context else { return }
+        lastInput = context.eventLoop.now
+        discardedBytes += bytes
+        if discardedBytes > Self.discardedBytesMax, stage > .finishing { cut() }
+    }
+
+    package func noteInputClosed() {
+        isInputClosed = true
+        if stage == .lingering { cut() }
+    }
+
+    package func noteStop() { isStopping = true }
+
+    package func noteWritability() { isWritable = context?.channel.isWritable ?? false }
+
+    /// From now on, cuts a client that sends one request for too long, or that is idle for too long.
+    package func watchRequests() {
+        requestCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: Self.watchPeriod) { self.checkRequests() }
+    }
+
+    private func checkRequests() {
+        guard let now = context?.eventLoop.now, let owner else { return }
+        let (next, isQuiet) = (owner.nextRequest, owner.isAnswered && isFlushed)
+        if !isQuiet || idle?.next != next.number { idle = isQuiet ? (next.number, now) : nil }
+        if unfinished.isOverdue(isQuiet && next.isUnfinished ? next.number : nil, now: now) { return cut() }
+        if let idle, let limit = timeouts.idle, now - idle.since >= limit { return cut() }
+        watchRequests()
+    }
+}
+
+// MARK: - Output
+
+extension ConnectionFlow {
+    /// Writes without a flush.
+    /// - Parameter isAwaited: whether ``end()`` and ``isFlushed`` wait for it. The last write must be.
+    package func write(_ data: NIOAny, bytes: Int, isAwaited: Bool = false, promise: EventLoopPromise<Void>? = nil) {
+        guard let context else { return promise?.fail(ChannelError.ioOnClosedChannel) ?? () }
+        uncountedBytes += bytes
+        guard isAwaited || uncountedBytes >= Self.uncountedBytesMax else {
+            return context.write(data, promise: promise)
+        }
+        let counted = exchange(&uncountedBytes, with: 0)
+        unsent.change(by: counted)
+        openWrites += 1
+        let sent = promise ?? context.eventLoop.makePromise()
+        sent.futureResult.assumeIsolated().whenComplete { _ in self.didSend(counted) }
+        context.write(data, promise: sent)
+    }
+
+    package func flush() {
+        context?.flush()
+        if openWrites > 0, readerCheck == nil { watchReader(waited: .zero) }
+    }
+
+    private func didSend(_ bytes: Int) {
+        guard stage != .closed else { return }
+        unsent.change(by: -bytes)
+        openWrites -= 1
+        completedWrites += 1
+        if stage == .flushing, isFlushed { linger() } else { owner?.didSend(bytes) }
+    }
+
+    /// The timer is left to run out, because cancelling one searches all timers of the loop.
+    private func watchReader(waited: TimeAmount) {
+        let (writes, buffered) = (completedWrites, bufferedBytes)
+        readerCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: Self.readerPeriod) { [self] in
+            readerCheck = nil
+            guard openWrites > 0 else { return }
+            guard completedWrites == writes, bufferedBytes >= buffered else { return watchReader(waited: .zero) }
+            let waited = waited + Self.readerPeriod
+            guard waited >= Self.unreadTimeMax || unsent.isOverBudget else { return watchReader(waited: waited) }
+            gate.count(.slowReader)
+            cut()
+        }
+    }
+
+    /// Shows progress within one large write.
+    private var bufferedBytes: Int { (try? context?.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0 }
+}
+
+// MARK: - The end
+
+extension ConnectionFlow {
+    /// Starts no more requests. The connection ends once the others are answered.
+    package func finish() {
+        guard stage == .open else { return }
+        cut(after: timeouts.closing)
+        enter(.finishing)
+    }
+
+    /// Ends the connection once the socket has taken what was written.
+    package func end() {
+        guard takesAnswers else { return }
+        if stage == .open { cut(after: timeouts.closing) }
+        // The owner may still write, so that its last write is awaited.
+        openWrites += 1
+        enter(.flushing)
+        flush()
+        didSend(0)
+        // The client's close must be noticed.
+        if isReadWanted { read() }
+    }
+
+    /// Closes the connection with whatever is unsent.
+    package func cut() {
+        context?.close(promise: nil)
+        detach()
+    }
+
+    private func linger() {
+        guard let context, !isInputClosed else { return cut() }
+        enter(.lingering)
+        lastInput = context.eventLoop.now
+        awaitClose(until: lastInput + (isStopping ? timeouts.lingerAtStop : timeouts.linger))
+        context.close(mode: .output, promise: nil)
+        self.context?.read()
+    }
+
+    private func awaitClose(until end: NIODeadline) {
+        guard let loop = context?.eventLoop else { return }
+        let due = min(end, lastInput + timeouts.silence)
+        guard loop.now < due else { return cut() }
+        deadline?.cancel()
+        deadline = loop.assumeIsolated().scheduleTask(deadline: due) { self.awaitClose(until: end) }
+    }
+
+    private func cut(after time: TimeAmount) {
+        deadline = context?.eventLoop.assumeIsolated().scheduleTask(in: time) { self.cut() }
+    }
+}

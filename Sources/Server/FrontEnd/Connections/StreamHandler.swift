@@ -1,0 +1,62 @@
+// The channel events of a protocol that parses the bytes of its connection itself, as RESP and Kafka do. They all go to
+// the connection's ``ConnectionFlow``, so that such a protocol has only to parse, to start requests and to encode.
+package import NIOCore
+
+/// The last handler of a connection.
+package protocol StreamHandler: ChannelDuplexHandler, FlowOwner
+where InboundIn == ByteBuffer, OutboundIn == ByteBuffer {
+    var flow: ConnectionFlow { get }
+
+    /// Keeps input for ``FlowOwner/advance()``.
+    func receive(_ bytes: ByteBuffer)
+}
+
+extension StreamHandler {
+    package func handlerAdded(context: ChannelHandlerContext) {
+        flow.owner = self
+        flow.attach(to: context)
+        flow.watchRequests()
+    }
+
+    package func handlerRemoved(context: ChannelHandlerContext) { flow.detach() }
+
+    package func channelInactive(context: ChannelHandlerContext) {
+        flow.detach()
+        context.fireChannelInactive()
+    }
+
+    package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        let bytes = Bytes.unwrapInboundIn(data)
+        if flow.stage == .open { receive(bytes) } else { flow.discard(bytes: bytes.readableBytes) }
+    }
+
+    package func channelReadComplete(context: ChannelHandlerContext) { flow.proceed() }
+
+    package func channelWritabilityChanged(context: ChannelHandlerContext) {
+        flow.noteWritability()
+        flow.proceed()
+    }
+
+    package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        switch event {
+        case ChannelEvent.inputClosed: flow.noteInputClosed()
+        case is ConnectionDrain:
+            flow.noteStop()
+            flow.finish()
+        default: return context.fireUserInboundEventTriggered(event)
+        }
+        flow.proceed()
+    }
+
+    /// The socket is broken, so there is nobody to tell.
+    package func errorCaught(context: ChannelHandlerContext, error: any Error) { flow.cut() }
+
+    package func read(context: ChannelHandlerContext) { flow.read() }
+
+    package func didSend(_ bytes: Int) {}
+}
+
+/// A concrete type, with which unwrapping needs no metadata at run time.
+private final class Bytes: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+}

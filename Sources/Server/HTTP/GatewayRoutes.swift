@@ -1,0 +1,115 @@
+// Puts etcd's JSON gateway on an HTTP connection. It takes a request's body no faster than the call does.
+import EtcdFrontEnd
+import FrontEndKit
+import HTTPTypes
+import NIOCore
+import NIOHTTPTypes
+import ServerConfig
+
+/// The gateway's requests of one connection, one at a time. It lives on the connection's event loop.
+final class GatewayRoutes {
+    /// Nil once the connection is closed.
+    var dispatcher: RouteDispatcher?
+    /// Whether the parts that come next belong to a request of the gateway.
+    private(set) var isReading: Bool = false
+
+    private let service: EtcdService
+    private let connection: AcceptedConnection
+    /// Made at the first request.
+    private var calls: GatewayCalls?
+    private var expectsContinue: Bool = false
+    private var answerShare: AnyObject?
+    private var needsFlush: Bool = false
+
+    init(_ service: EtcdService, connection: AcceptedConnection) {
+        self.service = service
+        self.connection = connection
+    }
+
+    var isBusy: Bool { calls?.isBusy == true }
+
+    func close() {
+        (dispatcher, answerShare) = (nil, nil)
+        calls.take()?.close()
+    }
+
+    /// Only reads of `/version` are public. On a secured node the router gets the others, and asks for credentials.
+    func serves(_ head: HTTPRequest) -> Bool {
+        let target = head.path ?? ""
+        guard GatewayCalls.serves(target) else { return false }
+        let isRead = head.method == .get || head.method == .head
+        return isRead || !target.hasPrefix("/version") || !service.authenticator.isActive
+    }
+
+    func begin(_ head: HTTPRequest, on loop: any EventLoop) {
+        let calls = self.calls ?? GatewayCalls(service, connection: self, accepted: connection, on: loop)
+        self.calls = calls
+        isReading = true
+        expectsContinue = head.headerFields[.expect] != nil
+        let authenticator: Authenticator = service.authenticator
+        guard let refusal: AccessRefusal = CrossSite.refusal(of: head, hostNames: authenticator.settings.hostNames)
+        else {
+            guard let problem = HeaderRules().problem(of: head) else { return calls.begin(head) }
+            return calls.reject(problem.sentence, as: problem.status)
+        }
+        let origin: RequestOrigin = RequestOrigin(connection, on: connection.listener)
+        let path: String = String((head.path ?? "").prefix { $0 != "?" })
+        calls.deny(authenticator.refuse(refusal, origin, action: "cross-site", resource: path).sentence)
+    }
+
+    /// Gives a request's body to its call, and returns what has to wait. The body of a request that has its answer is
+    /// discarded.
+    func feed(_ input: HTTPInput) -> HTTPInput? {
+        guard let calls else { return nil }
+        switch input {
+        case .part(.body(var bytes)):
+            expectsContinue = false
+            calls.receive(&bytes)
+            return calls.isBusy && bytes.readableBytes > 0 ? .part(.body(bytes)) : nil
+        case .part(.end):
+            guard calls.wantsBody || !calls.isBusy else { return input }
+            (isReading, expectsContinue) = (false, false)
+            calls.endBody()
+        case .part(.head), .end, .failure: dispatcher?.flow.cut()
+        }
+        return nil
+    }
+
+    /// Runs when no more input can be handled.
+    func endTurn() {
+        guard let calls, let dispatcher else { return }
+        if dispatcher.flow.isStopping { calls.drain() }
+        if expectsContinue, calls.wantsBody {
+            expectsContinue = false
+            dispatcher.askForBody()
+        }
+        flush()
+        // A client that has closed its side has left its watch, as in etcd.
+        if dispatcher.flow.isInputClosed, calls.isWatching { dispatcher.flow.cut() }
+    }
+
+    /// The connection is no longer full.
+    func resume(on loop: any EventLoop) {
+        answerShare = nil
+        loop.assumeIsolated().execute { self.calls?.resume() }
+    }
+}
+
+extension GatewayRoutes: GatewayConnection {
+    var isFull: Bool { dispatcher?.isFull == true }
+
+    func write(_ part: HTTPResponsePart) {
+        needsFlush = true
+        dispatcher?.send(part)
+    }
+
+    func keep(_ share: AnyObject) {
+        if isFull { answerShare = share }
+    }
+
+    func flush() {
+        if exchange(&needsFlush, with: false) { dispatcher?.flush() }
+    }
+
+    func resumeInput() { dispatcher?.flow.proceedLater() }
+}
