@@ -61,15 +61,17 @@ public final class Histogram: Sendable {
     }
 
     /// Adds one duration. O(log buckets).
-    public func record(nanoseconds: UInt64) {
+    public func record(nanoseconds: UInt64) { record(nanoseconds: nanoseconds, times: 1) }
+
+    package func record(nanoseconds: UInt64, times: UInt64) {
         var low = 0
         var high = Self.bounds.count
         while low < high {
             let middle = (low + high) / 2
             if Self.bounds[middle] < nanoseconds { low = middle + 1 } else { high = middle }
         }
-        buckets[low].increment()
-        sum.increment(by: nanoseconds)
+        buckets[low].increment(by: times)
+        sum.increment(by: nanoseconds &* times)
     }
 
     /// The number of durations at or below each bound, followed by the total count.

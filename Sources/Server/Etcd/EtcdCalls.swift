@@ -245,15 +245,15 @@ extension EtcdCalls: KeyClient {
     /// A Range counts once, with its first page.
     private func submit(_ operation: KeyOperation, of call: EtcdCall, attemptBegun begun: UInt64) {
         call.enter(.submitted(operation))
-        var request: KeyRequest = KeyRequest(
+        let request = KeyRequest(
             from: self, tag: call.tag, caller: call.caller,
             operation: call.joined == nil ? service.operations.of(operation) : nil,
             receivedBytes: call.receivedBytes, begun: begun)
-        (request.id, request.trace) = (call.headers.requestID, call.trace)
+        (request.sender.id, request.sender.trace) = (call.headers.requestID, call.trace)
         if let timeout = call.headers.timeout {
             // A client may allow a long read more than the default.
-            let limit: UInt64 = call.method == .range ? EtcdLimits.rangeNanosecondsMax : request.timeout
-            request.timeout = min(timeout - min(timeout, begun - call.begun), limit)
+            let limit: UInt64 = call.method == .range ? EtcdLimits.rangeNanosecondsMax : request.sender.timeout
+            request.sender.timeout = min(timeout - min(timeout, begun - call.begun), limit)
         }
         requests.submit(operation, request)
     }

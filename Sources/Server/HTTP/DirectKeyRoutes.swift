@@ -105,10 +105,10 @@ extension DirectKeyRoutes {
         guard let operation = try? route.operation(route.parameters(whole.query), body) else { return false }
         (arrival, running) = (nil, operation)
         let metrics = route.metrics(in: operations)
-        var request = KeyRequest(
+        let request = KeyRequest(
             from: self, tag: 0, caller: whole.caller, operation: metrics, receivedBytes: body?.readableBytes ?? 0)
-        request.id = head.headerFields[HTTPProblem.requestID]
-        request.trace = metrics.tracer?.caller(head.headerFields, HTTPTraceExtractor())
+        request.sender.id = head.headerFields[HTTPProblem.requestID]
+        request.sender.trace = metrics.tracer?.caller(head.headerFields, HTTPTraceExtractor())
         requests.submit(operation, request)
         return true
     }

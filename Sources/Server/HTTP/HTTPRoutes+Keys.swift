@@ -28,8 +28,8 @@ extension HTTPRoutes {
         let answer: JSONAnswer = try await withCheckedThrowingContinuation { continuation in
             loop.execute { [layer] in
                 let waiter = WaitingRoute(operation: operation, continuation: continuation)
-                var request = KeyRequest(from: waiter, tag: 0, caller: caller, operation: nil, receivedBytes: 0)
-                request.trace = trace
+                let request = KeyRequest(from: waiter, tag: 0, caller: caller, operation: nil, receivedBytes: 0)
+                request.sender.trace = trace
                 layer.requests(on: loop).submit(operation, request)
             }
         }

@@ -7,6 +7,7 @@
 import Base
 import Cluster
 import FrontEndKit
+import Glibc
 import KeyValue
 import NIOCore
 
@@ -33,13 +34,17 @@ final class RESPConnection: StreamHandler {
     /// Reads wait in the request layer until their answers have room.
     private var lacksRoom = false
     private var isStalled = false
+    /// Input has arrived since the last step, so the loop is in the middle of its pass.
+    private var hasRead: Bool = false
 
-    private var parser = RESPParser()
+    private var parser: RESPParser? = RESPParser()
     private let transaction: RESPTransaction = RESPTransaction()
     /// A request that must wait for those before it. Its command is still in the parser.
     private var held: RESPRequest?
     private let client: RESPClient
     private var access: RESPAccess
+    /// Shared by the requests of the present caller. Nil once the connection has ended, which breaks the cycle.
+    private var sender: KeySender?
 
     private var answers = RESPAnswers()
     private var phase = Phase.reading
@@ -65,17 +70,23 @@ final class RESPConnection: StreamHandler {
 // MARK: - The flow
 
 extension RESPConnection {
-    func receive(_ bytes: ByteBuffer) { parser.append(bytes) }
+    func receive(_ bytes: ByteBuffer) {
+        parser?.append(bytes)
+        hasRead = true
+    }
 
     var takesInput: Bool { !isStalled }
     var isAnswered: Bool { answers.count == 0 && !answers.hasOutput }
 
-    var nextRequest: (number: UInt64, isUnfinished: Bool) { (answers.oldest, !isStalled && parser.bufferedBytes > 0) }
+    var nextRequest: (number: UInt64, isUnfinished: Bool) {
+        (answers.oldest, !isStalled && parser?.bufferedBytes ?? 0 > 0)
+    }
 
     func flowChanged(to stage: ConnectionFlow.Stage) {
         guard stage == .flushing || stage == .closed else { return }
         if stage == .flushing { flow.write(NIOAny(ByteBuffer()), bytes: 0, isAwaited: true) }
-        (answers, held, parser) = (RESPAnswers(), nil, RESPParser())
+        (answers, held, parser) = (RESPAnswers(), nil, nil)
+        sender = nil
         transaction.reset()
         if exchange(&lacksRoom, with: false) { requests.resume(self) }
     }
@@ -86,7 +97,14 @@ extension RESPConnection {
                 lacksRoom = false
                 requests.resume(self)
             }
-            isStalled = !startRequests(channel)
+            requests.together { isStalled = !startRequests(channel) }
+            if xFlush, hasRead, !isStalled, !lacksRoom, !answers.hasLast, answers.hasOutput {
+                hasRead = false
+                requests.sendAtEndOfPass(self)
+                isTouched = true
+                break
+            }
+            hasRead = false
             guard writeAnswers(), isStalled || lacksRoom else { break }
         }
         if flow.isInputClosed, !isStalled, isAnswered { flow.end() }
@@ -100,27 +118,31 @@ extension RESPConnection {
     private func startRequests(_ channel: any Channel) -> Bool {
         now = MonotonicClock.now()
         access.tryCertificate(of: channel)
+        // A local is lent to each call, where a property would be copied.
+        var parser = self.parser.take() ?? RESPParser()
+        defer { if flow.takesAnswers { self.parser = parser } }
         while flow.stage == .open, !access.isWaiting {
             guard flow.isWritable, answers.allowsRequest else { return false }
-            if held == nil {
-                do {
-                    guard try parser.parse() else { return true }
-                    held = access.screen(RESPRequest(parser), bytes: parser.argumentBytes, on: channel)
-                } catch {
-                    reply(.fatal("ERR Protocol error: \(error.sentence)"))
-                    return false
-                }
+            let request: RESPRequest
+            do {
+                guard try parser.parse() else { return true }
+                request = held.take() ?? access.screen(RESPRequest(parser), bytes: parser.argumentBytes, on: channel)
+            } catch {
+                reply(.fatal("ERR Protocol error: \(error.sentence)"))
+                return false
             }
-            guard let request = held, start(request) else { return false }
-            held = nil
+            guard start(request, parser) else {
+                held = held ?? request
+                return false
+            }
             // The outcome of a sign-in runs in its place.
-            if !access.isWaiting, flow.stage == .open { parser.consume() }
+            if !access.isWaiting { parser.consume() }
         }
         return false
     }
 
     /// False when the request has to wait for those in flight.
-    private func start(_ request: RESPRequest) -> Bool {
+    private func start(_ request: RESPRequest, _ parser: RESPParser) -> Bool {
         if transaction.isOpen, let answer = transaction.intercept(request, parser) {
             reply(answer)
             return true
@@ -129,15 +151,17 @@ extension RESPConnection {
         case .reply(let answer), .refusal(let answer):
             reply(answer)
         case .plan(let plan): return run(plan)
-        case .scan(let scan): return runOrQueue(scan.plan(cursors))
+        case .scan(let scan): return runOrQueue(scan.plan(cursors), parser)
         case .info(let sections):
             let port: Int = flow.context?.channel.localAddress?.port ?? 0
-            return runOrQueue(information.plan(sections: sections, port: port), replyBytes: RESPLimits.reportBytes)
+            return runOrQueue(
+                information.plan(sections: sections, port: port), parser, replyBytes: RESPLimits.reportBytes)
         case .transaction(let control):
             let plan: RESPPlan = transaction.perform(control)
+            if run(plan) { return true }
             // The command itself must not be carried out a second time.
             held = .plan(plan)
-            return run(plan)
+            return false
         case .reset:
             guard answers.count == 0 else { return false }
             transaction.reset()
@@ -155,10 +179,10 @@ extension RESPConnection {
         case .signIn(let credentials, let hello): signIn(credentials, hello)
         case .client(let request):
             let plan: RESPPlan = client.plan(request, version: answers.version, channel: flow.context?.channel)
-            return runOrQueue(plan, replyBytes: RESPLimits.reportBytes)
+            return runOrQueue(plan, parser, replyBytes: RESPLimits.reportBytes)
         case .get:
             guard enter(.reading) else { return false }
-            parser.withArgument(1) { requests.get($0, .linearizable, track(operations.keys.get, bytes: $0.count)) }
+            parser.withArgument(1) { get($0) }
         case .put(let put):
             guard enter(.writing) else { return false }
             parser.withPut(put) { requests.submit($0, track(operations.keys.put, bytes: $0.byteCount)) }
@@ -170,7 +194,15 @@ extension RESPConnection {
         return true
     }
 
-    private func runOrQueue(_ plan: RESPPlan, replyBytes: Int = 0) -> Bool {
+    /// The first of the requests in flight gets a place only if its answer is not there at once.
+    private func get(_ key: UnsafeRawBufferPointer) {
+        let isFirst = answers.count == 0
+        let tag = isFirst ? answers.oldest : answers.expect(bytes: key.count)
+        requests.get(key, .linearizable, keyRequest(tag, operations.keys.get, bytes: key.count))
+        if isFirst, answers.oldest == tag { _ = answers.expect(bytes: key.count) }
+    }
+
+    private func runOrQueue(_ plan: RESPPlan, _ parser: RESPParser, replyBytes: Int = 0) -> Bool {
         guard transaction.isOpen else { return run(plan) }
         reply(transaction.enqueue(plan, bytes: parser.argumentBytes + replyBytes))
         return true
@@ -220,10 +252,15 @@ extension RESPConnection {
     }
 
     private func keyRequest(_ tag: UInt64, _ operation: OperationMetrics, bytes: Int) -> KeyRequest {
-        var request = KeyRequest(
-            from: self, tag: tag, caller: access.caller, operation: operation, receivedBytes: bytes, begun: now)
-        request.timeout = UInt64(RESPLimits.answerMillisecondsMax) * 1_000_000
-        return request
+        KeyRequest(from: currentSender(), tag: tag, operation: operation, receivedBytes: bytes, begun: now)
+    }
+
+    private func currentSender() -> KeySender {
+        if let sender, sender.caller === access.caller { return sender }
+        let new = KeySender(self, caller: access.caller)
+        new.timeout = UInt64(RESPLimits.answerMillisecondsMax) * 1_000_000
+        sender = new
+        return new
     }
 
     /// Answers without asking the store.
@@ -276,3 +313,5 @@ extension KeyOperation {
         }
     }
 }
+
+private let xFlush: Bool = getenv("X_FLUSH") != nil

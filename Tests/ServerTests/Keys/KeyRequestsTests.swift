@@ -88,9 +88,9 @@ private final class Client: KeyClient {
         init() { requests = RequestLayer { [store] in .success(store) }.requests(on: loop) }
 
         func submit(_ operation: KeyOperation, _ client: Client, _ tag: Int, timeout: UInt64 = 1 << 50) {
-            var request = KeyRequest(
+            let request = KeyRequest(
                 from: client, tag: UInt64(tag), caller: .unchecked, operation: nil, receivedBytes: 0)
-            request.timeout = timeout
+            request.sender.timeout = timeout
             requests.submit(operation, request)
         }
 

@@ -104,10 +104,10 @@ private final class Desk {
 
     func next(_ caller: Caller = .unchecked, from other: Asker? = nil, counted: Bool = false) -> KeyRequest {
         defer { tag += 1 }
-        var request = KeyRequest(
+        let request = KeyRequest(
             from: other ?? client, tag: tag, caller: caller,
             operation: counted ? RequestMetrics().operation("Test", of: .resp) : nil, receivedBytes: 0)
-        request.timeout = 1 << 50
+        request.sender.timeout = 1 << 50
         return request
     }
 

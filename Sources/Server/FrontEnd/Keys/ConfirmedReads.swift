@@ -62,7 +62,7 @@ final class ConfirmedReads {
         open.setAside(-reads.count)
         let now = MonotonicClock.now()
         for (var read, key) in reads {
-            read.deadline = now + read.request.timeout
+            read.deadline = now + read.request.sender.timeout
             serve(read, key: key)
         }
     }

@@ -46,37 +46,56 @@ extension KeyClient {
     package var writeOrder: WriteOrder? { nil }
 }
 
-/// Who asks, and where the answer goes.
-package struct KeyRequest {
+/// Who asks, and where answers go. Requests that agree in all of this may share one, so that they are cheap to copy.
+package final class KeySender {
     let client: any KeyClient
-    let tag: UInt64
-    let caller: Caller
-    let operation: OperationMetrics?
-    let receivedBytes: Int
-    let begun: UInt64
-    /// Nanoseconds after which the request is given up.
+    package let caller: Caller
+    /// Nanoseconds after which a request is given up.
     package var timeout: UInt64 = UInt64(PendingRequests.defaultMilliseconds) * 1_000_000
     /// The client's own ID for the request; see ``FailedRequests``.
     package var id: String?
     /// The span that the request belongs to.
     package var trace: InstrumentationContext?
 
+    package init(_ client: any KeyClient, caller: Caller) {
+        self.client = client
+        self.caller = caller
+    }
+}
+
+/// What goes with one operation through the request layer.
+package struct KeyRequest {
+    package let sender: KeySender
+    let tag: UInt64
+    let operation: OperationMetrics?
+    let receivedBytes: Int
+    let begun: UInt64
+
     /// - Parameters:
     ///   - tag: tells the client which request an answer belongs to.
     ///   - operation: nil if the front end counts this request itself, in the metrics and against the rates.
     ///     Permissions are checked in any case.
     ///   - begun: when the request arrived, on the monotonic clock.
-    package init(
-        from client: any KeyClient, tag: UInt64, caller: Caller, operation: OperationMetrics?, receivedBytes: Int,
-        begun: UInt64 = MonotonicClock.now()
-    ) {
-        self.client = client
+    package init(from sender: KeySender, tag: UInt64, operation: OperationMetrics?, receivedBytes: Int, begun: UInt64) {
+        self.sender = sender
         self.tag = tag
-        self.caller = caller
         self.operation = operation
         self.receivedBytes = receivedBytes
         self.begun = begun
     }
+
+    /// A request with a sender of its own.
+    package init(
+        from client: any KeyClient, tag: UInt64, caller: Caller, operation: OperationMetrics?, receivedBytes: Int,
+        begun: UInt64 = MonotonicClock.now()
+    ) {
+        self.init(
+            from: KeySender(client, caller: caller), tag: tag, operation: operation, receivedBytes: receivedBytes,
+            begun: begun)
+    }
+
+    var client: any KeyClient { sender.client }
+    var caller: Caller { sender.caller }
 }
 
 /// The metrics of one front end's operations on keys.

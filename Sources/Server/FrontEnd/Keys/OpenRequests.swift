@@ -16,8 +16,8 @@ struct OpenRequest {
         let part: RecordedSpan?
 
         init?(_ request: KeyRequest, isWrite: Bool) {
-            whole = request.operation?.startSpan(below: request.trace)
-            let parent = request.operation == nil ? request.trace : whole?.context
+            whole = request.operation?.startSpan(below: request.sender.trace)
+            let parent = request.operation == nil ? request.sender.trace : whole?.context
             part = parent?.startPart(isWrite ? "commit" : "read")
             if whole == nil, part == nil { return nil }
         }
@@ -100,13 +100,19 @@ final class OpenRequests {
     /// The clients that have answers to send; nil while answers are given inside a client's own call.
     private var answered: [any KeyClient]?
 
+    /// Successes of one operation that arrived together, and are not in the metrics yet.
+    private var tally: (operation: OperationMetrics?, begun: UInt64, count: UInt64, received: Int, sent: Int) = (
+        nil, 0, 0, 0, 0
+    )
+    private var isTallying: Bool = false
+
     init(on loop: any EventLoop) { self.loop = loop }
 
     /// Nil if there are too many requests; the request is answered then.
     func begin(_ request: KeyRequest, isWrite: Bool) -> OpenRequest? {
         let spans = TraceFile.isInUse ? OpenRequest.Spans(request, isWrite: isWrite) : nil
         let open = OpenRequest(
-            request: request, isWrite: isWrite, spans: spans, deadline: request.begun + request.timeout)
+            request: request, isWrite: isWrite, spans: spans, deadline: request.begun + request.sender.timeout)
         count += 1
         guard count > Self.requestsMax else { return open }
         answer(open, with: .failed(.unavailable("\(Self.requestsMax) requests are in flight already; try again")))
@@ -121,10 +127,11 @@ final class OpenRequests {
         case .keyspace(let answer): if case .refused = answer.outcome { outcome = .rejected }
         case .failed(let error, _):
             outcome = request.operation?.outcome(of: error) ?? RequestOutcome(error)
-            answer = .failed(error, id: request.operation?.nameFailure(outcome, why: "\(error)", given: request.id))
+            answer = .failed(
+                error, id: request.operation?.nameFailure(outcome, why: "\(error)", given: request.sender.id))
         case .refused(let refusal, _):
             outcome = refusal.reason == .unavailable ? .unavailable : .rejected
-            let id = request.operation?.nameFailure(outcome, why: refusal.sentence, given: request.id)
+            let id = request.operation?.nameFailure(outcome, why: refusal.sentence, given: request.sender.id)
             answer = .refused(refusal, id: id)
         }
         if open.isWrite, let change: KeyspaceRequest = open.keyspace?.request { request.caller.record(change, answer) }
@@ -148,14 +155,38 @@ final class OpenRequests {
             spans.whole?.end(outcome)
         }
         guard let operation = open.request.operation else { return }
-        operation.record(since: open.request.begun, outcome)
-        operation.count(received: open.request.receivedBytes, sent: sent)
+        guard isTallying, outcome == .ok else {
+            operation.record(since: open.request.begun, outcome)
+            return operation.count(received: open.request.receivedBytes, sent: sent)
+        }
+        if tally.operation !== operation || tally.begun != open.request.begun {
+            recordTally()
+            (tally.operation, tally.begun) = (operation, open.request.begun)
+        }
+        tally.count += 1
+        tally.received += open.request.receivedBytes
+        tally.sent += sent
+    }
+
+    /// Runs `body`, and adds the requests that end in it to the metrics together.
+    func tallying(_ body: () -> Void) {
+        let wasTallying = exchange(&isTallying, with: true)
+        body()
+        isTallying = wasTallying
+        recordTally()
+    }
+
+    private func recordTally() {
+        guard tally.count > 0, let operation = tally.operation else { return }
+        operation.record(since: tally.begun, .ok, count: tally.count)
+        operation.count(received: tally.received, sent: tally.sent)
+        (tally.count, tally.received, tally.sent) = (0, 0, 0)
     }
 
     /// Runs `body`, and then lets each client send its answers together.
     fileprivate func deliver(_ body: () -> Void) {
         answered = []
-        body()
+        tallying(body)
         for client in answered.take() ?? [] { client.sendAnswers() }
     }
 

@@ -19,11 +19,13 @@ extension RequestLayer {
         let trace: InstrumentationContext? = InstrumentationContext.current
         return try await withCheckedThrowingContinuation { continuation in
             loop.execute { [self] in
-                var asked: KeyRequest = KeyRequest(
+                let asked = KeyRequest(
                     from: WaitingTask(continuation), tag: 0, caller: caller, operation: operation,
                     receivedBytes: receivedBytes)
-                asked.trace = trace
-                if let timeout { asked.timeout = min(timeout, UInt64(PendingRequests.millisecondsMax) * 1_000_000) }
+                asked.sender.trace = trace
+                if let timeout {
+                    asked.sender.timeout = min(timeout, UInt64(PendingRequests.millisecondsMax) * 1_000_000)
+                }
                 requests(on: loop).submit(.keyspace(request, session: session, consistency: consistency), asked)
             }
         }

@@ -71,10 +71,12 @@ package final class OperationMetrics: Sendable {
         self.failures = failures
     }
 
-    /// Counts a request that arrived at `begun` and was answered at `now`, both on the monotonic clock.
-    package func record(since begun: UInt64, _ outcome: RequestOutcome, now: UInt64 = MonotonicClock.now()) {
+    /// Counts requests that arrived at `begun` and were answered at `now`, both on the monotonic clock.
+    package func record(
+        since begun: UInt64, _ outcome: RequestOutcome, now: UInt64 = MonotonicClock.now(), count: UInt64 = 1
+    ) {
         let nanoseconds = now - min(now, begun)
-        times.record(nanoseconds: nanoseconds)
+        times.record(nanoseconds: nanoseconds, times: count)
         if nanoseconds >= SlowOperations.thresholdNanoseconds {
             noteSlow(outcome, milliseconds: nanoseconds / 1_000_000)
         }
@@ -86,7 +88,7 @@ package final class OperationMetrics: Sendable {
             case .unavailable: outcomes[3]
             case .failed: outcomes[4]
             }
-        counter.increment()
+        counter.increment(by: count)
     }
 
     /// HTTP redirects nobody: a node that does not lead answers 503.

@@ -84,11 +84,11 @@ final class KeyStreams {
     }
 
     private func submit(_ operation: KeyOperation, of call: KeyCall, from caller: Caller, _ tag: Tag) {
-        var request = KeyRequest(
+        let request = KeyRequest(
             from: self, tag: tag.number, caller: caller, operation: keys.operations.of(operation),
             receivedBytes: operation.byteCount, begun: call.begun)
-        (request.id, request.trace) = (call.requestID, call.trace)
-        request.timeout = call.timeout(atMost: request.timeout)
+        (request.sender.id, request.sender.trace) = (call.requestID, call.trace)
+        request.sender.timeout = call.timeout(atMost: request.sender.timeout)
         requests.submit(operation, request)
     }
 
