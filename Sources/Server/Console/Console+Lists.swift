@@ -57,17 +57,13 @@ extension Console {
         var isComplete: Bool
     }
 
-    private func isHeld(_ partition: PartitionDescription) -> Bool {
-        partition.problem == nil && partition.replicas.contains(gate.directory.member.name)
-    }
-
     /// Needs no quorum.
     /// - Parameter detailed: the topic whose partitions and settings are listed too.
-    func topics(detailed: String?, where isVisible: (String) -> Bool) throws -> TopicList {
+    func topics(of gate: ServiceGate, detailed: String?, where isVisible: (String) -> Bool) throws -> TopicList {
         guard let sizes = gate.current?.brokerStatistics().topics else { throw gate.notYet }
         let all = gate.describe().topics.filter { !$0.isInternal && isVisible($0.name) }.sorted { $0.name < $1.name }
         let topics = all.prefix(Self.rowsMax).map { topic in
-            let held = topic.partitions.filter(isHeld)
+            let held = topic.partitions.filter(gate.holds)
             let known = held.compactMap(\.offsets)
             let records = known.reduce(UInt64(0)) { $0 &+ ($1.upperBound - $1.lowerBound) }
             return TopicList.Topic(
@@ -75,7 +71,8 @@ extension Console {
                 leaderless: topic.partitions.count { $0.leader == nil || $0.isLeaderLost },
                 records: held.isEmpty || known.count < held.count ? nil : records,
                 bytes: held.isEmpty ? nil : sizes.first { $0.name == topic.name }?.logBytes,
-                details: topic.name == detailed ? topic.partitions.map(details) : nil,
+                details: topic.name == detailed
+                    ? topic.partitions.map { details(of: $0, isHeld: gate.holds($0)) } : nil,
                 settings: topic.name == detailed ? settings(of: topic) : nil, replicas: topic.replicationFactor)
         }
         return TopicList(topics: topics, total: all.count)
@@ -85,8 +82,8 @@ extension Console {
         topic.settings.effective.map { TopicList.Setting(name: $0.name, value: $0.value, isDefault: $0.isDefault) }
     }
 
-    private func details(of partition: PartitionDescription) -> TopicList.Partition {
-        let local = isHeld(partition) ? partition : nil
+    private func details(of partition: PartitionDescription, isHeld: Bool) -> TopicList.Partition {
+        let local = isHeld ? partition : nil
         return TopicList.Partition(
             number: partition.partition, leader: partition.isLeaderLost ? nil : partition.leader?.name,
             replicas: partition.replicas, term: local?.term, start: local?.offsets?.lowerBound,
@@ -94,7 +91,7 @@ extension Console {
     }
 
     /// The groups whose coordinator has a replica on this node. Needs a quorum.
-    func groups(visibleWith grants: Grants) async throws -> GroupList {
+    func groups(of gate: ServiceGate, visibleWith grants: Grants) async throws -> GroupList {
         let (pending, wait) = (PendingRequests.shared, Self.waitMillisecondsMax)
         let listing = try await pending.run(.read, within: wait) { gate.list(completion: $0) }.get()
         var layouts: [String: TopicLayout] = [:]
@@ -103,7 +100,7 @@ extension Console {
             layouts[topic.name] = TopicLayout(
                 name: topic.name, id: topic.id, partitions: UInt32(topic.partitions.count))
             guard grants.allowsAnyAction(on: .topic(topic.name)) else { continue }
-            for partition in topic.partitions where isHeld(partition) {
+            for partition in topic.partitions where gate.holds(partition) {
                 readable[TopicPartition(topic: topic.id, partition: partition.partition)] = partition.offsets
             }
         }
@@ -123,5 +120,11 @@ extension Console {
                     partitions: lag.partitions, lag: lag.records, unseen: lag.unknownPartitions))
         }
         return list
+    }
+}
+
+extension ServiceGate {
+    fileprivate func holds(_ partition: PartitionDescription) -> Bool {
+        partition.problem == nil && partition.replicas.contains(directory.member.name)
     }
 }

@@ -50,7 +50,8 @@ extension Console {
     private func listTopics(_ request: Request, _ context: HTTPRequestContext) throws -> Response {
         let detailed = try query(request, known: ["topic"]).first("topic").map { String(decoding: $0, as: UTF8.self) }
         let grants = context.caller.grants
-        return try answer(topics(detailed: detailed) { grants.allowsAnyAction(on: .topic($0)) })
+        let gate = try admission.admit(.describeTopics([]), from: context.caller, rates: .paid)
+        return try answer(topics(of: gate, detailed: detailed) { grants.allowsAnyAction(on: .topic($0)) })
     }
 
     private func createTopic(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
@@ -60,8 +61,7 @@ extension Console {
         let topic = try NewTopic(
             name: body.required("name"), partitions: body.number("partitions", UInt32.self) ?? 1,
             replicationFactor: body.number("replicas", UInt32.self) ?? 0)
-        try context.caller.require(.manage, .topic(topic.name))
-        try await context.caller.audited("topic.create", Resource.topic(topic.name).auditName) {
+        try await admission.perform(.createTopic(topic.name), from: context.caller, rates: .paid) { gate in
             try await PendingRequests.shared.run(.write) { gate.createTopic(topic, ifNotExists: false, completion: $0) }
                 .get()
         }
@@ -73,8 +73,16 @@ extension Console {
         guard let name: String = parameters.first("topic").map({ String(decoding: $0, as: UTF8.self) }) else {
             throw HTTPProblem.badRequest("'topic' is missing; ask for /console/records?topic=orders")
         }
-        let layer: ServiceRequests = ServiceRequests { [gate] in gate.topicName($0) }
-        try await layer.permit(.previewRecords(name), from: context.caller)
+        let listing = try await admission.perform(.previewRecords(name), from: context.caller, rates: .paid) { gate in
+            try await newestRecords(of: name, in: partitions(of: name, parameters, in: gate), from: gate)
+        }
+        return .console("application/json", .init(byteBuffer: listing.json))
+    }
+
+    /// The partitions that a listing of records asks for.
+    private func partitions(of name: String, _ parameters: QueryParameters, in gate: ServiceGate) throws
+        -> [PartitionDescription]
+    {
         guard gate.current != nil else { throw gate.notYet }
         guard let topic: TopicDescription = gate.describe().topics.first(where: { $0.name == name && !$0.isInternal })
         else { throw HTTPProblem(status: .notFound, sentence: "there is no such topic; /console/topics lists them") }
@@ -86,13 +94,13 @@ extension Console {
                 throw HTTPProblem.badRequest("'partition' must be a number from 0 to \(topic.partitions.count - 1)")
             }
         }
-        let listing: RecordListing = try await newestRecords(of: name, in: partitions)
-        try await layer.release(answerOf: .previewRecords(name), to: context.caller)
-        return .console("application/json", .init(byteBuffer: listing.json))
+        return partitions
     }
 
     private func listGroups(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        try await answer(groups(visibleWith: context.caller.grants))
+        try await admission.perform(.listGroups, from: context.caller, rates: .paid) { gate in
+            try await answer(groups(of: gate, visibleWith: context.caller.grants))
+        }
     }
 
     private func listKeys(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
@@ -101,8 +109,7 @@ extension Console {
         guard let start = Base64.decoded(parameters.first("from") ?? []) else {
             throw HTTPProblem.badRequest("'from' is not base64; give the field 'next' of the page before")
         }
-        // A permission for the prefix as a key covers either all keys below it, or this one key.
-        try context.caller.require(.read, .key(prefix))
+        let gate = try admission.admit(.previewKeys(prefix: prefix), from: context.caller, rates: .paid)
         guard let services = gate.current else { throw gate.notYet }
         guard let store = services.store else {
             throw RequestError.unavailable("keyvalue is out of service on this node; its status says why")

@@ -23,7 +23,9 @@ package final class Console: Service {
     /// The maximum number of running listings of records.
     static let recordListingsMax: Int = 4
 
-    let gate: ServiceGate
+    /// The routes' way to the node. `gate` is for the samples, which belong to no caller.
+    let admission: ServiceAdmission<ServiceGate>
+    private let gate: ServiceGate
     let reports: ReportFolder?
     let page = ConsolePage()
     let streams = ConsoleStreams()
@@ -36,6 +38,7 @@ package final class Console: Service {
 
     package init(_ configuration: ServerConfiguration, gate: ServiceGate, requests: RequestMetrics) {
         self.gate = gate
+        admission = ServiceAdmission(to: gate) { gate.topicName($0) }
         self.requests = requests
         let exposure = configuration.exposure
         let security: [(name: String, value: String)] = [
@@ -97,7 +100,9 @@ package final class Console: Service {
     }
 
     /// Reads the partitions at the same time, each from a node that has it.
-    func newestRecords(of topic: String, in partitions: [PartitionDescription]) async throws -> RecordListing {
+    func newestRecords(of topic: String, in partitions: [PartitionDescription], from gate: ServiceGate) async throws
+        -> RecordListing
+    {
         defer { recordListings.subtract(1, ordering: .relaxed) }
         guard recordListings.add(1, ordering: .relaxed).newValue <= Self.recordListingsMax else {
             throw RequestError.tooManyReads

@@ -13,6 +13,7 @@ package final class EtcdService: Sendable {
     package let node: any EtcdNodeSource
     package let authenticator: Authenticator
     let layer: RequestLayer
+    let admission: ServiceAdmission<Void> = ServiceAdmission { _ in nil }
     let watches: EtcdWatches
     let operations: KeyOperations
     let tracer: TraceFile?

@@ -1,4 +1,4 @@
-// Passes each call through ``ServiceRequests``: it identifies the caller, and translates each message with
+// Passes each call through ``ServiceAdmission``: it identifies the caller, and translates each message with
 // ``GRPCRules``. The services behind it never see an unchecked message, and no stranger's message is decoded for them.
 // `Peer` is not behind it: that service decodes a handshake first, and then checks the certificate itself.
 import Foundation
@@ -17,10 +17,10 @@ extension Caller {
 /// Stands in front of every service but `Peer`.
 package struct AccessInterceptor: ServerInterceptor {
     let authenticator: Authenticator
-    let requests: ServiceRequests
+    let requests: ServiceAdmission<Void>
     private let rules = GRPCRules()
 
-    package init(authenticator: Authenticator, requests: ServiceRequests) {
+    package init(authenticator: Authenticator, requests: ServiceAdmission<Void>) {
         self.authenticator = authenticator
         self.requests = requests
     }
@@ -47,8 +47,9 @@ package struct AccessInterceptor: ServerInterceptor {
             var checked = request
             checked.messages = RPCAsyncSequence(
                 wrapping: request.messages.map { (message: Input) async throws -> Input in
-                    try await requests.admit(next: try rule.operation(message), from: caller)
-                    return message
+                    try await requests.perform(rule.operation(message), from: caller, rates: .request(bytes: 0)) {
+                        message
+                    }
                 })
             return Self.answer(try await Caller.$ofCall.withValue(caller) { try await next(checked, context) }, caller)
             { $0 }
@@ -56,30 +57,26 @@ package struct AccessInterceptor: ServerInterceptor {
         let single = try await ServerRequest(stream: request)
         let message = single.message
         let operation = try rule.operation(message)
-        try await requests.admit(operation, from: caller, bytes: caller.countedBytes(of: message))
-        let response: StreamingServerResponse<Output>
-        do {
-            response = try await Caller.$ofCall.withValue(caller) {
+        let isSettled = rule.shape == .unary && (operation.audit != nil || authenticator.limits.countsBytes)
+        // The request is the audit log's detail. No administrative request holds a secret.
+        let (response, _) = try await requests.perform(
+            operation, from: caller, rates: .request(bytes: caller.countedBytes(of: message)),
+            detail: (try? (message as? any SwiftProtobuf.Message)?.jsonString()) ?? "", outcome: { $0.1 }
+        ) { _ -> (StreamingServerResponse<Output>, AuditEvent.Outcome) in
+            let response = try await Caller.$ofCall.withValue(caller) {
                 try await next(StreamingServerRequest(single: single), context)
             }
-        } catch {
-            Self.record(operation, message, caller, AuditEvent.Outcome(error))
-            throw error
+            return isSettled ? try await Self.settle(response, caller) : (response, .ok)
         }
-        if rule.shape == .download {
-            Self.record(operation, message, caller, .ok)
-            return Self.answer(response, caller) { writer in
-                RPCWriter(
-                    wrapping: WatchedWriter(writer: writer) { answers in
-                        try await requests.release(
-                            part: caller.countedBytes(ofAll: answers), of: operation, to: caller
-                        ) { context.cancellation.isCancelled }
-                    })
-            }
+        guard rule.shape == .download else { return response }
+        return Self.answer(response, caller) { writer in
+            RPCWriter(
+                wrapping: WatchedWriter(writer: writer) { answers in
+                    try await requests.release(part: caller.countedBytes(ofAll: answers), of: operation, to: caller) {
+                        context.cancellation.isCancelled
+                    }
+                })
         }
-        try await requests.release(answerOf: operation, to: caller)
-        guard operation.audit != nil || authenticator.limits.countsBytes else { return response }
-        return try await Self.settle(response, operation, message, caller)
     }
 
     /// A streaming method runs while its answers are written, after the interceptor has returned.
@@ -93,34 +90,21 @@ package struct AccessInterceptor: ServerInterceptor {
         }
     }
 
-    /// Records and counts the one answer of a call before it is sent: a client that hangs up must not escape the log.
+    /// Makes and counts the one answer of a call before it is sent: a client that hangs up must not escape the log.
     private static func settle<Output>(
-        _ response: StreamingServerResponse<Output>, _ operation: ServiceOperation, _ message: any Sendable,
-        _ caller: Caller
-    ) async throws -> StreamingServerResponse<Output> {
-        if case .failure(let error) = response.accepted {
-            record(operation, message, caller, AuditEvent.Outcome(error))
-        }
+        _ response: StreamingServerResponse<Output>, _ caller: Caller
+    ) async throws -> (StreamingServerResponse<Output>, AuditEvent.Outcome) {
         let contents = try response.accepted.get()
         let held = HeldAnswers<Output>()
         let trailers = try await contents.producer(RPCWriter(wrapping: held))
         let answers = held.answers
-        for answer in answers {
-            let outcome = (answer as? any AnswerWithError)?.outcome ?? .ok
-            record(operation, message, caller, outcome == .ok ? .ok : outcome == .failed ? .unknown : .failed)
-            caller.count(bytes: caller.countedBytes(of: answer))
-        }
-        return StreamingServerResponse(metadata: contents.metadata) { writer in
+        caller.count(bytes: caller.countedBytes(ofAll: answers))
+        let outcome = answers.first.flatMap { $0 as? any AnswerWithError }?.outcome ?? .ok
+        let settled = StreamingServerResponse<Output>(metadata: contents.metadata) { writer in
             try await writer.write(contentsOf: answers)
             return trailers
         }
-    }
-
-    /// The request is the event's detail. No administrative request holds a secret.
-    private static func record(
-        _ operation: ServiceOperation, _ message: any Sendable, _ caller: Caller, _ outcome: AuditEvent.Outcome
-    ) {
-        caller.record(operation, outcome, detail: (try? (message as? any SwiftProtobuf.Message)?.jsonString()) ?? "")
+        return (settled, outcome == .ok ? .ok : outcome == .failed ? .unknown : .failed)
     }
 }
 

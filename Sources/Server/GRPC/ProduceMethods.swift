@@ -12,7 +12,7 @@ import SwiftProtobuf
 /// What the two methods need on every connection.
 struct ProduceMethods: Sendable {
     let batches: ProduceRequests.Service
-    let requests: ServiceRequests
+    let requests: ServiceAdmission<Void>
 }
 
 enum ProduceMethod: CaseIterable {

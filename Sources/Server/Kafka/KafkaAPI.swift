@@ -14,12 +14,20 @@ struct KafkaAPI: Sendable {
     let versions: ClosedRange<Int16>
     /// Whether a request may start while earlier ones of this kind are unanswered. Others run alone, as in Kafka.
     let isPipelined: Bool
+    /// The label `api` in metrics: the name that the other front ends have for the operation, if they have it.
+    let metricsName: String
+    /// An operation whose rules hold for a whole request, before its names are read; nil for the ordinary rules.
+    private let model: ServiceOperation?
     /// Reads what follows a request's header, and starts the handler.
     let start: @Sendable (ByteBuffer, KafkaContext, KafkaAnswerSlot, EventLoopExecutor) throws -> Void
 
     /// An API whose handler runs in a task, alone on its connection.
-    init<Request: KafkaRequest>(_ handler: @escaping @Sendable (Request, KafkaContext) async -> Request.Response) {
+    init<Request: KafkaRequest>(
+        _ handler: @escaping @Sendable (Request, KafkaContext) async -> Request.Response, countsAs name: String? = nil,
+        like model: ServiceOperation? = nil
+    ) {
         (key, versions, isPipelined) = (Request.key, Request.versions, false)
+        (metricsName, self.model) = (name ?? Request.key.name, model)
         start = { rest, context, slot, executor in
             let request: Request = try KafkaFrame.readRequest(Request.self, version: context.version, from: rest)
             Task(executorPreference: executor) {
@@ -35,6 +43,7 @@ struct KafkaAPI: Sendable {
         pipelined handler: @escaping @Sendable (consuming Request, KafkaContext, KafkaReply<Request>) -> Void
     ) {
         (key, versions, isPipelined) = (Request.key, Request.versions, true)
+        (metricsName, model) = (Request.key.name, nil)
         start = { rest, context, slot, _ in
             let request: Request = try KafkaFrame.readRequest(Request.self, version: context.version, from: rest)
             handler(request, context, KafkaReply(context: context, slot: slot))
@@ -45,35 +54,10 @@ struct KafkaAPI: Sendable {
     var isPublic: Bool { key == .apiVersions || key == .saslHandshake || key == .saslAuthenticate }
 
     /// Whether the answer is this node's own view, which a node that is cut off from the others must give too.
-    var showsOwnView: Bool { key == .metadata || key == .describeCluster }
+    var showsOwnView: Bool { model?.effect == .showsOwnView }
 
     /// Whether an operator may need it while clients use up the node's rate.
-    var isUrgent: Bool {
-        switch key {
-        case .deleteTopics, .createPartitions, .deleteRecords, .alterConfigs, .incrementalAlterConfigs,
-            .describeCluster:
-            true
-        default: false
-        }
-    }
-
-    /// The label `api` in metrics: the name that the other front ends have for the operation, if they have it.
-    var metricsName: String {
-        switch key {
-        case .produce, .listOffsets, .offsetForLeaderEpoch, .findCoordinator, .joinGroup, .syncGroup, .heartbeat,
-            .leaveGroup:
-            key.name
-        case .fetch: "Consume"
-        case .metadata: "FetchMetadata"
-        case .initProducerID: "InitProducer"
-        case .offsetCommit: "CommitOffsets"
-        case .offsetFetch: "FetchOffsets"
-        case .apiVersions, .saslHandshake, .saslAuthenticate: "Other"
-        case .describeGroups, .listGroups, .deleteGroups, .offsetDelete, .createTopics, .deleteTopics, .deleteRecords,
-            .createPartitions, .describeConfigs, .alterConfigs, .incrementalAlterConfigs, .describeCluster:
-            "Admin"
-        }
-    }
+    var isUrgent: Bool { model?.isUrgent == true }
 }
 
 extension KafkaAPIKey {

@@ -1,5 +1,5 @@
 // What a handler knows of its request beside the message: who asks, the node's services, and when to stop waiting. The
-// connection has applied the rates before a handler runs. Permissions are the handler's to check, for each name.
+// connection has applied the rates before a handler runs. A handler gets the engine only by an admission, for each name.
 import AccessControl
 import Base
 import Broker
@@ -63,21 +63,31 @@ final class KafkaContext: Sendable {
 
     // MARK: Permissions
 
-    /// Returns why the caller may not do this now; nil if it may.
-    /// - Parameter unavailable: the code if this node can't tell, which must make the client try again.
-    func check(
-        _ operation: ServiceOperation, denied: KafkaErrorCode, unavailable: KafkaErrorCode = .requestTimedOut
-    ) -> KafkaFailure? {
+    /// Returns the engine if the caller may do this now.
+    func admit(_ operation: ServiceOperation, _ codes: KafkaCalls.Codes) -> Result<KafkaEngine, KafkaFailure> {
+        if let failure = hindrance(codes) { return .failure(failure) }
+        do throws(AccessRefusal) {
+            return .success(try services.admission.admit(operation, from: caller, rates: .paid))
+        } catch {
+            return .failure(failure(error, codes))
+        }
+    }
+
+    /// Why no operation of this request can be admitted; nil if one can.
+    func hindrance(_ codes: KafkaCalls.Codes) -> KafkaFailure? {
         if terms.isDeclined {
             note(RequestOutcome.rejected)
-            return KafkaFailure(unavailable, "a rate is reached; nothing was stored; slow down and try again")
+            return KafkaFailure(codes.unavailable, "a rate is reached; nothing was stored; slow down and try again")
         }
-        if case .anyone = caller.identity { return nil }
-        guard let refusal: AccessRefusal = state.withLock({ $0.doubt }) ?? services.requests.refusal(operation, caller)
-        else { return nil }
-        let isPassing: Bool = refusal.reason == .unavailable || refusal.reason == .limited
+        return state.withLock { $0.doubt }.map { failure($0, codes) }
+    }
+
+    /// Counts and translates a refusal. If the users can't be confirmed, later operations fail without a wait.
+    func failure(_ refusal: AccessRefusal, _ codes: KafkaCalls.Codes) -> KafkaFailure {
+        if refusal.reason == .unavailable { state.withLock { $0.doubt = refusal } }
+        let isPassing = refusal.reason == .unavailable || refusal.reason == .limited
         note(isPassing ? RequestOutcome.unavailable : .rejected)
-        return KafkaFailure(isPassing ? unavailable : denied, refusal.sentence)
+        return KafkaFailure(isPassing ? codes.unavailable : codes.denied, refusal.sentence)
     }
 
     /// Whether the caller's permissions may be outdated.
@@ -130,7 +140,7 @@ final class KafkaContext: Sendable {
     /// they would repeat the request here for as long as the cut lasts.
     func closeConnectionIfCutOff() {
         let outcome = state.withLock { $0.outcome }
-        guard outcome != .ok, outcome != .rejected, ClusterView(services.broker.describe(), self).isCutOff else {
+        guard outcome != .ok, outcome != .rejected, ClusterView(services.cluster, self).isCutOff else {
             return
         }
         closeConnection(because: "this node is cut off from the others", sendingAnswer: true)

@@ -12,18 +12,31 @@ package import NIOCore
 package import ServerConfig
 import Synchronization
 
-/// What the handlers work with.
-package struct KafkaServices: Sendable {
-    let nodeName: String
-    let members: @Sendable () -> [MemberAddress]
+/// What a handler gets for an operation that is admitted.
+final class KafkaEngine: Sendable {
     let broker: any KafkaRecordService
     let groups: any KafkaGroupService
     let topics: any TopicAdministration & TopicValidation
+    let batches: ProduceRequests.Service
+
+    fileprivate init(
+        broker: any KafkaRecordService, groups: any KafkaGroupService,
+        topics: any TopicAdministration & TopicValidation,
+        batches: ProduceRequests.Service
+    ) {
+        (self.broker, self.groups, self.topics, self.batches) = (broker, groups, topics, batches)
+    }
+}
+
+/// What the handlers work with: this node's own view, and the admission for all else.
+package struct KafkaServices: Sendable {
+    let nodeName: String
+    let members: @Sendable () -> [MemberAddress]
     let settings: KafkaSettings
     let metrics: RequestMetrics
     let pending: PendingRequests = .shared
-    let batches: ProduceRequests.Service
-    let requests: ServiceRequests
+    let admission: ServiceAdmission<KafkaEngine>
+    private let engine: KafkaEngine
 
     /// - Parameter inbox: of the broker's host; with nil each batch goes alone.
     package init(
@@ -33,14 +46,21 @@ package struct KafkaServices: Sendable {
     ) {
         self.nodeName = nodeName
         self.members = members
-        self.broker = broker
-        self.groups = groups
-        self.topics = topics
         self.settings = settings
         self.metrics = metrics
-        batches = ProduceRequests.Service(
+        let batches = ProduceRequests.Service(
             broker: broker, inbox: inbox, metrics: metrics.operation("Produce", of: .kafka))
-        requests = ServiceRequests { groups.topicName($0) }
+        engine = KafkaEngine(broker: broker, groups: groups, topics: topics, batches: batches)
+        admission = ServiceAdmission(to: engine) { groups.topicName($0) }
+    }
+
+    /// Show its topics only with their permissions.
+    var cluster: ClusterDescription { engine.broker.describe() }
+
+    func topicName(_ id: UInt64) -> String? { engine.groups.topicName(id) }
+
+    func leadership(topic: String, partition: UInt32) -> Leadership? {
+        engine.broker.leadership(topic: topic, partition: partition)
     }
 }
 

@@ -144,7 +144,7 @@ struct NodeStack {
             ],
             layer: layer, operations: operations, connections: requests.grpc, diagnostics: inbox.diagnostics,
             logger: logger,
-            access: AccessInterceptor(authenticator: authenticator, requests: ServiceRequests { gate.topicName($0) }),
+            access: AccessInterceptor(authenticator: authenticator, requests: ServiceAdmission { gate.topicName($0) }),
             etcd: etcd, others: others)
     }
 

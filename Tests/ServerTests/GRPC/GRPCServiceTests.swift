@@ -31,7 +31,7 @@ func bindGRPC(
     let (transport, server) = try await GRPCListener(
         address: ListenAddress(parsing: "127.0.0.1:0"), services: services, layer: layer, operations: operations,
         connections: ConnectionMetrics(), diagnostics: Diagnostics(), logger: Logger(label: "test"),
-        access: AccessInterceptor(authenticator: authenticator, requests: ServiceRequests { _ in nil }),
+        access: AccessInterceptor(authenticator: authenticator, requests: ServiceAdmission { _ in nil }),
         etcd: EtcdService(node: FakeEtcdNode(), layer: layer, authenticator: authenticator, metrics: RequestMetrics())
     ).bind()
     return (transport.port, server)

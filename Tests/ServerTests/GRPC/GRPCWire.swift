@@ -34,7 +34,7 @@ final class GRPCWire {
             layer: layer, authenticator: .off, operations: KeyOperations(RequestMetrics(), of: .grpc), tracer: nil)
         let accepted = AcceptedConnection(channel, id: 1, listener: .grpc, awaitsAuthentication: isStranger)
         let produce = broker.map {
-            ProduceMethods(batches: BrokerGRPCService(broker: $0).batches, requests: ServiceRequests { _ in nil })
+            ProduceMethods(batches: BrokerGRPCService(broker: $0).batches, requests: ServiceAdmission { _ in nil })
         }
         connection = GRPCConnection(
             accepted, gate: gate, keys: keys, etcd: etcd, produce: produce, on: channel.eventLoop

@@ -19,8 +19,7 @@ extension EtcdService {
         _ method: EtcdMethod, _ message: [UInt8], for caller: Caller, completion: @escaping @Sendable (Reply) -> Void
     ) {
         do throws(AccessRefusal) {
-            try caller.requireAuthenticated()
-            try caller.admit(isUrgent: true)
+            try admission.admit(.describeMembers, from: caller, rates: .request(bytes: 0))
         } catch {
             return completion(.failure(EtcdError.status(of: error)))
         }

@@ -5,7 +5,7 @@
 package import AccessControl
 import Broker
 
-/// An operation on anything but keys, with the names that decide who may do it.
+/// An operation that is no ``KeyOperation``, with the names that decide who may do it.
 package enum ServiceOperation: Sendable {
     /// Offsets of one group. A topic's id is 0 if the client gave none.
     package struct Offsets: Sendable {
@@ -27,12 +27,16 @@ package enum ServiceOperation: Sendable {
     case describeGroup(String)
     case listGroups, deleteGroup(String)
     case placeReplicas, checkPlacement, balanceReplicas, describeNode, copyGroup
+    /// The members' names and addresses, which every client needs.
+    case describeMembers
+    /// The console's list of the keys that this node has below a prefix.
+    case previewKeys(prefix: [UInt8])
     /// The description of the node's API.
     case describeService
     case checkHealth
 
     /// What an operation does, which decides when the node must be sure that its users are up to date.
-    enum Effect {
+    package enum Effect {
         /// Before the operation, and before each part of a streamed answer.
         case changes
         /// Before the answer is sent, because the read may have waited.
@@ -41,10 +45,11 @@ package enum ServiceOperation: Sendable {
         case showsOwnView
     }
 
-    var effect: Effect {
+    package var effect: Effect {
         switch self {
         case .describeGroup, .listGroups, .previewRecords: .reads
-        case .describeTopics, .describeNode, .describeService, .checkHealth: .showsOwnView
+        case .describeTopics, .describeNode, .describeMembers, .previewKeys, .describeService, .checkHealth:
+            .showsOwnView
         case .createTopic, .deleteTopic, .growTopic, .changeTopic, .trimTopic, .initProducer, .produce, .consume,
             .heartbeat, .leaveGroup, .commitOffsets, .commitMany, .resetOffsets, .deleteGroup, .placeReplicas,
             .checkPlacement, .balanceReplicas, .copyGroup:
@@ -53,14 +58,14 @@ package enum ServiceOperation: Sendable {
     }
 
     /// Whether an operator may need it while clients use up the node's rate.
-    var isUrgent: Bool {
+    package var isUrgent: Bool {
         switch self {
         case .deleteTopic, .growTopic, .changeTopic, .trimTopic, .placeReplicas, .checkPlacement, .balanceReplicas,
-            .describeNode:
+            .describeNode, .describeMembers:
             true
         case .describeTopics, .createTopic, .initProducer, .produce, .consume, .heartbeat, .leaveGroup, .commitOffsets,
             .commitMany, .resetOffsets, .describeGroup, .listGroups, .deleteGroup, .copyGroup, .describeService,
-            .previewRecords, .checkHealth:
+            .previewRecords, .previewKeys, .checkHealth:
             false
         }
     }
@@ -80,7 +85,7 @@ package enum ServiceOperation: Sendable {
         case .describeTopics, .commitOffsets, .commitMany, .describeGroup: .requests
         case .createTopic, .deleteTopic, .growTopic, .changeTopic, .trimTopic, .initProducer, .produce, .consume,
             .previewRecords, .resetOffsets, .listGroups, .deleteGroup, .placeReplicas, .checkPlacement,
-            .balanceReplicas, .describeNode, .copyGroup, .describeService:
+            .balanceReplicas, .describeNode, .describeMembers, .previewKeys, .copyGroup, .describeService:
             .all
         }
     }
@@ -100,7 +105,7 @@ package enum ServiceOperation: Sendable {
         case .copyGroup: ("backup.begin", .cluster)
         case .describeTopics, .initProducer, .produce, .consume, .heartbeat, .leaveGroup, .commitOffsets, .commitMany,
             .describeGroup, .listGroups, .checkPlacement, .describeNode, .describeService, .previewRecords,
-            .checkHealth:
+            .describeMembers, .previewKeys, .checkHealth:
             nil
         }
     }
@@ -137,7 +142,9 @@ extension Caller {
         case .resetOffsets(let offsets): try require(.manage, offsets, topicName)
         case .describeGroup(let group): try requireAnyAction(on: .group(group))
         case .deleteGroup(let group): try require(.manage, .group(group))
-        case .listGroups, .describeService, .checkHealth: try requireAuthenticated()
+        case .listGroups, .describeMembers, .describeService, .checkHealth: try requireAuthenticated()
+        // A permission for the prefix as a key covers either all keys below it, or this one key.
+        case .previewKeys(let prefix): try require(.read, .key(prefix))
         case .placeReplicas, .checkPlacement, .balanceReplicas: try require(.manage, .cluster)
         case .describeNode:
             // Members ask each other for `/cluster`.

@@ -27,7 +27,7 @@ final class ProduceCall: ProduceClient {
     private let connection: GRPCConnection
     /// It refers to this call until ``close()``.
     private let stream: HTTP2Stream
-    private let requests: ServiceRequests
+    private let requests: ServiceAdmission<Void>
     private let batches: ProduceRequests
     private let trace: InstrumentationContext?
     private var stage: Stage = .waiting(isKnown: false)
@@ -37,7 +37,8 @@ final class ProduceCall: ProduceClient {
     private var deadline: Scheduled<Void>?
 
     init(
-        _ method: ProduceMethod, on stream: HTTP2Stream, of connection: GRPCConnection, requests: ServiceRequests,
+        _ method: ProduceMethod, on stream: HTTP2Stream, of connection: GRPCConnection,
+        requests: ServiceAdmission<Void>,
         batches: ProduceRequests, trace: InstrumentationContext?
     ) {
         (self.method, self.stream, self.connection) = (method, stream, connection)
@@ -148,11 +149,10 @@ final class ProduceCall: ProduceClient {
 
     private func start(_ bytes: [UInt8], from caller: Caller) throws(RPCError) {
         let message = try ProduceMessage(bytes)
-        if let refusal = requests.refusal(.produce(message.topic), caller) { throw RPCError(refusal) }
         do throws(AccessRefusal) {
-            try caller.admit(bytes: bytes.count)
+            try requests.admit(.produce(message.topic), from: caller, rates: .request(bytes: bytes.count))
         } catch {
-            if method == .single { throw RPCError(error) }
+            if method == .single || error.reason != .limited { throw RPCError(error) }
             // A batch over a rate is refused alone, and its stream goes on.
             return try send(.failure(.unavailable(error.sentence)), to: message.requestID)
         }

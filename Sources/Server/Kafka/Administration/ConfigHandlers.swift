@@ -153,11 +153,11 @@ enum ConfigHandlers {
                     repeated.contains(Array(resource.key.utf8)) ? .repeatedTopic : resource.changes.refusal
                 result = await calls.change(
                     .changeTopic(resource.name), unless: problem, detail: isDryRun ? nil : resource.detail
-                ) { completion in
+                ) { engine, completion in
                     if isDryRun || changes.isEmpty {
-                        return context.services.topics.validate(existenceOf: resource.name, completion: completion)
+                        return engine.topics.validate(existenceOf: resource.name, completion: completion)
                     }
-                    context.services.topics.changeTopic(
+                    engine.topics.changeTopic(
                         resource.name, replicationFactor: 0, settings: changes, completion: completion)
                 }
             }

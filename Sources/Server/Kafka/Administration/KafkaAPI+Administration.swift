@@ -1,12 +1,17 @@
 // The APIs that create, change and delete topics, and the codes of their failures. Every node takes them, except that
 // DeleteRecords goes to a partition's leader.
+import FrontEndKit
 import KafkaProtocol
 
 extension KafkaAPI {
     static let administration: [KafkaAPI] = [
-        KafkaAPI(TopicHandlers.create), KafkaAPI(TopicHandlers.delete), KafkaAPI(TopicHandlers.grow),
-        KafkaAPI(TopicHandlers.deleteRecords), KafkaAPI(ConfigHandlers.describe), KafkaAPI(ConfigHandlers.replace),
-        KafkaAPI(ConfigHandlers.change),
+        KafkaAPI(TopicHandlers.create, countsAs: "Admin"),
+        KafkaAPI(TopicHandlers.delete, countsAs: "Admin", like: .deleteTopic("")),
+        KafkaAPI(TopicHandlers.grow, countsAs: "Admin", like: .growTopic("")),
+        KafkaAPI(TopicHandlers.deleteRecords, countsAs: "Admin", like: .trimTopic("")),
+        KafkaAPI(ConfigHandlers.describe, countsAs: "Admin"),
+        KafkaAPI(ConfigHandlers.replace, countsAs: "Admin", like: .changeTopic("")),
+        KafkaAPI(ConfigHandlers.change, countsAs: "Admin", like: .changeTopic("")),
     ]
 }
 

@@ -1,5 +1,5 @@
-// The steps around each call that a request for groups or topics makes to the engine: the permission, the request's
-// deadline, the audit log, and the translation of a failure. A request may name many things; each gets its own answer.
+// The steps around each call that a request for groups or topics makes to the engine: its admission, the request's
+// deadline, and the translation of a failure. A request may name many things; each gets its own answer.
 import Broker
 import Cluster
 import FrontEndKit
@@ -43,8 +43,7 @@ struct KafkaCalls: Sendable {
 
     /// Why the caller may not do this now; nil if it may.
     func refusal(of operation: ServiceOperation, _ codes: Codes? = nil) -> KafkaFailure? {
-        let codes: Codes = codes ?? self.codes
-        return context.check(operation, denied: codes.denied, unavailable: codes.unavailable)
+        context.admit(operation, codes ?? self.codes).refusal
     }
 
     /// Makes a change if the caller may, and records it if it is administrative.
@@ -53,41 +52,57 @@ struct KafkaCalls: Sendable {
     ///   - detail: for the audit log; nil for a dry run, which is not recorded.
     func change<Value: Sendable>(
         _ operation: ServiceOperation, unless problem: KafkaFailure? = nil, detail: String? = "",
-        _ start: (@escaping Completion<Value>) -> Void
+        _ start: (KafkaEngine, @escaping Completion<Value>) -> Void
     ) async -> Result<Value, KafkaFailure> {
-        while context.isInDoubt, await pauseBeforeRetry() { await context.confirm() }
-        if let refusal: KafkaFailure = refusal(of: operation) { return .failure(refusal) }
-        if let problem {
-            context.note(.invalid(.invalidSetting, problem.message))
-            if let detail { context.caller.record(operation, .failed, detail: detail) }
-            return .failure(problem)
+        await perform(operation, isCheckedAgain: false, detail: detail) { engine in
+            if let problem {
+                context.note(.invalid(.invalidSetting, problem.message))
+                return (.failure(problem), .failed)
+            }
+            switch await run(.write, until: nil, { start(engine, $0) }) as Result<Value, RequestError> {
+            case .success(let value): return (.success(value), .ok)
+            case .failure(let error): return (.failure(failure(error)), AuditEvent.Outcome(error))
+            }
         }
-        let result: Result<Value, RequestError> = await run(.write, until: nil, start)
-        if let detail {
-            var outcome: AuditEvent.Outcome = .ok
-            if case .failure(let error) = result { outcome = AuditEvent.Outcome(error) }
-            context.caller.record(operation, outcome, detail: detail)
-        }
-        return result.mapError(failure)
     }
 
     /// Asks for something if the caller may see it, both before the wait and after it.
     /// - Parameter end: ends the wait early.
     func read<Value: Sendable>(
-        _ operation: ServiceOperation, until end: StreamEnd? = nil, _ start: (@escaping Completion<Value>) -> Void
+        _ operation: ServiceOperation, until end: StreamEnd? = nil,
+        _ start: (KafkaEngine, @escaping Completion<Value>) -> Void
+    ) async -> Result<Value, KafkaFailure> {
+        await read(operation) { engine in await run(.read, until: end) { start(engine, $0) }.mapError(failure) }
+    }
+
+    /// The same for a read that keeps its own deadline.
+    func read<Value: Sendable>(
+        _ operation: ServiceOperation, by body: (KafkaEngine) async -> Result<Value, KafkaFailure>
+    ) async -> Result<Value, KafkaFailure> {
+        await perform(operation, isCheckedAgain: true, detail: nil) { (await body($0), .ok) }
+    }
+
+    private func perform<Value: Sendable>(
+        _ operation: ServiceOperation, isCheckedAgain: Bool, detail: String?,
+        _ body: (KafkaEngine) async -> (result: Result<Value, KafkaFailure>, outcome: AuditEvent.Outcome)
     ) async -> Result<Value, KafkaFailure> {
         while context.isInDoubt, await pauseBeforeRetry() { await context.confirm() }
-        if let refusal: KafkaFailure = refusal(of: operation) { return .failure(refusal) }
-        let result: Result<Value, RequestError> = await run(.read, until: end, start)
-        await context.confirm()
-        return refusal(of: operation).map { .failure($0) } ?? result.mapError(failure)
+        if let failure = context.hindrance(codes) { return .failure(failure) }
+        do {
+            return try await context.services.admission.perform(
+                operation, from: context.caller, rates: .paid, isCheckedAgain: isCheckedAgain, detail: detail,
+                outcome: { $0.outcome }, body
+            ).result
+        } catch {
+            return .failure(context.failure(error as? AccessRefusal ?? AccessRefusal(.unavailable, "\(error)"), codes))
+        }
     }
 
     /// Describes the named topics that exist, by the bytes of their names. Show each only with its permission.
     func topics(named names: [String]) async -> Result<[[UInt8]: TopicDescription], KafkaFailure> {
         guard !names.isEmpty else { return .success([:]) }
         let cluster: Result<ClusterDescription, KafkaFailure> = await read(.describeTopics([])) {
-            context.services.broker.describe(topics: names, waitMilliseconds: 0, completion: $0)
+            $0.broker.describe(topics: names, waitMilliseconds: 0, completion: $1)
         }
         return cluster.map { cluster in
             Dictionary(cluster.topics.filter { !$0.isInternal }.map { (Array($0.name.utf8), $0) }) { $1 }
@@ -187,6 +202,13 @@ struct KafkaCalls: Sendable {
         case .valueTooLong: .messageTooLarge
         default: .invalidRequest
         }
+    }
+}
+
+extension KafkaCalls.Codes {
+    /// For an API with one code for every failure that passes.
+    init(denied: KafkaErrorCode, otherwise code: KafkaErrorCode) {
+        self.init(denied: denied, unavailable: code, unknown: code, storage: code)
     }
 }
 

@@ -28,7 +28,7 @@ enum TopicHandlers {
         // The topics exist even if this node can't describe them; the answer then lacks their ids.
         let made: [[UInt8]: TopicDescription] =
             request.validateOnly || context.version < 7 ? [:] : (try? await calls.topics(named: names).get()) ?? [:]
-        let cluster: ClusterDescription = context.services.broker.describe()
+        let cluster: ClusterDescription = context.services.cluster
         let factor: Int16 = Int16(clamping: min(Int(BrokerLimits.replicationFactorDefault), cluster.members.count))
         for place in response.topics.indices where response.topics[place].errorCode == .none {
             if response.topics[place].replicationFactor < 0 { response.topics[place].replicationFactor = factor }
@@ -53,9 +53,9 @@ enum TopicHandlers {
         let result: Result<Void, KafkaFailure> = await calls.change(
             .createTopic(topic.name), unless: isRepeated ? .repeatedTopic : problem(of: wanted) ?? settings.refusal,
             detail: isDryRun ? nil : detail
-        ) { completion in
-            if isDryRun { return services.topics.validate(topic, completion: completion) }
-            services.broker.createTopic(topic, ifNotExists: false, completion: completion)
+        ) { engine, completion in
+            if isDryRun { return engine.topics.validate(topic, completion: completion) }
+            engine.broker.createTopic(topic, ifNotExists: false, completion: completion)
         }
         var answer: CreateTopicsResponse.Topic = CreateTopicsResponse.Topic()
         (answer.name, answer.errorCode, answer.errorMessage) = (topic.name, result.errorCode, result.refusal?.message)
@@ -96,7 +96,7 @@ enum TopicHandlers {
     /// Leaves out the topics that the caller may not see, so that an id tells it nothing.
     private static func namesByID(_ calls: KafkaCalls) async -> Result<[KafkaUUID: String], KafkaFailure> {
         let result: Result<ClusterDescription, KafkaFailure> = await calls.read(.describeTopics([])) {
-            calls.context.services.broker.describe(topics: [], waitMilliseconds: 0, completion: $0)
+            $0.broker.describe(topics: [], waitMilliseconds: 0, completion: $1)
         }
         let grants: Grants = calls.context.caller.grants
         return result.map { cluster in
@@ -120,7 +120,7 @@ enum TopicHandlers {
             result = .failure(KafkaFailure(.invalidRequest, "give a topic's name or its id, not both"))
         } else if let name: String = answer.name {
             result = await calls.change(.deleteTopic(name)) {
-                calls.context.services.topics.deleteTopic(name, completion: $0)
+                $0.topics.deleteTopic(name, completion: $1)
             }
         }
         (answer.errorCode, answer.errorMessage) = (result.errorCode, result.refusal?.message)
@@ -140,11 +140,11 @@ enum TopicHandlers {
             if repeated.contains(Array(topic.name.utf8)) { problem = .repeatedTopic }
             let result: Result<Void, KafkaFailure> = await calls.change(
                 .growTopic(topic.name), unless: problem, detail: request.validateOnly ? nil : "partitions \(count)"
-            ) { completion in
+            ) { engine, completion in
                 if request.validateOnly {
-                    context.services.topics.validate(partitions: count, of: topic.name, completion: completion)
+                    engine.topics.validate(partitions: count, of: topic.name, completion: completion)
                 } else {
-                    context.services.topics.addPartitions(to: topic.name, count: count, completion: completion)
+                    engine.topics.addPartitions(to: topic.name, count: count, completion: completion)
                 }
             }
             return CreatePartitionsResponse.Topic(
@@ -180,21 +180,20 @@ enum TopicHandlers {
     private static func trim(
         _ partition: DeleteRecordsRequest.Partition, of topic: String, _ calls: KafkaCalls
     ) async -> DeleteRecordsResponse.Partition {
-        let services: KafkaServices = calls.context.services
         let number: UInt32 = UInt32(exactly: partition.index) ?? .max
         let problem: KafkaFailure? =
             partition.offset < -1 ? KafkaFailure(.offsetOutOfRange, "give an offset, or -1 for the end") : nil
         let result: Result<UInt64, KafkaFailure> = await calls.change(
             .trimTopic(topic), unless: problem, detail: "partition \(partition.index), before \(partition.offset)"
-        ) { completion in
+        ) { engine, completion in
             if let offset: UInt64 = UInt64(exactly: partition.offset) {
-                return services.topics.deleteRecords(
+                return engine.topics.deleteRecords(
                     topic: topic, partition: number, before: offset, completion: completion)
             }
-            services.broker.offsets(topic: topic, partition: number) { found in
+            engine.broker.offsets(topic: topic, partition: number) { found in
                 switch found {
                 case .success(let offsets):
-                    services.topics.deleteRecords(
+                    engine.topics.deleteRecords(
                         topic: topic, partition: number, before: offsets.highWatermark, completion: completion)
                 case .failure(let error): completion(.failure(error))
                 }

@@ -18,10 +18,13 @@ extension ClusterView {
     ) async -> Result<ClusterView, RequestError> {
         let deadline = ContinuousClock.now + timeout
         let replica = areNew ? context.services.nodeName : nil
+        guard
+            let engine = try? context.services.admission.admit(.describeTopics([]), from: context.caller, rates: .paid)
+        else { return .failure(.unavailable("the caller's credentials no longer hold; connect again")) }
         var pause = pauses.lowerBound
         while true {
             let described: Result<ClusterDescription, RequestError> = await context.services.pending.run(.read) {
-                context.services.broker.describe(
+                engine.broker.describe(
                     topics: names, waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $0)
             }
             let result = described.map { ClusterView($0, context) }

@@ -8,12 +8,17 @@ import KafkaProtocol
 import ServerConfig
 
 extension KafkaAPI {
-    static let cluster: [KafkaAPI] = [KafkaAPI(MetadataHandler.answer), KafkaAPI(MetadataHandler.describeCluster)]
+    static let cluster: [KafkaAPI] = [
+        KafkaAPI(MetadataHandler.answer, countsAs: "FetchMetadata", like: .describeTopics([])),
+        KafkaAPI(MetadataHandler.describeCluster, countsAs: "Admin", like: .describeMembers),
+    ]
 }
 
 struct MetadataHandler {
     /// Kafka's own topics. Some clients ask for them while a coordinator is missing, which must not create them.
     private static let internalTopics: [String] = ["__consumer_offsets", "__transaction_state"]
+    private static let codes: KafkaCalls.Codes = KafkaCalls.Codes(
+        denied: .topicAuthorizationFailed, otherwise: .leaderNotAvailable)
 
     private let request: MetadataRequest
     private let context: KafkaContext
@@ -31,7 +36,7 @@ struct MetadataHandler {
             response.errorMessage = "every node is a broker; give it as a bootstrap server, not as a controller"
             return response
         }
-        let view: ClusterView = ClusterView(context.services.broker.describe(), context)
+        let view: ClusterView = ClusterView(context.services.cluster, context)
         (response.clusterID, response.controllerID) = (view.cluster.clusterID, view.controllerID)
         response.brokers = view.present.map { broker in
             var entry: DescribeClusterResponse.Broker = DescribeClusterResponse.Broker()
@@ -48,7 +53,7 @@ struct MetadataHandler {
         guard let asked: [MetadataRequest.Topic] = request.topics, !asked.isEmpty || context.version > 0 else {
             return await allTopics()
         }
-        if asked.isEmpty { return response(ClusterView(context.services.broker.describe(), context), []) }
+        if asked.isEmpty { return response(ClusterView(context.services.cluster, context), []) }
         var refusals: [String: KafkaErrorCode] = [:]
         var (seen, names, ids): (Set<String>, [String], [KafkaUUID]) = ([], [], [])
         for topic in asked {
@@ -95,52 +100,38 @@ struct MetadataHandler {
 
     /// The refusal does not depend on whether the topic exists.
     private func refusal(of name: String) -> KafkaErrorCode? {
-        if let failure: KafkaFailure = context.check(
-            .describeTopics([name]), denied: .topicAuthorizationFailed, unavailable: .leaderNotAvailable)
-        {
-            return failure.code
-        }
+        if let failure = context.admit(.describeTopics([name]), Self.codes).refusal { return failure.code }
         return BrokerLimits.check(topic: name, partitions: 1) == nil ? nil : .invalidTopic
     }
 
     /// Returns a view that is no older than the call, or else the one that this node has.
     private func describe(_ names: [String], areNew: Bool = false) async -> (ClusterView, isCurrent: Bool) {
-        let broker: any KafkaRecordService = context.services.broker
         switch await ClusterView.current(of: names, areNew: areNew, timeout: KafkaLimits.leaderWaitMax, context) {
         case .success(let view): return (view, true)
         case .failure(let error):
             context.note(error)
-            return (ClusterView(broker.describe(), context), false)
+            return (ClusterView(context.services.cluster, context), false)
         }
     }
 
     /// Creates topics on their first use. Returns the codes of those that are not there afterwards.
     private func create(_ names: [String]) async -> [String: KafkaErrorCode] {
-        await context.confirm()
         var codes: [String: KafkaErrorCode] = [:]
-        var creationsLeft: Int = KafkaLimits.createdTopicsMax
+        var creationsLeft = KafkaLimits.createdTopicsMax
         for name in names {
-            let failure: KafkaFailure? = context.check(
-                .createTopic(name), denied: .topicAuthorizationFailed, unavailable: .leaderNotAvailable)
-            codes[name] = failure?.code ?? .leaderNotAvailable
-            guard failure == nil, creationsLeft > 0 else { continue }
-            creationsLeft -= 1
-            let topic: NewTopic = NewTopic(name: name, partitions: context.services.settings.defaultPartitions)
-            let result: Result<Void, RequestError> = await context.services.pending.run(.write) {
-                context.services.broker.createTopic(topic, ifNotExists: true, completion: $0)
-            }
-            guard case .failure(let error) = result else {
-                context.caller.record(.createTopic(name), .ok, detail: "on first use")
-                codes[name] = nil
+            let calls = KafkaCalls(context, Self.codes)
+            guard creationsLeft > 0 else {
+                codes[name] = calls.refusal(of: .createTopic(name))?.code ?? .leaderNotAvailable
                 continue
             }
-            context.note(error)
-            context.caller.record(.createTopic(name), AuditEvent.Outcome(error), detail: "on first use")
-            switch error {
-            case .invalid(.invalidTopicName, _): codes[name] = .invalidTopic
-            case .invalid: codes[name] = .policyViolation
-            default: creationsLeft = 0
-            }
+            let topic = NewTopic(name: name, partitions: context.services.settings.defaultPartitions)
+            let code = await calls.change(.createTopic(name), detail: "on first use") {
+                $0.broker.createTopic(topic, ifNotExists: true, completion: $1)
+            }.errorCode
+            if code != Self.codes.denied { creationsLeft = code == Self.codes.unavailable ? 0 : creationsLeft - 1 }
+            guard code != .none else { continue }
+            codes[name] =
+                [Self.codes.denied, Self.codes.unavailable, .invalidTopic].contains(code) ? code : .policyViolation
         }
         return codes
     }

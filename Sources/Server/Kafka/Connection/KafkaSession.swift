@@ -30,7 +30,7 @@ final class KafkaSession: Sendable {
 
     init(_ server: KafkaServer, _ connection: AcceptedConnection, localAddress: SocketAddress?, on loop: any EventLoop)
     {
-        produceQueue = NIOLoopBound(ProduceQueue(server.services, on: loop), eventLoop: loop)
+        produceQueue = NIOLoopBound(ProduceQueue(server, on: loop), eventLoop: loop)
         self.server = server
         self.connection = connection
         self.localAddress = localAddress?.ipAddress.map { ListenAddress(host: $0, port: localAddress?.port ?? 0) }

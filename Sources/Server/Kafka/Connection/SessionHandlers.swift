@@ -5,9 +5,9 @@ import NIOCore
 
 extension KafkaAPI {
     static let session: [KafkaAPI] = [
-        KafkaAPI(SessionHandlers.apiVersions),
-        KafkaAPI(SessionHandlers.handshake),
-        KafkaAPI(SessionHandlers.authenticate),
+        KafkaAPI(SessionHandlers.apiVersions, countsAs: "Other"),
+        KafkaAPI(SessionHandlers.handshake, countsAs: "Other"),
+        KafkaAPI(SessionHandlers.authenticate, countsAs: "Other"),
     ]
 }
 

@@ -125,8 +125,8 @@ enum CommitHandlers {
         commit.instanceID = request.instanceID.unlessEmpty
         commit.retentionMs = request.retentionTimeMs > 0 ? UInt64(request.retentionTimeMs) : nil
         let operation: ServiceOperation = .commitOffsets(.init(group: request.groupID, topics: []))
-        let result: Result<Void, KafkaFailure> = await calls.change(operation) { completion in
-            calls.context.services.groups.commit([commit]) { completion($0[0]) }
+        let result: Result<Void, KafkaFailure> = await calls.change(operation) { engine, completion in
+            engine.groups.commit([commit]) { completion($0[0]) }
         }
         return result.errorCode == .nonEmptyGroup ? .unknownMemberID : result.errorCode
     }
@@ -152,7 +152,7 @@ enum CommitHandlers {
         of group: String, in topics: [OffsetFetchRequest.Topic]?, _ calls: KafkaCalls
     ) async -> OffsetFetchResponse.Group {
         let result: Result<[CommittedOffset], KafkaFailure> = await calls.read(.describeGroup(group)) {
-            calls.context.services.groups.offsets(of: group, completion: $0)
+            $0.groups.offsets(of: group, completion: $1)
         }
         // Versions 0 and 1 have codes only for partitions.
         if let refusal: KafkaFailure = result.refusal, calls.context.version >= 2 {
@@ -203,7 +203,7 @@ enum CommitHandlers {
 
     static func delete(_ request: OffsetDeleteRequest, _ context: KafkaContext) async -> OffsetDeleteResponse {
         let calls: KafkaCalls = KafkaCalls(context, .groups)
-        let (group, groups): (String, any KafkaGroupService) = (request.groupID, context.services.groups)
+        let group = request.groupID
         let operation: ServiceOperation = .resetOffsets(.init(group: group, topics: []))
         var response: OffsetDeleteResponse = OffsetDeleteResponse()
         if let refusal: KafkaFailure = calls.refusal(of: operation) {
@@ -217,11 +217,11 @@ enum CommitHandlers {
         let names: [String] = entries.filter { $0.code == nil }.map(\.topic).withoutRepeats { $0 }
         let result: Result<Void, KafkaFailure> = await calls.change(
             operation, unless: resolved.refusal, detail: "delete offsets in " + names.joined(separator: ", ")
-        ) { groups.deleteOffsets((try? resolved.get()) ?? [], of: group, completion: $0) }
+        ) { $0.groups.deleteOffsets((try? resolved.get()) ?? [], of: group, completion: $1) }
         var code: KafkaErrorCode = result.errorCode
         if code == .nonEmptyGroup {
             let found: Result<GroupDescription, KafkaFailure> = await calls.read(.describeGroup(group)) {
-                groups.describe(group, completion: $0)
+                $0.groups.describe(group, completion: $1)
             }
             let subscribed: Set<String> = Set((try? found.get())?.members.flatMap(\.subscribedTopics) ?? [])
             if subscribed.isSuperset(of: names) { code = .groupSubscribedToTopic }

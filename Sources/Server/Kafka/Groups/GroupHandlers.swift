@@ -11,7 +11,7 @@ import KafkaProtocol
 enum GroupHandlers {
     static func list(_ request: ListGroupsRequest, _ context: KafkaContext) async -> ListGroupsResponse {
         let result: Result<[GroupDescription], KafkaFailure> = await KafkaCalls(context, .coordinators)
-            .read(.listGroups) { context.services.groups.listCoordinated(completion: $0) }
+            .read(.listGroups) { $0.groups.listCoordinated(completion: $1) }
         let grants: Grants = context.caller.grants
         let states: Set<String> = Set(request.states.map { $0.lowercased() })
         let types: Set<String> = Set(request.types.map { $0.lowercased() })
@@ -43,7 +43,7 @@ enum GroupHandlers {
     ) async -> DescribeGroupsResponse.Group {
         let context: KafkaContext = calls.context
         let result: Result<GroupDescription, KafkaFailure> = await calls.read(.describeGroup(name)) {
-            context.services.groups.describe(name, completion: $0)
+            $0.groups.describe(name, completion: $1)
         }
         var answer: DescribeGroupsResponse.Group = DescribeGroupsResponse.Group()
         answer.groupID = name
@@ -53,7 +53,7 @@ enum GroupHandlers {
             (answer.state, answer.protocolType) = (group.kafkaState, group.kafkaProtocolType)
             answer.protocolName = group.members.isEmpty ? "" : group.assignor
             answer.members = group.members.map { member in
-                DescribeGroupsResponse.Member(member, of: group, topicName: context.services.groups.topicName) {
+                DescribeGroupsResponse.Member(member, of: group, topicName: context.services.topicName) {
                     grants.allowsAnyAction(on: .topic($0))
                 }
             }
@@ -73,7 +73,7 @@ enum GroupHandlers {
         response.groups = await calls.each(request.groups.withoutRepeats { $0 }) {
             (name) -> DeleteGroupsResponse.Group in
             let result: Result<Void, KafkaFailure> = await calls.change(.deleteGroup(name)) {
-                context.services.groups.delete(name, completion: $0)
+                $0.groups.delete(name, completion: $1)
             }
             return DeleteGroupsResponse.Group(groupID: name, errorCode: result.errorCode)
         }

@@ -7,10 +7,17 @@ package typealias KafkaGroupService = ClassicGroupService
 
 extension KafkaAPI {
     static let groups: [KafkaAPI] = [
-        KafkaAPI(MembershipHandlers.findCoordinator), KafkaAPI(MembershipHandlers.join),
-        KafkaAPI(MembershipHandlers.sync), KafkaAPI(MembershipHandlers.heartbeat), KafkaAPI(MembershipHandlers.leave),
-        KafkaAPI(CommitHandlers.commit), KafkaAPI(CommitHandlers.fetch), KafkaAPI(CommitHandlers.delete),
-        KafkaAPI(GroupHandlers.list), KafkaAPI(GroupHandlers.describe), KafkaAPI(GroupHandlers.delete),
+        KafkaAPI(MembershipHandlers.findCoordinator),
+        KafkaAPI(MembershipHandlers.join),
+        KafkaAPI(MembershipHandlers.sync),
+        KafkaAPI(MembershipHandlers.heartbeat),
+        KafkaAPI(MembershipHandlers.leave),
+        KafkaAPI(CommitHandlers.commit, countsAs: "CommitOffsets"),
+        KafkaAPI(CommitHandlers.fetch, countsAs: "FetchOffsets"),
+        KafkaAPI(CommitHandlers.delete, countsAs: "Admin"),
+        KafkaAPI(GroupHandlers.list, countsAs: "Admin"),
+        KafkaAPI(GroupHandlers.describe, countsAs: "Admin"),
+        KafkaAPI(GroupHandlers.delete, countsAs: "Admin"),
     ]
 }
 

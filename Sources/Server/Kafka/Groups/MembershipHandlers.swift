@@ -32,7 +32,7 @@ enum MembershipHandlers {
         switch type {
         case 0:
             found = await calls.read(.describeGroup(key)) {
-                context.services.groups.findCoordinator(of: key, completion: $0)
+                $0.groups.findCoordinator(of: key, completion: $1)
             }
         // After any other code, some clients keep asking until their time is over.
         case 1:
@@ -55,7 +55,6 @@ enum MembershipHandlers {
     // MARK: JoinGroup
 
     static func join(_ request: JoinGroupRequest, _ context: KafkaContext) async -> JoinGroupResponse {
-        let groups: any KafkaGroupService = context.services.groups
         let join: ClassicJoin = ClassicJoin(request, clientID: context.clientID, host: context.caller.address)
         let calls: KafkaCalls = KafkaCalls(context, .groups, timeoutMs: .max)
         var response: JoinGroupResponse = JoinGroupResponse()
@@ -71,14 +70,14 @@ enum MembershipHandlers {
         }
         if join.isNew, join.instanceID == nil, context.version >= 4 {
             let reserved: Result<Void, KafkaFailure> = await KafkaCalls(context, .groups).change(operation) {
-                groups.reserveMemberID(for: join, completion: $0)
+                $0.groups.reserveMemberID(for: join, completion: $1)
             }
             response.errorCode = reserved.refusal?.code ?? .memberIDRequired
             if reserved.refusal == nil { response.memberID = join.memberID }
             return response
         }
         let result: Result<ClassicJoined, KafkaFailure> = await calls.read(operation, until: context.end) {
-            groups.join(join, completion: $0)
+            $0.groups.join(join, completion: $1)
         }
         response.errorCode = result.errorCode
         guard case .success(let joined) = result else { return response }
@@ -97,7 +96,7 @@ enum MembershipHandlers {
         let calls: KafkaCalls = KafkaCalls(context, .groups, timeoutMs: .max)
         let operation: ServiceOperation = .heartbeat(group: sync.group, topics: [])
         let result: Result<[UInt8], KafkaFailure> = await calls.read(operation, until: context.end) {
-            context.services.groups.sync(sync, completion: $0)
+            $0.groups.sync(sync, completion: $1)
         }
         var response: SyncGroupResponse = SyncGroupResponse()
         response.errorCode = result.errorCode
@@ -112,8 +111,8 @@ enum MembershipHandlers {
         let name: GroupMemberName = GroupMemberName(group: request.groupID, member: request.memberID)
         let calls: KafkaCalls = KafkaCalls(context, .groups)
         let result: Result<Void, KafkaFailure> = await calls.change(.heartbeat(group: name.group, topics: [])) {
-            context.services.groups.heartbeat(
-                name, instanceID: request.instanceID.unlessEmpty, generation: request.generationID, completion: $0)
+            $0.groups.heartbeat(
+                name, instanceID: request.instanceID.unlessEmpty, generation: request.generationID, completion: $1)
         }
         var response: HeartbeatResponse = HeartbeatResponse()
         response.errorCode = result.errorCode
@@ -134,7 +133,7 @@ enum MembershipHandlers {
             let leave: ClassicLeave = ClassicLeave(
                 group: request.groupID, memberID: member.memberID, instanceID: member.instanceID.unlessEmpty)
             let result: Result<Void, KafkaFailure> = await calls.change(.leaveGroup(leave.group)) {
-                context.services.groups.leave(leave, completion: $0)
+                $0.groups.leave(leave, completion: $1)
             }
             return LeaveGroupResponse.Member(
                 memberID: member.memberID, instanceID: member.instanceID, errorCode: result.errorCode)

@@ -18,6 +18,8 @@ struct FetchHandler {
     private let context: KafkaContext
     /// For each topic of the request, why it may not be read.
     private let refusals: [KafkaFailure?]
+    /// Nil if no topic may be read.
+    private let engine: KafkaEngine?
     /// The partitions of the other topics, in the request's order.
     private var positions: [FetchPosition] = []
     private var leaderEpochs: [Int32] = []
@@ -44,7 +46,11 @@ struct FetchHandler {
             ? KafkaFailure(.invalidRequest, "too many partitions")
             : KafkaFailure(isolationLevel: request.isolationLevel)
         if problem != nil { context.note(RequestOutcome.rejected) }
-        refusals = request.topics.map { problem ?? Self.refusal(of: $0.name, context) }
+        let admitted = request.topics.map { topic in
+            problem.map { .failure($0) } ?? context.admit(.consume(topic.name), .partitions)
+        }
+        refusals = admitted.map(\.refusal)
+        engine = admitted.lazy.compactMap { try? $0.get() }.first
         for (topic, refusal) in zip(request.topics, refusals) where refusal == nil {
             for partition in topic.partitions {
                 // A negative number becomes one that no topic and no log reaches.
@@ -55,10 +61,6 @@ struct FetchHandler {
                 leaderEpochs.append(partition.currentLeaderEpoch)
             }
         }
-    }
-
-    private static func refusal(of topic: String, _ context: KafkaContext) -> KafkaFailure? {
-        context.check(.consume(topic), denied: .topicAuthorizationFailed, unavailable: .notLeaderOrFollower)
     }
 
     private var maxBytes: Int { min(max(Int(request.maxBytes), 0), context.answerBytesMax) }
@@ -79,8 +81,9 @@ struct FetchHandler {
     }
 
     private func read() async -> FetchedPartitions {
+        guard let engine else { return FetchedPartitions(failing: 0, with: .unavailable("no topic may be read")) }
         let result: Result<FetchedPartitions, RequestError> = await context.services.pending.run(.read) { done in
-            context.services.broker.fetch(positions, maxBytes: maxBytes) { done(.success($0)) }
+            engine.broker.fetch(positions, maxBytes: maxBytes) { done(.success($0)) }
         }
         switch result {
         case .success(let fetched): return fetched
@@ -109,7 +112,7 @@ struct FetchHandler {
     }
 
     private var leadsAll: Bool {
-        positions.allSatisfy { context.services.broker.leadership(topic: $0.topic, partition: $0.partition) != nil }
+        positions.allSatisfy { context.services.leadership(topic: $0.topic, partition: $0.partition) != nil }
     }
 
     private func hasArrived(bytes: Int, after fetched: FetchedPartitions, within milliseconds: Int64) async -> Bool {
@@ -145,7 +148,7 @@ struct FetchHandler {
         for (asked, earlier) in zip(request.topics, refusals) {
             var topic: FetchResponse.Topic = FetchResponse.Topic()
             topic.name = asked.name
-            let refusal: KafkaFailure? = earlier ?? Self.refusal(of: asked.name, context)
+            let refusal: KafkaFailure? = earlier ?? context.admit(.consume(asked.name), .partitions).refusal
             for partition in asked.partitions {
                 let result: Result<FetchedBatches, KafkaFailure> =
                     refusal.map { .failure($0) } ?? batches(of: fetched.parts[next], leaderEpoch: leaderEpochs[next])

@@ -5,6 +5,10 @@ import FrontEndKit
 import KafkaProtocol
 
 enum InitProducerIDHandler {
+    /// Every client retries COORDINATOR_LOAD_IN_PROGRESS.
+    private static let codes: KafkaCalls.Codes = KafkaCalls.Codes(
+        denied: .clusterAuthorizationFailed, otherwise: .coordinatorLoadInProgress)
+
     /// As in Kafka, a producer that names its former id gets a new one. Clients raise their epoch without asking.
     static func answer(_ request: InitProducerIDRequest, _ context: KafkaContext) async -> InitProducerIDResponse {
         var response: InitProducerIDResponse = InitProducerIDResponse()
@@ -14,22 +18,9 @@ enum InitProducerIDHandler {
             response.errorCode = .transactionalIDAuthorizationFailed
             return response
         }
-        // Every client retries this code.
-        let passing: KafkaErrorCode = .coordinatorLoadInProgress
-        if let failure: KafkaFailure = context.check(
-            .initProducer, denied: .clusterAuthorizationFailed, unavailable: passing)
-        {
-            response.errorCode = failure.code
-            return response
-        }
-        let result: Result<ProducerIdentity, RequestError> = await context.services.pending.run(.write) {
-            context.services.broker.initProducer(completion: $0)
-        }
-        switch result {
+        switch await KafkaCalls(context, codes).change(.initProducer, { $0.broker.initProducer(completion: $1) }) {
         case .success(let identity): (response.producerID, response.producerEpoch) = (identity.id, identity.epoch)
-        case .failure(let error):
-            context.note(error)
-            response.errorCode = passing
+        case .failure(let failure): response.errorCode = failure.code == codes.denied ? codes.denied : codes.unavailable
         }
         return response
     }

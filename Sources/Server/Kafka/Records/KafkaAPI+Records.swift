@@ -8,8 +8,8 @@ package typealias KafkaRecordService = BrokerService & TimeIndexService & Leader
 extension KafkaAPI {
     static let records: [KafkaAPI] = [
         KafkaAPI(pipelined: ProduceHandler.start),
-        KafkaAPI(InitProducerIDHandler.answer),
-        KafkaAPI(FetchHandler.answer),
+        KafkaAPI(InitProducerIDHandler.answer, countsAs: "InitProducer"),
+        KafkaAPI(FetchHandler.answer, countsAs: "Consume"),
         KafkaAPI(OffsetHandlers.listOffsets),
         KafkaAPI(OffsetHandlers.offsetForLeaderEpoch),
     ]

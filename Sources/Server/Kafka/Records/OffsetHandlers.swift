@@ -36,9 +36,9 @@ enum OffsetHandlers {
         }
         var results: ArraySlice<Result<Position?, KafkaFailure>> = await ask(
             questions, atOnce: searches ? 1 : concurrentMax, context
-        ) { question in
+        ) { question, engine in
             if let failure = KafkaFailure(isolationLevel: request.isolationLevel) { throw failure }
-            return try await position(for: question, context)
+            return try await position(for: question, engine, context)
         }
         var response: ListOffsetsResponse = ListOffsetsResponse()
         for asked in request.topics {
@@ -60,13 +60,15 @@ enum OffsetHandlers {
     }
 
     /// Returns nil if no record has such a time.
-    private static func position(for question: Question<Int64>, _ context: KafkaContext) async throws -> Position? {
+    private static func position(for question: Question<Int64>, _ engine: KafkaEngine, _ context: KafkaContext)
+        async throws -> Position?
+    {
         let (services, time): (KafkaServices, Int64) = (context.services, question.value)
         guard time >= (context.version >= 7 ? ListOffsetsRequest.maxTimestamp : ListOffsetsRequest.earliest) else {
             throw KafkaFailure(.unsupportedVersion, "this version of ListOffsets has no timestamp \(time)")
         }
         let offsets: PartitionOffsets = try await services.pending.run(.read) {
-            services.broker.offsets(topic: question.topic, partition: question.partition, completion: $0)
+            engine.broker.offsets(topic: question.topic, partition: question.partition, completion: $0)
         }.get()
         let term: UInt64 = try term(for: question, context)
         if time == ListOffsetsRequest.latest {
@@ -75,7 +77,7 @@ enum OffsetHandlers {
         // The first record's epoch would cost a read, and clients do without it.
         if time == ListOffsetsRequest.earliest { return (Int64(clamping: offsets.logStartOffset), -1, -1) }
         let search: TimestampSearch = TimestampSearch(
-            broker: services.broker, pending: services.pending, topic: question.topic, partition: question.partition,
+            broker: engine.broker, pending: services.pending, topic: question.topic, partition: question.partition,
             from: .leader, until: context.end)
         do {
             let found: TimestampSearch.Match? = try await besideEventLoops {
@@ -97,7 +99,7 @@ enum OffsetHandlers {
             }
         }
         var results: ArraySlice<Result<TermEnd?, KafkaFailure>> = await ask(questions, atOnce: concurrentMax, context) {
-            try await end(for: $0, context)
+            try await end(for: $0, $1, context)
         }
         var response: OffsetForLeaderEpochResponse = OffsetForLeaderEpochResponse()
         for asked in request.topics {
@@ -122,9 +124,11 @@ enum OffsetHandlers {
     }
 
     /// Returns nil for an epoch that the log does not reach, and for a negative one.
-    private static func end(for question: Question<Int32>, _ context: KafkaContext) async throws -> TermEnd? {
+    private static func end(for question: Question<Int32>, _ engine: KafkaEngine, _ context: KafkaContext) async throws
+        -> TermEnd?
+    {
         let found: TermEnd? = try await context.services.pending.run(.read) {
-            context.services.broker.end(
+            engine.broker.end(
                 ofTerm: UInt64(exactly: question.value) ?? .max, topic: question.topic, partition: question.partition,
                 completion: $0)
         }.get()
@@ -134,7 +138,7 @@ enum OffsetHandlers {
 
     /// Returns the term in which this node leads the partition. Throws unless the client expects that term.
     private static func term<Value>(for question: Question<Value>, _ context: KafkaContext) throws -> UInt64 {
-        let found: Leadership? = context.services.broker.leadership(
+        let found: Leadership? = context.services.leadership(
             topic: question.topic, partition: question.partition)
         guard let term: UInt64 = found?.term else { throw RequestError.notLeader(leader: nil) }
         if let failure: KafkaFailure = KafkaFailure(leaderEpoch: question.leaderEpoch, term: term) { throw failure }
@@ -145,7 +149,7 @@ enum OffsetHandlers {
     /// - Parameter answer: throws `RequestError` or ``KafkaFailure``.
     private static func ask<Value: Sendable, Answer: Sendable>(
         _ questions: [Question<Value>], atOnce width: Int, _ context: KafkaContext,
-        _ answer: @escaping @Sendable (Question<Value>) async throws -> Answer
+        _ answer: @escaping @Sendable (Question<Value>, KafkaEngine) async throws -> Answer
     ) async -> ArraySlice<Result<Answer, KafkaFailure>> {
         let deadline: ContinuousClock.Instant = .now + timeMax
         let late: KafkaFailure = KafkaFailure(.notLeaderOrFollower, "the node did not answer in time; try again")
@@ -165,23 +169,18 @@ enum OffsetHandlers {
     }
 
     private static func ask<Value: Sendable, Answer: Sendable>(
-        _ question: Question<Value>, _ context: KafkaContext, _ answer: (Question<Value>) async throws -> Answer
+        _ question: Question<Value>, _ context: KafkaContext,
+        _ answer: (Question<Value>, KafkaEngine) async throws -> Answer
     ) async -> Result<Answer, KafkaFailure> {
-        func refusal() -> KafkaFailure? {
-            context.check(
-                .describeTopics([question.topic]), denied: .topicAuthorizationFailed, unavailable: .notLeaderOrFollower)
-        }
-        if let failure: KafkaFailure = refusal() { return .failure(failure) }
-        do {
-            let found: Answer = try await answer(question)
-            // A permission may have been revoked meanwhile.
-            await context.confirm()
-            return refusal().map { .failure($0) } ?? .success(found)
-        } catch let error as RequestError {
-            context.note(error)
-            return .failure(KafkaFailure(reading: error, knowsStorageError: true))
-        } catch {
-            return .failure(error as? KafkaFailure ?? KafkaFailure(.unknownServerError, "\(error)"))
+        await KafkaCalls(context, .partitions).read(.describeTopics([question.topic])) { engine in
+            do {
+                return .success(try await answer(question, engine))
+            } catch let error as RequestError {
+                context.note(error)
+                return .failure(KafkaFailure(reading: error, knowsStorageError: true))
+            } catch {
+                return .failure(error as? KafkaFailure ?? KafkaFailure(.unknownServerError, "\(error)"))
+            }
         }
     }
 }

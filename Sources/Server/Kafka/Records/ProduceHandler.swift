@@ -9,6 +9,8 @@ import NIOCore
 enum ProduceHandler {
     /// Where Kafka's record formats all have their version.
     private static let formatPosition: Int = 16
+    private static let codes: KafkaCalls.Codes = KafkaCalls.Codes(
+        denied: .topicAuthorizationFailed, otherwise: .notEnoughReplicas)
 
     static func start(_ request: consuming ProduceRequest, _ context: KafkaContext, _ reply: KafkaReply<ProduceRequest>)
     {
@@ -18,20 +20,21 @@ enum ProduceHandler {
         let acks: Acks = request.acks == 0 ? Acks.none : request.acks == 1 ? Acks.leader : Acks.quorum
         for (topicPlace, topic) in request.topics.enumerated() {
             let name: String = topic.name
-            let failure: KafkaFailure? = refusal(of: request, to: name, context)
-            let passing: RequestError? = failure.flatMap {
-                $0.code == .notEnoughReplicas ? .unavailable($0.message) : nil
-            }
+            let admitted =
+                refusal(of: request, to: name, context).map { .failure($0) } ?? context.admit(.produce(name), codes)
+            let lasting = admitted.refusal.flatMap { $0.code == codes.unavailable ? nil : $0 }
             for (partitionPlace, partition) in topic.partitions.enumerated() {
                 let place = ProduceQueue.Place(request: number, topic: topicPlace, partition: partitionPlace)
-                if let lasting: KafkaFailure = (passing == nil ? failure : nil) ?? refusal(of: partition) {
+                if let lasting = lasting ?? refusal(of: partition) {
                     queue.refuse(lasting, at: place)
                     continue
                 }
                 let batch = BatchRequest(
                     partition.records, to: name, UInt32(clamping: partition.index), acks: acks,
                     milliseconds: UInt32(clamping: request.timeoutMs))
-                queue.add(ProduceQueue.Batch(request: batch, place: place, refusal: passing))
+                queue.add(
+                    ProduceQueue.Batch(
+                        request: batch, place: place, engine: admitted.mapError { .unavailable($0.message) }))
             }
         }
     }
@@ -53,7 +56,7 @@ enum ProduceHandler {
             return KafkaFailure(
                 .unknownTopicOrPartition, "a topic's name has at most \(BrokerLimits.topicNameBytesMax) bytes")
         }
-        return context.check(.produce(topic), denied: .topicAuthorizationFailed, unavailable: .notEnoughReplicas)
+        return nil
     }
 
     /// The broker would call some of these damaged, which makes a client send them again.
@@ -98,9 +101,9 @@ struct ProduceAnswer {
     /// - Parameter id: names a failed request in the node's log.
     mutating func set(
         _ result: Result<ProduceReceipt, RequestError>, id: String?, at place: ProduceQueue.Place,
-        from broker: any KafkaRecordService
+        from server: KafkaServer
     ) {
-        let leadership = broker.leadership(
+        let leadership = server.services.leadership(
             topic: response.topics[place.topic].name, partition: UInt32(clamping: self[place].index))
         self[place].logStartOffset = leadership.map { Int64(clamping: $0.logStartOffset) } ?? -1
         switch result {

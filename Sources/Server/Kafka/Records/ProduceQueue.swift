@@ -20,21 +20,23 @@ final class ProduceQueue: ProduceClient {
     struct Batch {
         let request: BatchRequest
         let place: Place
-        /// Fails the batch in its turn, so that the batches behind it are not stored without it.
-        let refusal: RequestError?
+        /// A refusal fails the batch in its turn, so that the batches behind it are not stored without it.
+        let engine: Result<KafkaEngine, RequestError>
     }
 
     private typealias Order = ProduceOrder<Batch>
 
-    private let broker: any KafkaRecordService
-    private let requests: ProduceRequests
+    private let server: KafkaServer
+    private let loop: any EventLoop
+    /// Made for the first batch that is admitted.
+    private var requests: ProduceRequests?
     private var order: Order = Order()
     private var answers: SlotTable<ProduceAnswer> = SlotTable()
     private var sent: SlotTable<(place: Place, ticket: Order.Ticket)> = SlotTable()
 
-    init(_ services: KafkaServices, on loop: any EventLoop) {
-        broker = services.broker
-        requests = ProduceRequests(services.batches, on: loop)
+    init(_ server: KafkaServer, on loop: any EventLoop) {
+        self.server = server
+        self.loop = loop
     }
 
     /// Starts a request. Each of its partitions must then be added or refused.
@@ -63,8 +65,12 @@ final class ProduceQueue: ProduceClient {
     }
 
     private func send(_ batch: Batch, _ ticket: Order.Ticket) {
-        if let refusal = batch.refusal { return finish(ticket, with: .failure(refusal), at: batch.place) }
-        requests.submit(batch.request, from: self, tag: sent.insert((batch.place, ticket)))
+        switch batch.engine {
+        case .failure(let refusal): finish(ticket, with: .failure(refusal), at: batch.place)
+        case .success(let engine):
+            if requests == nil { requests = ProduceRequests(engine.batches, on: loop) }
+            requests?.submit(batch.request, from: self, tag: sent.insert((batch.place, ticket)))
+        }
     }
 
     private func finish(
@@ -77,7 +83,7 @@ final class ProduceQueue: ProduceClient {
     }
 
     private func set(_ result: Result<ProduceReceipt, RequestError>, id: String? = nil, at place: Place) {
-        update(place) { $0.set(result, id: id, at: place, from: broker) }
+        update(place) { $0.set(result, id: id, at: place, from: server) }
     }
 
     private func update(_ place: Place, _ change: (inout ProduceAnswer) -> Void) {
