@@ -106,6 +106,28 @@ import X509
         }
     }
 
+    @Test(arguments: [PeerLane.control, .bulk])
+    func recordsOfTheSendingThreadAndOfTheLoopKeepTheirOrder(lane: PeerLane) async throws {
+        let caller = try directory(of: members[1], certifiedAs: "b")
+        try await withLanes(from: caller, PeerDial(caller, to: "a")) { lanes in
+            // With the loop busy the socket fills, so that a direct write is cut short.
+            let sizes = (0..<120).map { $0.isMultiple(of: 7) && $0 > 90 ? BulkLane.directBytesMax + $0 : 8000 + $0 }
+            try await loop.submit {
+                for size in sizes { lanes.push(PeerBatch([UInt8](repeating: 0xff, count: size)), lane: lane) }
+            }.get()
+            var received: [Int] = []
+            while received.reduce(0, +) < sizes.reduce(0, +), !received.contains(-1) {
+                let more = try await events(1)
+                try #require(!more.isEmpty)
+                received += more
+            }
+            // The control lane joins the batches that wait.
+            #expect(
+                lanes.dropped == 0
+                    && (lane == .control ? received.reduce(0, +) == sizes.reduce(0, +) : received == sizes))
+        }
+    }
+
     @Test func aLaneToAnotherNodeDoesNotOpen() async throws {
         let caller = try directory(of: members[1], certifiedAs: "b")
         let dial = PeerDial(caller, to: "c")

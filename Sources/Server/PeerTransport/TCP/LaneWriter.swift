@@ -1,6 +1,6 @@
 // Writes the control and bulk lanes to their connections. If nothing is queued, the sending thread writes a small batch
 // itself, without blocking. The connection's event loop writes everything else. Only one of the two writes at a time,
-// or frames would interleave. With TLS only the event loop writes, because a direct write would be unencrypted.
+// or frames would interleave. With TLS, whoever writes a frame also encrypts it (``LaneCipher``).
 import Cluster
 import NIOCore
 import NIOSSL
@@ -9,11 +9,13 @@ import Synchronization
 /// Writes to one connection, directly or through its event loop.
 struct LaneWriter: Sendable {
     let channel: any Channel
-    /// Nil under TLS.
+    /// Nil if the channel itself encrypts, because a direct write would be plain text.
     private let socket: FrameSocket?
+    private let cipher: LaneCipher?
 
-    init(_ channel: any Channel) async throws {
+    init(_ channel: any Channel, cipher: LaneCipher? = nil) async throws {
         self.channel = channel
+        self.cipher = cipher
         socket = try await channel.eventLoop.submit { () -> FrameSocket? in
             // Needed with TLS too, because it selects the connection's congestion control.
             let socket = try FrameSocket.beside(channel)
@@ -25,11 +27,22 @@ struct LaneWriter: Sendable {
     /// Whether ``writeNow(_:)`` can write anything.
     var writesDirectly: Bool { socket != nil }
 
-    /// Writes as much of a frame as the connection takes at once, on the caller's thread. Under TLS it writes nothing.
+    /// A batch as it goes on the wire. It must be written before the next one is encoded.
+    func encode(_ batch: PeerBatch) -> ByteBuffer {
+        let frame = PeerFrames.frame(batch, allocator: channel.allocator)
+        return cipher?.seal(frame) ?? frame
+    }
+
+    /// Writes as much of a frame as the connection takes at once, on the caller's thread.
     /// - Returns: the bytes left for the event loop; nil if none are left, or if a failure is closing the connection.
     func writeNow(_ frame: [UInt8]) -> ByteBuffer? {
-        guard let socket else { return PeerFrames.frame(frame, allocator: channel.allocator) }
+        guard let socket else { return encode(PeerBatch(frame)) }
         do throws(FrameSocket.Failure) {
+            if cipher != nil {
+                var records = encode(PeerBatch(frame))
+                records.moveReaderIndex(forwardBy: try socket.writeNow(records))
+                return records.readableBytes == 0 ? nil : records
+            }
             let count = try socket.write(frame, sent: 0, waits: false)
             if count == frame.count + FrameSocket.lengthBytes { return nil }
             var rest = PeerFrames.frame(frame, allocator: channel.allocator)
@@ -81,7 +94,7 @@ final class ControlLane: Sendable {
                 guard let rest = writer.writeNow(frame) else { continue }
                 let later = frames[(position + 1)...]
                 return writer.channel.eventLoop.execute { [self] in
-                    write([rest] + later.map { PeerFrames.frame($0, allocator: writer.channel.allocator) })
+                    write([rest] + later.map { writer.encode(PeerBatch($0)) })
                 }
             }
         }
@@ -103,7 +116,7 @@ final class ControlLane: Sendable {
             guard let next = take() else { return }
             // A write may succeed at once, so a direct call would recurse for as long as batches keep coming.
             writer.channel.eventLoop.execute { [self] in
-                write(next.map { PeerFrames.frame($0, allocator: writer.channel.allocator) })
+                write(next.map { writer.encode(PeerBatch($0)) })
             }
         }
     }
@@ -111,8 +124,8 @@ final class ControlLane: Sendable {
     func end() { writer.end() }
 }
 
-/// Sends entries to a peer, in order, bounded in bytes. Only one thread may push. With TLS any thread may push, and
-/// snapshots use such a lane too.
+/// Sends entries to a peer, in order, bounded in bytes. Only one thread may push. If the channel itself encrypts,
+/// any thread may: snapshots use such a lane with TLS.
 final class BulkLane: Sendable {
     /// Larger batches are copied into the socket by the event loop: the host's thread has other things to do.
     static let directBytesMax = 32 * 1024
@@ -142,8 +155,7 @@ final class BulkLane: Sendable {
             guard let rest = writer.writeNow(batch.joined) else { return }
             return write(rest.readableBytes) { rest }
         }
-        let allocator = writer.channel.allocator
-        write(batch.byteCount) { PeerFrames.frame(batch, allocator: allocator) }
+        write(batch.byteCount) { [writer] in writer.encode(batch) }
     }
 
     private func write(_ count: Int, _ frame: @escaping @Sendable () -> ByteBuffer) {

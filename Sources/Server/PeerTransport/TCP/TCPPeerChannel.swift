@@ -1,8 +1,8 @@
 // The sending side of the TCP transport: one connection per lane. The host's thread writes a small batch straight to
 // the socket, which saves a thread hop. The event loop writes large batches and the remainder of partial writes
 // (LaneWriter.swift). The snapshot lane leaves its event loop after the hello, so it notices a closed connection only
-// at the next write; the other lanes notice at once. With TLS all three lanes stay on their event loops, which encrypt
-// and write everything.
+// at the next write; the other lanes notice at once. With TLS the snapshot lane stays on its event loop, which
+// encrypts and writes everything.
 import Cluster
 import Glibc
 import NIOCore
@@ -30,24 +30,30 @@ final class TCPPeerChannel: PeerChannel {
         host: String, port: Int, identity: Strata_V1_PeerIdentity, dial: PeerDial, group: any EventLoopGroup,
         liveness: SocketLiveness
     ) async throws {
-        var lanes: [any Channel] = []
+        var (lanes, writers): ([any Channel], [LaneWriter]) = ([], [])
         do {
             for lane in PeerLane.allCases {
-                let channel = try await ClientBootstrap(group: group)
+                let (channel, cipher) = try await ClientBootstrap(group: group)
                     .connectTimeout(liveness.connectTimeout)
-                    .channelInitializer { channel in
-                        channel.eventLoop.makeCompletedFuture {
+                    .connect(host: host, port: port) { channel in
+                        channel.eventLoop.makeCompletedFuture { () -> (any Channel, LaneCipher?) in
                             liveness.apply(to: channel)
+                            if dial.isEncrypted, lane != .snapshot {
+                                return (channel, try LaneCipher(securing: channel, for: dial))
+                            }
                             try dial.secure(channel, alpn: [])
+                            return (channel, nil)
                         }
                     }
-                    .connect(host: host, port: port).get()
                 lanes.append(channel)
+                try await cipher?.verified.get()
                 let hello = try [lane.rawValue] + identity.serializedBytes()
-                try await channel.writeAndFlush(PeerFrames.frame(hello, allocator: channel.allocator))
+                let frame = PeerFrames.frame(hello, allocator: channel.allocator)
+                try await channel.writeAndFlush(cipher?.seal(frame) ?? frame)
+                if lane != .snapshot { writers.append(try await LaneWriter(channel, cipher: cipher)) }
             }
-            control = ControlLane(try await LaneWriter(lanes[Int(PeerLane.control.rawValue)]))
-            bulk = BulkLane(try await LaneWriter(lanes[Int(PeerLane.bulk.rawValue)]))
+            control = ControlLane(writers[Int(PeerLane.control.rawValue)])
+            bulk = BulkLane(writers[Int(PeerLane.bulk.rawValue)])
             let made = try await Self.snapshotLane(
                 over: lanes[Int(PeerLane.snapshot.rawValue)], isEncrypted: dial.isEncrypted)
             snapshots = made.lane

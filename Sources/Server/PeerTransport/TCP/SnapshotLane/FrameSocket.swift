@@ -129,6 +129,16 @@ final class FrameSocket: Sendable {
         return done
     }
 
+    /// Writes as many bytes as fit without blocking, and returns their number.
+    func writeNow(_ bytes: ByteBuffer) throws(Failure) -> Int {
+        // Unsafe: the kernel reads the bytes only during the call.
+        let count = bytes.withUnsafeReadableBytes {
+            Glibc.send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL) | Int32(MSG_DONTWAIT))
+        }
+        guard count >= 0 || errno == EINTR || errno == EAGAIN else { throw Failure("send", errno) }
+        return max(count, 0)
+    }
+
     private func send(_ head: UnsafeRawBufferPointer, _ body: UnsafeRawBufferPointer, _ flags: Int32) -> Int {
         var parts = [
             iovec(iov_base: UnsafeMutableRawPointer(mutating: head.baseAddress), iov_len: head.count),
