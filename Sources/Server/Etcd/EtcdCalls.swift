@@ -270,7 +270,7 @@ extension EtcdCalls: KeyClient {
         do throws(RPCError) {
             switch (given, operation) {
             case (.number(let revision), _):
-                var writer: WireWriter = WireWriter(capacity: EtcdResponseHeader.bytesMax)
+                var writer: ProtobufWriter = ProtobufWriter(capacity: EtcdResponseHeader.bytesMax)
                 writer.write(node.header(revision: revision))
                 return answer(call, writer.bytes)
             case (.keyspace(let result), .keyspace(let request, _, _)): return try respond(to: request, result, call)

@@ -1,5 +1,6 @@
 // `KeyValue.Pipeline`: many operations in one call. Each is a request of its own in the request layer; this file only
 // collects their results into messages.
+import Base
 import Broker
 import Cluster
 import FrontEndKit
@@ -29,7 +30,12 @@ struct KeyPipeline {
 
     /// Refuses an encoded request with too many operations.
     static func checkCount(of request: [UInt8]) throws(RPCError) {
-        let count: Int = WireFields(request[...]).count { $0.number == 1 }
+        var count = 0
+        // Nothing is kept of the buffer.
+        request.withUnsafeBytes { bytes in
+            var reader = ProtobufReader(bytes)
+            while let field = reader.nextField() { count += field == 1 ? 1 : 0 }
+        }
         guard count > operationsMax else { return }
         throw RequestError.invalid(
             .batchTooLarge, "a pipeline takes at most \(operationsMax) operations, not \(count); send several"

@@ -1,5 +1,6 @@
 // `Produce` and `ProduceStream` of `strata.v1.LogBroker`: their messages, to and from the request layer. A batch is
 // copied out of its message once, where a generated message would copy it twice.
+import Base
 import Broker
 import Cluster
 import EtcdFrontEnd
@@ -40,7 +41,7 @@ struct ProduceMessage {
 
     init(_ bytes: [UInt8]) throws(RPCError) {
         if bytes.count > RequestShape.uncheckedBytesMax { try RequestShape.check(bytes, to: ProduceMethod.single.path) }
-        var reader = WireReader(bytes)
+        var reader = RequestFields(bytes)
         do {
             while let field = try reader.nextField() {
                 switch field {
@@ -54,7 +55,7 @@ struct ProduceMessage {
                 case 5: records.append(try Strata_V1_Record(serializedBytes: try reader.bytes()))
                 case 6: recordBatch = try reader.bytes()
                 case 7: requestID = UInt64(bitPattern: try reader.integer())
-                default: try reader.skip()
+                default: break
                 }
             }
         } catch {
@@ -85,7 +86,7 @@ struct ProduceMessage {
     ) throws(RPCError) -> [UInt8] {
         switch result {
         case .success(let receipt):
-            var writer = WireWriter(capacity: 32)
+            var writer = ProtobufWriter(capacity: 32)
             writer.write(1, number: requestID)
             writer.write(2, number: receipt.baseOffset)
             writer.write(3, number: UInt64(receipt.recordCount))

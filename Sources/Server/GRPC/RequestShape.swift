@@ -1,5 +1,6 @@
 // Bounds the cost of decoding a request. Two bytes on the wire can become a hundred in memory, so the elements of a
 // message are counted before it is decoded. The descriptors say which fields are elements; no method has its own code.
+import Base
 import GRPCCore
 import StrataProtocol
 import SwiftProtobuf
@@ -44,14 +45,18 @@ struct RequestShape: Sendable {
     static func check(_ request: [UInt8], to path: String) throws(RPCError) {
         guard request.count > uncheckedBytesMax else { return }
         var tally: Tally = Tally()
-        try (byPath[path] ?? RequestShape()).count(request[...], into: &tally)
+        // Nothing is kept of the buffer.
+        try request.span.bytes.withUnsafeBytes { (bytes) throws(RPCError) in
+            try (byPath[path] ?? RequestShape()).count(bytes, into: &tally)
+        }
     }
 
-    private func count(_ message: ArraySlice<UInt8>, into tally: inout Tally) throws(RPCError) {
+    private func count(_ message: UnsafeRawBufferPointer, into tally: inout Tally) throws(RPCError) {
         var nested: Int = 0
-        for field in WireFields(message) {
+        var reader = ProtobufReader(message)
+        while let field = reader.nextField() {
             tally.fields += 1
-            let kind: Kind = field.number < UInt64(kinds.count) ? kinds[Int(field.number)] : .unknown
+            let kind: Kind = field < UInt64(kinds.count) ? kinds[Int(field)] : .unknown
             switch kind {
             case .single: break
             case .unknown, .texts: tally.elements += 1
@@ -59,12 +64,12 @@ struct RequestShape: Sendable {
                 nested += 1
                 guard nested <= Self.nestedMax else { throw Self.tooMany(Self.nestedMax, "copies of a nested message") }
                 tally.elements += 1
-                if let bytes = field.bytes { try shape.count(bytes, into: &tally) }
+                try shape.count(reader.content, into: &tally)
             case .messages(let shape):
                 tally.elements += 1
-                if let bytes = field.bytes { try shape.count(bytes, into: &tally) }
-            case .varints: tally.elements += max(Self.varintCount(in: field.bytes ?? []), 1)
-            case .fixedNumbers(let width): tally.elements += max((field.bytes?.count ?? 0) / width, 1)
+                try shape.count(reader.content, into: &tally)
+            case .varints: tally.elements += max(Self.varintCount(in: reader.content), 1)
+            case .fixedNumbers(let width): tally.elements += max(reader.content.count / width, 1)
             }
             guard tally.elements <= Self.elementsMax else {
                 throw Self.tooMany(Self.elementsMax, "elements (records, headers, names and the like)")
@@ -74,7 +79,7 @@ struct RequestShape: Sendable {
     }
 
     /// Counts the numbers of a packed list, up to the first one beyond the limit.
-    private static func varintCount(in bytes: ArraySlice<UInt8>) -> Int {
+    private static func varintCount(in bytes: UnsafeRawBufferPointer) -> Int {
         var count: Int = 0
         for byte in bytes where byte < 0x80 {
             count += 1

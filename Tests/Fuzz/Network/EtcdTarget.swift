@@ -1,4 +1,5 @@
 // Requests of etcd's API, as the front end reads them from the wire. What it accepts must fit the store's log.
+import Base
 import FrontEndKit
 import KeyValue
 
@@ -18,7 +19,7 @@ func etcdTargets() -> [FuzzTarget] {
 
 private let etcdRequests: [(EtcdMethod, [UInt8])] = {
     func field(_ number: UInt8, _ content: [UInt8]) -> [UInt8] {
-        var writer = WireWriter()
+        var writer = ProtobufWriter()
         writer.write(number, bytes: content)
         return writer.bytes
     }

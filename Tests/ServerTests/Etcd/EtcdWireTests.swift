@@ -14,7 +14,7 @@ import Testing
     private typealias Operation = Etcdserverpb_RequestOp
 
     private func read(_ request: Etcdserverpb_TxnRequest) throws -> KeyTransaction {
-        try TxnReader.read(WireReader(try request.serializedBytes())).transaction
+        try TxnReader.read(RequestFields(try request.serializedBytes())).transaction
     }
 
     private func failure(_ steps: [Operation]) throws -> RPCError? {
@@ -80,7 +80,7 @@ import Testing
                 .with { $0.responseRange = range }, .with { $0.responseTxn = nested },
                 .with { $0.responseDeleteRange = delete },
             ]
-            var writer = WireWriter()
+            var writer = ProtobufWriter()
             writer.write(header)
             writer.write(result, endingAt: header.revision)
             let expected: [UInt8] = try whole.serializedBytes()
@@ -135,14 +135,14 @@ import Testing
             [0x78, 0x80, 1], [0x7A, 1, 9], [0x7D, 1, 2, 3, 4], [0x79, 1, 2, 3, 4, 5, 6, 7, 8],
         ]
         for field in unknown {
-            #expect(try KeyPut(WireReader(field + key)) == KeyPut(key: [0x61], value: []))
-            #expect(throws: EtcdError.malformed) { try KeyPut(WireReader(key + field.dropLast())) }
+            #expect(try KeyPut(RequestFields(field + key)) == KeyPut(key: [0x61], value: []))
+            #expect(throws: EtcdError.malformed) { try KeyPut(RequestFields(key + field.dropLast())) }
         }
         let endless = [UInt8](repeating: 0xFF, count: 9)
         let broken: [[UInt8]] = [
             [0, 0], [0x7B], [0x10, 1], [0x1A, 0], [0x12] + endless + [1], [0x18] + endless + endless,
         ]
-        for field in broken { #expect(throws: EtcdError.malformed) { try KeyPut(WireReader(key + field)) } }
+        for field in broken { #expect(throws: EtcdError.malformed) { try KeyPut(RequestFields(key + field)) } }
     }
 
     @Test func oddOperandsCompareAsInEtcd() throws {

@@ -1,4 +1,5 @@
 // The fields of etcd's answers that a load checks. Unsafe: they point into the message, and must not outlive it.
+import Base
 
 /// A `mvccpb.KeyValue`.
 struct EtcdRecord {

@@ -1,5 +1,6 @@
 // The size of a load on etcd's API, and the requests for its keys. The keys are spread over kinds, as Kubernetes's
 // objects are over resources. Each kind is one prefix, which lists and watchers ask for.
+import Base
 
 package struct EtcdShape: Sendable {
     package var keys: Int
@@ -101,7 +102,7 @@ package struct EtcdShape: Sendable {
             // The target MOD.
             compare.write(2, number: 2)
             writeKey(key, as: 3, to: &compare)
-            compare.write(6, number: revision)
+            compare.write(6, present: revision)
         }
         writer.write(2) { success in success.write(2) { writePut(key, write: write, to: &$0) } }
         writer.write(3) { failure in failure.write(1) { writeKey(key, as: 1, to: &$0) } }

@@ -1,5 +1,6 @@
 // The watchers of a load on etcd's API. Each must get every write of its kind once, in the order of revisions. Reads
 // no clock and no socket.
+import Base
 import Foundation
 import StrataProtocol
 import SwiftProtobuf

@@ -1,5 +1,6 @@
 // Keys and records over gRPC, without a client library and without Strata's sessions. Reads are linearizable, the
 // default of both Strata and etcd.
+import Base
 import Foundation
 import StrataProtocol
 import SwiftProtobuf

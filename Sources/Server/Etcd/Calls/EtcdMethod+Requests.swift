@@ -17,13 +17,13 @@ extension EtcdMethod {
     func operation(for message: [UInt8], session: String? = nil) throws(RPCError) -> KeyOperation? {
         var sequence: WriteSequence?
         if let session { sequence = try Self.sequence(session) }
-        guard let operation = try operation(WireReader(message), sequence) else { return nil }
+        guard let operation = try operation(RequestFields(message), sequence) else { return nil }
         guard message.count > EtcdLimits.writeBytesMax else { return operation }
         guard operation.canWrite else { return operation }
         throw EtcdError.requestTooLarge
     }
 
-    private func operation(_ message: WireReader, _ session: WriteSequence?) throws(RPCError) -> KeyOperation? {
+    private func operation(_ message: RequestFields, _ session: WriteSequence?) throws(RPCError) -> KeyOperation? {
         let request: KeyspaceRequest
         var isSerializable: Bool = false
         switch self {
@@ -63,14 +63,14 @@ extension EtcdMethod {
     }
 
     /// Fields 1 and 2 of a message in which both are numbers.
-    static func numbers(in message: WireReader) throws(RPCError) -> (first: Int64, second: Int64) {
-        var fields: WireReader = message
+    static func numbers(in message: RequestFields) throws(RPCError) -> (first: Int64, second: Int64) {
+        var fields: RequestFields = message
         var numbers: (first: Int64, second: Int64) = (0, 0)
         while let field: UInt64 = try fields.nextField() {
             switch field {
             case 1: numbers.first = try fields.integer()
             case 2: numbers.second = try fields.integer()
-            default: try fields.skip()
+            default: break
             }
         }
         return numbers

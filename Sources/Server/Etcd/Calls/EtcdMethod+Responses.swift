@@ -1,4 +1,5 @@
 // Translates the store's answers into the responses of the services KV and Lease.
+import Base
 import GRPCCore
 import KeyValue
 
@@ -15,12 +16,12 @@ extension EtcdMethod {
             }
             let whole: StepResult = .transaction(succeeded: succeeded, results: results)
             let result: StepResult = self == .txn ? whole : results.first ?? whole
-            var writer: WireWriter = WireWriter(capacity: result.responseBytes)
+            var writer: ProtobufWriter = ProtobufWriter(capacity: result.responseBytes)
             writer.write(header)
             writer.write(result, endingAt: header.revision)
             return writer.bytes
         }
-        var writer: WireWriter = WireWriter(capacity: EtcdResponseHeader.bytesMax + 40)
+        var writer: ProtobufWriter = ProtobufWriter(capacity: EtcdResponseHeader.bytesMax + 40)
         writer.write(header)
         switch (outcome, request) {
         case (.lease(let lease), .describeLease):

@@ -1,5 +1,6 @@
 // The store reads a range in pages of bounded size, and etcd's clients expect one whole answer. So the further pages
 // are read at the revision of the first, and joined. Nothing may be left out without an error.
+import Base
 import GRPCCore
 import KeyValue
 import Synchronization
@@ -9,7 +10,7 @@ final class JoinedRange {
     /// The next page to read; nil once the answer is whole.
     private(set) var next: RangeQuery?
     private let service: EtcdService
-    private var writer: WireWriter = WireWriter()
+    private var writer: ProtobufWriter = ProtobufWriter()
     /// The keys of the whole range, if the first page has counted them.
     private var total: Int?
     private var records: Int = 0
@@ -29,7 +30,7 @@ final class JoinedRange {
     deinit { service.joinedBytes.subtract(heldBytes, ordering: .relaxed) }
 
     /// Gives up the `RangeResponse`, once there is no next page. It counts against the budget while this object lives.
-    func drainResponse() -> [UInt8] { exchange(&writer, with: WireWriter()).bytes }
+    func drainResponse() -> [UInt8] { exchange(&writer, with: ProtobufWriter()).bytes }
 
     /// Adds the page that ``next`` has asked for.
     func add(_ page: RangePage) throws(RPCError) {

@@ -53,7 +53,7 @@ final class LeaseRenewals: KeyClient {
     var wantsMessage: Bool { !lacksRoom && open.count < EtcdLimits.openRenewalsMax }
 
     func receive(_ message: [UInt8]) throws(RPCError) {
-        let lease: Int64 = try EtcdMethod.numbers(in: WireReader(message)).first
+        let lease: Int64 = try EtcdMethod.numbers(in: RequestFields(message)).first
         let request: KeyRequest = KeyRequest(
             from: self, tag: answered + UInt64(open.count), caller: caller, operation: metrics,
             receivedBytes: message.count)

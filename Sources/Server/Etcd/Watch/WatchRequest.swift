@@ -23,8 +23,8 @@ struct WatchCreation {
     private var isRangeEmpty: Bool = false
     private var unknownFilter: Int64?
 
-    fileprivate init(_ message: WireReader) throws(RPCError) {
-        var reader: WireReader = message
+    fileprivate init(_ message: RequestFields) throws(RPCError) {
+        var reader: RequestFields = message
         var (key, end): ([UInt8], [UInt8]) = ([], [])
         while let field: UInt64 = try reader.nextField() {
             switch field {
@@ -41,7 +41,7 @@ struct WatchCreation {
             case 6: selection.returnsPrevious = try reader.flag()
             case 7: id = try reader.integer()
             case 8: selection.allowsFragments = try reader.flag()
-            default: try reader.skip()
+            default: break
             }
         }
         // etcd takes no key for the first one.
@@ -75,7 +75,7 @@ enum WatchRequest {
 
     /// Nil if the message asks for nothing that is known. As in etcd, that is no error.
     static func read(_ message: [UInt8]) throws(RPCError) -> WatchRequest? {
-        var reader: WireReader = WireReader(message)
+        var reader: RequestFields = RequestFields(message)
         var request: WatchRequest?
         while let field: UInt64 = try reader.nextField() {
             switch field {
@@ -84,16 +84,16 @@ enum WatchRequest {
             case 3:
                 _ = try reader.message()
                 request = .progress
-            default: try reader.skip()
+            default: break
             }
         }
         return request
     }
 
-    private static func watchID(in message: WireReader) throws(RPCError) -> Int64 {
-        var (reader, id): (WireReader, Int64) = (message, 0)
+    private static func watchID(in message: RequestFields) throws(RPCError) -> Int64 {
+        var (reader, id): (RequestFields, Int64) = (message, 0)
         while let field: UInt64 = try reader.nextField() {
-            if field == 1 { id = try reader.integer() } else { try reader.skip() }
+            if field == 1 { id = try reader.integer() }
         }
         return id
     }

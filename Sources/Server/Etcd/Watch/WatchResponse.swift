@@ -1,5 +1,6 @@
 // What a Watch stream sends. A response is a head of its own, followed by events that many watches may share: protobuf
 // reads two runs of fields as one message.
+import Base
 import GRPCCore
 import KeyValue
 
@@ -31,7 +32,7 @@ struct WatchResponse {
     }
 
     func encoded(under header: EtcdResponseHeader) -> [UInt8] {
-        var writer: WireWriter = WireWriter(capacity: EtcdResponseHeader.bytesMax + 16)
+        var writer: ProtobufWriter = ProtobufWriter(capacity: EtcdResponseHeader.bytesMax + 16)
         writer.write(header)
         writer.write(2, integer: id)
         writer.write(3, flag: isCreated)
@@ -56,7 +57,7 @@ final class EncodedEvents {
         var parts: [[UInt8]] = []
         var (first, bytes): (Int, Int) = (0, 0)
         for place in events.indices where selection.includes(events[place]) {
-            let size: Int = WireWriter.fieldSize(length: Self.size(of: events[place]))
+            let size: Int = ProtobufWriter.fieldSize(length: Self.size(of: events[place]))
             if bytes > 0, size > partBytesMax - bytes {
                 parts.append(Self.encode(events[first..<place], for: selection, bytes: bytes))
                 (first, bytes) = (place, 0)
@@ -81,7 +82,7 @@ final class EncodedEvents {
     }
 
     private static func encode(_ events: ArraySlice<KeyEvent>, for selection: WatchSelection, bytes: Int) -> [UInt8] {
-        var writer: WireWriter = WireWriter(capacity: bytes)
+        var writer: ProtobufWriter = ProtobufWriter(capacity: bytes)
         for event in events where selection.includes(event) {
             writer.begin(11, length: size(of: event))
             writer.write(1, flag: event.kind == .delete)
@@ -93,8 +94,8 @@ final class EncodedEvents {
 
     /// The size of an `mvccpb.Event`, without its tag and length.
     private static func size(of event: KeyEvent) -> Int {
-        let previous: Int = event.previous.map { WireWriter.fieldSize(length: WireWriter.size(of: $0)) } ?? 0
+        let previous: Int = event.previous.map { ProtobufWriter.fieldSize(length: ProtobufWriter.size(of: $0)) } ?? 0
         let kind: Int = event.kind == .delete ? 2 : 0
-        return kind + WireWriter.fieldSize(length: WireWriter.size(of: event.record)) + previous
+        return kind + ProtobufWriter.fieldSize(length: ProtobufWriter.size(of: event.record)) + previous
     }
 }

@@ -8,8 +8,8 @@ struct RangeMessage {
     /// Whether the node may answer from its own state, however old.
     private(set) var isSerializable: Bool = false
 
-    init(_ message: WireReader) throws(RPCError) {
-        var fields: WireReader = message
+    init(_ message: RequestFields) throws(RPCError) {
+        var fields: RequestFields = message
         var (key, end): ([UInt8], [UInt8]) = ([], [])
         var (order, target): (Int64, Int64) = (0, 0)
         var (keysOnly, countOnly): (Bool, Bool) = (false, false)
@@ -30,7 +30,7 @@ struct RangeMessage {
             case 11: mod.max = try fields.integer()
             case 12: create.min = try fields.integer()
             case 13: create.max = try fields.integer()
-            default: try fields.skip()
+            default: break
             }
         }
         guard !key.isEmpty else { throw EtcdError.emptyKey }
@@ -65,8 +65,8 @@ struct RangeMessage {
 
 extension KeyPut {
     /// Reads a `PutRequest`.
-    init(_ message: WireReader) throws(RPCError) {
-        var fields: WireReader = message
+    init(_ message: RequestFields) throws(RPCError) {
+        var fields: RequestFields = message
         var (name, content): ([UInt8], [UInt8]) = ([], [])
         var leaseID: Int64 = 0
         var (wantsPrevious, keepsValue, keepsLease): (Bool, Bool, Bool) = (false, false, false)
@@ -78,7 +78,7 @@ extension KeyPut {
             case 4: wantsPrevious = try fields.flag()
             case 5: keepsValue = try fields.flag()
             case 6: keepsLease = try fields.flag()
-            default: try fields.skip()
+            default: break
             }
         }
         guard !name.isEmpty else { throw EtcdError.emptyKey }
@@ -93,8 +93,8 @@ extension KeyPut {
 
 extension TransactionStep {
     /// Reads a `DeleteRangeRequest`.
-    init(deleting message: WireReader) throws(RPCError) {
-        var fields: WireReader = message
+    init(deleting message: RequestFields) throws(RPCError) {
+        var fields: RequestFields = message
         var (key, end): ([UInt8], [UInt8]) = ([], [])
         var returnsPrevious: Bool = false
         while let field: UInt64 = try fields.nextField() {
@@ -102,7 +102,7 @@ extension TransactionStep {
             case 1: key = try fields.bytes()
             case 2: end = try fields.bytes()
             case 3: returnsPrevious = try fields.flag()
-            default: try fields.skip()
+            default: break
             }
         }
         guard !key.isEmpty else { throw EtcdError.emptyKey }

@@ -9,7 +9,7 @@ struct TxnReader {
     private var (steps, serializableRanges): (Int, Int) = (0, 0)
 
     /// - Returns: the transaction, and whether all its operations are ranges that accept old data.
-    static func read(_ message: WireReader) throws(RPCError) -> (transaction: KeyTransaction, isSerializable: Bool) {
+    static func read(_ message: RequestFields) throws(RPCError) -> (transaction: KeyTransaction, isSerializable: Bool) {
         var reader: TxnReader = TxnReader()
         let whole: KeyTransaction = try reader.transaction(message, depth: 1, entriesMax: EtcdLimits.operationsMax)
         try BranchWrites.check(whole.success)
@@ -18,28 +18,27 @@ struct TxnReader {
     }
 
     private mutating func transaction(
-        _ message: WireReader, depth: Int, entriesMax: Int
+        _ message: RequestFields, depth: Int, entriesMax: Int
     ) throws(RPCError) -> KeyTransaction {
         guard depth <= KeyspaceLimits.depthMax else { throw EtcdError.tooManyOperations }
         let entriesLeft: Int = entriesMax - (try longestList(of: message, atMost: entriesMax))
-        var fields: WireReader = message
+        var fields: RequestFields = message
         var whole: KeyTransaction = KeyTransaction(then: [])
         while let field: UInt64 = try fields.nextField() {
             switch field {
             case 1: whole.comparisons.append(try KeyComparison(try fields.message()))
             case 2: whole.success.append(try step(try fields.message(), depth: depth, entriesMax: entriesLeft))
             case 3: whole.failure.append(try step(try fields.message(), depth: depth, entriesMax: entriesLeft))
-            default: try fields.skip()
+            default: break
             }
         }
         return whole
     }
 
-    private mutating func longestList(of message: WireReader, atMost limit: Int) throws(RPCError) -> Int {
-        var fields: WireReader = message
+    private mutating func longestList(of message: RequestFields, atMost limit: Int) throws(RPCError) -> Int {
+        var fields: RequestFields = message
         var (comparisons, success, failure): (Int, Int, Int) = (0, 0, 0)
         while let field: UInt64 = try fields.nextField() {
-            try fields.skip()
             switch field {
             case 1: comparisons += 1
             case 2: success += 1
@@ -53,11 +52,13 @@ struct TxnReader {
     }
 
     /// Reads a `RequestOp`. Of several members of its `oneof`, the last counts.
-    private mutating func step(_ message: WireReader, depth: Int, entriesMax: Int) throws(RPCError) -> TransactionStep {
-        var fields: WireReader = message
-        var (kind, request): (UInt64, WireReader) = (0, message)
+    private mutating func step(_ message: RequestFields, depth: Int, entriesMax: Int) throws(RPCError)
+        -> TransactionStep
+    {
+        var fields: RequestFields = message
+        var (kind, request): (UInt64, RequestFields) = (0, message)
         while let field: UInt64 = try fields.nextField() {
-            if field <= 4 { (kind, request) = (field, try fields.message()) } else { try fields.skip() }
+            if field <= 4 { (kind, request) = (field, try fields.message()) }
         }
         steps += 1
         switch kind {
@@ -76,8 +77,8 @@ struct TxnReader {
 
 extension KeyComparison {
     /// Reads a `Compare`. If its operand is of another kind than its target, the operand is 0 or empty.
-    fileprivate init(_ message: WireReader) throws(RPCError) {
-        var fields: WireReader = message
+    fileprivate init(_ message: RequestFields) throws(RPCError) {
+        var fields: RequestFields = message
         var (result, kind): (Int64, Int64) = (0, 0)
         var (key, end): ([UInt8], [UInt8]) = ([], [])
         var operand: (kind: Int64, number: Int64, value: [UInt8]) = (0, 0, [])
@@ -90,7 +91,7 @@ extension KeyComparison {
             case 4, 5, 6, 8: operand = (Int64(field) - 4, try fields.integer(), [])
             case 7: operand = (3, 0, try fields.bytes())
             case 64: end = try fields.bytes()
-            default: try fields.skip()
+            default: break
             }
         }
         guard !key.isEmpty else { throw EtcdError.emptyKey }

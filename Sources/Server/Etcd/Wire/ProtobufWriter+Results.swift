@@ -1,7 +1,8 @@
 // Writes the results of steps as RangeResponse, PutResponse, DeleteRangeResponse and TxnResponse.
+import Base
 import KeyValue
 
-extension WireWriter {
+extension ProtobufWriter {
     /// Writes the fields that follow the header of a step's response.
     /// - Parameter revision: that of the store after the outermost transaction.
     mutating func write(_ result: StepResult, endingAt revision: UInt64) {
@@ -85,5 +86,5 @@ extension StepResult {
 
 extension KeyRecord {
     /// The size as a field of a response.
-    var responseBytes: Int { WireWriter.fieldSize(length: WireWriter.size(of: self)) }
+    var responseBytes: Int { ProtobufWriter.fieldSize(length: ProtobufWriter.size(of: self)) }
 }
