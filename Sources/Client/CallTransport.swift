@@ -46,8 +46,6 @@ final class CallTransport: ClientTransport {
         newConnection.yield(first)
     }
 
-    var connectionCount: Int { state.withLock { $0.connections.count } }
-
     var retryThrottle: RetryThrottle? { first.retryThrottle }
 
     func config(forMethod descriptor: MethodDescriptor) -> MethodConfig? { first.config(forMethod: descriptor) }

@@ -16,12 +16,12 @@ final class GreetingWatch: Sendable {
 
     private let connectTimeout: Duration
     /// The time for connecting, the TLS handshake and the server's first frame.
-    private let patience: Duration
+    private let timeout: Duration
     private let state = Mutex(State())
 
     init(_ options: ClientOptions) {
         connectTimeout = options.connectTimeout
-        patience = options.connectTimeout + options.pingTimeout
+        timeout = options.connectTimeout + options.pingTimeout
     }
 
     /// Whether the last attempt to connect got no answer. Calls then don't wait for the next attempt.
@@ -35,7 +35,7 @@ final class GreetingWatch: Sendable {
                 greeted.set()
                 state.withLock { $0 = State(greeted: $0.greeted + 1) }
             }, position: .first)
-        let timer = channel.eventLoop.scheduleTask(in: TimeAmount(patience)) {
+        let timer = channel.eventLoop.scheduleTask(in: TimeAmount(timeout)) {
             if !greeted.isSet { channel.close(promise: nil) }
         }
         channel.closeFuture.whenComplete { [self] _ in
@@ -44,7 +44,7 @@ final class GreetingWatch: Sendable {
             state.withLock { state in
                 if greeted.isSet { state.greeted -= 1 }
                 let isSilent = !greeted.isSet && now - begun >= connectTimeout
-                state.silentUntil = isSilent ? now + patience + Self.redialTime : now
+                state.silentUntil = isSilent ? now + timeout + Self.redialTime : now
             }
         }
     }

@@ -47,12 +47,12 @@ package final class HostNames: Sendable {
     }
 
     /// Returns at least one IP address of a host, which may itself be one.
-    /// - Parameter patience: how long to wait for a name that has never been resolved.
+    /// - Parameter timeout: how long to wait for a name that has never been resolved.
     /// - Throws: ``Failure``, or `CancellationError`.
-    package func addresses(of host: String, patience: Duration = lookupWaitMax) async throws -> [String] {
+    package func addresses(of host: String, timeout: Duration = lookupWaitMax) async throws -> [String] {
         guard Self.resolve(host, flags: AI_NUMERICHOST).isEmpty else { return [host] }
         refresh(host)
-        let deadline = ContinuousClock.now + patience
+        let deadline = ContinuousClock.now + timeout
         var pause = Duration.milliseconds(1)
         while true {
             let (name, now) = (names.withLock { $0[host] } ?? Name(), ContinuousClock.now)

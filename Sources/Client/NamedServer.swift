@@ -37,7 +37,7 @@ final class NamedServer: ResolvableTarget, AsyncSequence, Sendable {
         mutating func next() async throws -> NameResolutionResult? {
             while true {
                 if !known.isEmpty { try await server.waitUntilDue() }
-                let found = try await server.names.addresses(of: server.host, patience: NamedServer.lookupWait)
+                let found = try await server.names.addresses(of: server.host, timeout: NamedServer.lookupWait)
                 guard Set(found) != known else { continue }
                 known = Set(found)
                 let port = server.port

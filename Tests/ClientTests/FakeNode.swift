@@ -158,8 +158,8 @@ final class FakeCluster: Sendable {
             // Shut down gracefully first: a cancelled server drops an arriving call unread, which traps ("Deinited
             // NIOAsyncWriter without calling finish()"). The wait is bounded because a failed test leaves calls open.
             for server in servers { server.beginGracefulShutdown() }
-            let patience = ContinuousClock.now + .seconds(10)
-            while ended.value < count, ContinuousClock.now < patience { try? await Task.sleep(for: .milliseconds(1)) }
+            let timeout = ContinuousClock.now + .seconds(10)
+            while ended.value < count, ContinuousClock.now < timeout { try? await Task.sleep(for: .milliseconds(1)) }
             group.cancelAll()
             return try result.get()
         }

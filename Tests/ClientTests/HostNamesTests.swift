@@ -32,7 +32,7 @@ import Testing
         resolver.hanging.withLock { $0 = ["slow"] }
         let names = resolver.names(reuse: .seconds(3600))
         for _ in 0..<20 {
-            await #expect(throws: HostNames.Failure.slow) { try await names.addresses(of: "slow", patience: .zero) }
+            await #expect(throws: HostNames.Failure.slow) { try await names.addresses(of: "slow", timeout: .zero) }
         }
         #expect(try await names.addresses(of: "quick") == ["10.0.0.2"])
         resolver.release.signal()

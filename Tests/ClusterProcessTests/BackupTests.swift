@@ -144,7 +144,7 @@ extension ProcessTests {
             try run("Server backup b --endpoint :\(node.grpc)", in: folder.path)
             let again = try Program.shell("Server backup b --endpoint :\(node.grpc)", folder: folder.path)
             #expect(again.status == 1 && again.errors.contains("is not empty"), "\(again.errors)")
-            for (damage, sentence) in [
+            for (damage, message) in [
                 ("rm b/backup.json", "holds no whole backup"),
                 ("f=$(ls b/keyvalue/* | head -1); truncate -s -1 $f", "bytes, not"),
                 ("f=$(ls b/keyvalue/* | head -1); printf x | dd of=$f bs=1 seek=3 conv=notrunc 2>/dev/null", "altered"),
@@ -154,7 +154,7 @@ extension ProcessTests {
                 try run(
                     "rm -rf c && cp -r b c && \(damage.replacingOccurrences(of: "b/", with: "c/"))", in: folder.path)
                 let refused = try Program.shell("Server restore c --data d", folder: folder.path)
-                #expect(refused.status == 1 && refused.errors.contains(sentence), "\(damage): \(refused.errors)")
+                #expect(refused.status == 1 && refused.errors.contains(message), "\(damage): \(refused.errors)")
                 #expect(refused.errors.split(separator: "\n").count == 1)
                 #expect(!FileManager.default.fileExists(atPath: "\(folder.path)/d"))
             }

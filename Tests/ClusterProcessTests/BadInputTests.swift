@@ -96,8 +96,8 @@ extension ProcessTests {
             #expect(wrong.status == 1 && wrong.errors.contains("STRATA_PEERS"), "\(wrong.errors)")
             let missing = try Program.run(
                 Program.server, ["--config", "nowhere.json"], folder: folder.path)
-            let sentence = "nowhere.json can't be read: No such file or directory"
-            #expect(missing.status == 1 && missing.errors.contains(sentence), "\(missing.errors)")
+            let message = "nowhere.json can't be read: No such file or directory"
+            #expect(missing.status == 1 && missing.errors.contains(message), "\(missing.errors)")
             #expect(!FileManager.default.fileExists(atPath: "\(folder.path)/data"))
         }
 
@@ -233,9 +233,10 @@ extension ProcessTests {
             #expect(unborn.status == 1 && unborn.errors.contains("'unborn'"), "\(unborn.errors)")
             let topics = try Program.shell("Server topics --list \(endpoint)", folder: cluster.folder.path)
             #expect(topics.output == "t\n", "nothing is made for a message that has no place")
-            let stranger = try Program.shell(
+            let unauthenticated = try Program.shell(
                 "Server topics reassign t 0 --to nobody --dry-run \(endpoint)", folder: cluster.folder.path)
-            #expect(stranger.status == 1 && stranger.errors.contains("nobody"), "\(stranger.errors)")
+            #expect(
+                unauthenticated.status == 1 && unauthenticated.errors.contains("nobody"), "\(unauthenticated.errors)")
             // A group may wait for a topic to appear, but a user who mistyped the name needs an error.
             let mistyped = try Program.shell(
                 "Server consume --topic nothing --group g \(endpoint)", folder: cluster.folder.path)

@@ -183,10 +183,10 @@ extension ProcessTests {
         @Test func aStrangerIsRefused() throws {
             let cluster = try TestCluster()
             try cluster.start()
-            let stranger = try TestNode(name: "stranger", folder: cluster.folder.path)
-            stranger.peers = [cluster.nodes[0].grpc, cluster.nodes[1].grpc]
-            try stranger.start()
-            let result = try #require(try stranger.program?.wait())
+            let unauthenticated = try TestNode(name: "stranger", folder: cluster.folder.path)
+            unauthenticated.peers = [cluster.nodes[0].grpc, cluster.nodes[1].grpc]
+            try unauthenticated.start()
+            let result = try #require(try unauthenticated.program?.wait())
             #expect(result.status == 1)
             #expect(result.errors.contains("stranger is not a member of cluster"), "\(result.errors)")
             try cluster.nodes[2].put("still", "fine")

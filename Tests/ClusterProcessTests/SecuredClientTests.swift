@@ -71,9 +71,9 @@ extension ProcessTests {
             #expect(try Self.failure(node, tls, nil) == .unauthenticated)
             #expect(try Self.failure(node, tls, .password(user: "admin", password: "wrong")) == .unauthenticated)
 
-            let stranger = try TrialAuthority(folder: folder.path + "/stranger")
-            #expect(try Self.failure(node, ClientTLS(authorityFile: stranger.file), token) == .tlsRefused)
-            #expect(try Self.failure(node, certificate(of: "admin", by: stranger), nil) == .tlsRefused)
+            let unauthenticated = try TrialAuthority(folder: folder.path + "/stranger")
+            #expect(try Self.failure(node, ClientTLS(authorityFile: unauthenticated.file), token) == .tlsRefused)
+            #expect(try Self.failure(node, certificate(of: "admin", by: unauthenticated), nil) == .tlsRefused)
             #expect(try Self.failure("192.0.2.1:9092", nil, token) == .invalid)
 
             _ = cluster.kill(0)

@@ -72,8 +72,8 @@ import Testing
         let formed = PeerView(member: members[0], clusterID: "x", members: members, expected: 3)
         #expect(late.hear(formed) == nil)
         #expect(late.outcome == FormedCluster(id: "x", members: members))
-        var stranger = Formation(member: member("d"), expected: 3)
-        #expect(stranger.hear(formed) != nil)
-        #expect(stranger.outcome == nil)
+        var unauthenticated = Formation(member: member("d"), expected: 3)
+        #expect(unauthenticated.hear(formed) != nil)
+        #expect(unauthenticated.outcome == nil)
     }
 }

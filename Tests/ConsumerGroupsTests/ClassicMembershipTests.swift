@@ -151,8 +151,8 @@ import Testing
         #expect(refusal { () throws(GroupError) in try bench.apply(back) } == .unknownMember(group: "g", member: "m2"))
         try bench.apply(bench.classicJoin("m1", protocols: ["sticky", "range"]))
         #expect(try joined(bench, "m1").members.map(\.id) == ["m1"])
-        let stranger = ClassicLeave(group: "g", memberID: "m1", instanceID: "i", time: bench.time)
-        #expect(refusal { () throws(GroupError) in try bench.apply(.classicLeave(stranger)) }?.code == 25)
+        let unauthenticated = ClassicLeave(group: "g", memberID: "m1", instanceID: "i", time: bench.time)
+        #expect(refusal { () throws(GroupError) in try bench.apply(.classicLeave(unauthenticated)) }?.code == 25)
     }
 
     /// KAFKA-12890: a member that joins but never syncs would keep others from reading its partitions.
@@ -216,11 +216,11 @@ import Testing
         var bench = try pair()
         let consumer = bench.heartbeat("m9", epoch: 0, reads: ["a"])
         #expect(refusal { () throws(GroupError) in try bench.send(consumer) }?.code == 23)
-        let strangers = [
+        let unauthenticated = [
             bench.classicJoin("m9", protocols: ["other"]), bench.classicJoin("m9", type: "connect"),
             bench.classicJoin("m9", protocols: []),
         ]
-        for join in strangers { #expect(refusal { () throws(GroupError) in try bench.apply(join) }?.code == 23) }
+        for join in unauthenticated { #expect(refusal { () throws(GroupError) in try bench.apply(join) }?.code == 23) }
         for member in ["m1", "m2"] {
             try bench.apply(.classicLeave(ClassicLeave(group: "g", memberID: member, time: bench.time)))
         }

@@ -13,7 +13,7 @@ import Testing
         #expect(pace.rest(afterRoundOf: .max, now: 20) == ExpiryPace.restMax)
         let later = 10 + ExpiryPace.busyTime
         pace.observe(clientWrites: 1, deadlines: 0, now: later)
-        #expect(pace.keys(now: later) == Upkeep.keysMax)
+        #expect(pace.keys(now: later) == KeyMaintenance.keysMax)
         #expect(pace.rest(afterRoundOf: 1000, now: later) == 0)
     }
 
@@ -31,7 +31,7 @@ import Testing
             written += perRound
             pace.observe(clientWrites: written, deadlines: written, now: round)
             let keys = pace.keys(now: round)
-            #expect(keys <= Upkeep.keysMax)
+            #expect(keys <= KeyMaintenance.keysMax)
             pace.noteRound(keys: keys, isLast: false)
             deleted += UInt64(keys)
         }

@@ -134,13 +134,13 @@ final class KeyspaceReplica {
     /// Proposes what a keeper would, until nothing is due.
     func keepUp() throws {
         for _ in 0..<1000 {
-            var round = machine.status.leaseUpkeep(at: time, limit: 8)
+            var round = machine.status.leaseMaintenance(at: time, limit: 8)
             if let sweep = machine.status.nextSweep, sweep <= time { round.append(.sweepHistory) }
             if let first = machine.status.state?.firstDue, first.deadline < now {
                 round.append(.expire(try keys().dueKeys(before: now, limit: 8)))
             }
             guard !round.isEmpty else { return }
-            _ = try apply(payload: payload(round.map { KeyValueCommand(action: .upkeep($0)) }))
+            _ = try apply(payload: payload(round.map { KeyValueCommand(action: .maintenance($0)) }))
         }
         Issue.record("the upkeep never ends")
     }

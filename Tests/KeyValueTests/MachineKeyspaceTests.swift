@@ -33,7 +33,7 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
         _ = try replica.apply(payload: CommandList.encode([KeyValueCommand(action: .openSession)]))
         let last = try replica.apply(payload: WriteBatch(writing: [([1], [52])]).bytes)[0].get()
         #expect(replica.machine.status.marker == nil && replica.machine.status.state == nil)
-        try replica.apply(.upkeep(.tick))
+        try replica.apply(.maintenance(.tick))
         #expect(try replica.store.get([1]) == [52])
         #expect(try replica.records().map(\.modRevision) == [last])
         // Entries of a leader that does not know of the switch yet.
@@ -53,7 +53,7 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
             return payload
         }
         #expect(stamped(batch) == batch && stamped(list) == list)
-        try replica.apply(.upkeep(.tick))
+        try replica.apply(.maintenance(.tick))
         #expect(stamped(batch) == batch)
         #expect(CommandList.decode(stamped(list)[...])?.stamp.keyspace?.unixMilliseconds == 77)
         try replica.perform(.setHistory(isOn: true))
@@ -65,8 +65,8 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
         let replica = try KeyspaceReplica(.hashlog)
         let list = replica.payload(
             [
-                request(put(1)), .upkeep(.expire([DueKey(key: [1], deadline: 5)])),
-                .upkeep(.expireLease(id: 1, renewal: 2)),
+                request(put(1)), .maintenance(.expire([DueKey(key: [1], deadline: 5)])),
+                .maintenance(.expireLease(id: 1, renewal: 2)),
                 .expiringWrite(try WriteBatch(writing: [([2], [2])]), milliseconds: 9),
             ].map { KeyValueCommand(action: $0) })
         #expect(CommandList.decode(list[...])?.commands.count == 4)
@@ -82,7 +82,7 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
 
     @Test func onlyBlindWritesStayOnTheHostsThread() throws {
         let replica = try KeyspaceReplica()
-        try replica.apply(.upkeep(.tick))
+        try replica.apply(.maintenance(.tick))
         let (puts, deletes) = (
             try WriteBatch(writing: [([1], [1])]), try WriteBatch(writing: [([1], [1]), ([1], nil)])
         )
@@ -91,11 +91,11 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
         }
         func list(_ action: KeyValueCommand.Action) -> [UInt8] { replica.payload([KeyValueCommand(action: action)]) }
         let blind = [
-            puts.bytes, list(.write(puts)), list(.expiringWrite(puts, milliseconds: 1)), list(.upkeep(.tick)),
+            puts.bytes, list(.write(puts)), list(.expiringWrite(puts, milliseconds: 1)), list(.maintenance(.tick)),
             list(request(put(1, expiry: .after(milliseconds: 5)))),
         ]
         let reading = [
-            deletes.bytes, list(.write(deletes)), list(request(put(1, lease: 1))), list(.upkeep(.expire([]))),
+            deletes.bytes, list(.write(deletes)), list(request(put(1, lease: 1))), list(.maintenance(.expire([]))),
         ]
         #expect(blind.allSatisfy(staysOnHost))
         #expect(!reading.contains(where: staysOnHost))
@@ -109,7 +109,7 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
         try leader.run([put(1, lease: 7)])
         try follower.receive(from: leader) { #expect(follower.machine.status.marker == KeyspaceReplica.marker) }
         #expect(follower.machine.status.state == leader.machine.status.state)
-        #expect(follower.machine.status.leaseUpkeep(at: 1001, limit: 9) == [.expireLease(id: 7, renewal: 1)])
+        #expect(follower.machine.status.leaseMaintenance(at: 1001, limit: 9) == [.expireLease(id: 7, renewal: 1)])
         #expect(follower.events(from: 1) == nil)
         #expect(try follower.apply(payload: WriteBatch(writing: [([2], [2])]).bytes) == [.success(2)])
     }
@@ -253,13 +253,13 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
         let replica = try KeyspaceReplica()
         try replica.perform(.grantLease(id: 7, seconds: 1))
         try replica.run([put(1, lease: 7)])
-        let expiry = try #require(replica.machine.status.leaseUpkeep(at: 1001, limit: 1).first)
+        let expiry = try #require(replica.machine.status.leaseMaintenance(at: 1001, limit: 1).first)
         replica.now += 1_000_000
-        try replica.apply(.upkeep(expiry))
+        try replica.apply(.maintenance(expiry))
         replica.time = 1001
         try replica.perform(.renewLease(id: 7))
         replica.time = 5000
-        try replica.apply(.upkeep(expiry))
+        try replica.apply(.maintenance(expiry))
         #expect(try replica.records().count == 1)
         try replica.keepUp()
         #expect(try replica.records().isEmpty)

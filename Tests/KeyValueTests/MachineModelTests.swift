@@ -171,7 +171,7 @@ private struct Script {
         }
     }
 
-    /// A step about leases, upkeep, history or all keys.
+    /// A step about leases, maintenance, history or all keys.
     private mutating func otherStep(_ kind: Int, key: [UInt8], other: [UInt8], lease: Int64) -> Step {
         switch kind {
         case 11:
@@ -191,7 +191,7 @@ private struct Script {
         case 13:
             let due = [key, other].map { DueKey(key: $0, deadline: model.records[$0]?.deadline ?? 0) }
             for key in [key, other] { _ = model.live(key) }
-            return done(.upkeep(.expire(due)), number: UInt64(model.now))
+            return done(.maintenance(.expire(due)), number: UInt64(model.now))
         case 14 where usesHistory && random.chance(1, in: 2):
             let isOn = random.chance(9, in: 10)
             model.setHistory(isOn)
@@ -199,7 +199,7 @@ private struct Script {
         case 15 where random.chance(1, in: 6):
             for key in keys { model.delete(key) }
             return done([.deleteAll], [.done(true)])
-        default: return done(.upkeep(.sweepHistory), number: UInt64(model.now))
+        default: return done(.maintenance(.sweepHistory), number: UInt64(model.now))
         }
     }
 
@@ -257,12 +257,14 @@ private func ordered(_ events: [KeyEvent]) -> [KeyEvent] {
             (script.model.time, script.model.now) = (leader.time, leader.now)
             let before = script.model.revision
             var steps: [Script.Step] = []
-            for case .expireLease(let id, let renewal) in leader.machine.status.leaseUpkeep(at: leader.time, limit: 9) {
+            for case .expireLease(let id, let renewal) in leader.machine.status.leaseMaintenance(
+                at: leader.time, limit: 9)
+            {
                 #expect(try #require(script.model.leases[id]) < leader.time)
                 script.model.end(lease: id)
                 script.model.commit()
                 steps.append(
-                    .init(action: .upkeep(.expireLease(id: id, renewal: renewal)), numbers: [UInt64(leader.now)]))
+                    .init(action: .maintenance(.expireLease(id: id, renewal: renewal)), numbers: [UInt64(leader.now)]))
             }
             #expect(script.model.leases.values.allSatisfy { $0 >= leader.time })
             let payload: [UInt8]

@@ -57,7 +57,7 @@ private final class RowBench {
                         createRevision: previous?.createRevision ?? revision, version: (previous?.version ?? 0) + 1)
                 }
                 if let record = newest[key] {
-                    batch.putRow(key: key, value: RecordHeader(record).stored(record.value, marker: state.marker))
+                    batch.putRow(key: key, value: ValueHeader(record).stored(record.value, marker: state.marker))
                 } else {
                     batch.deleteRow(key: key)
                 }
@@ -267,17 +267,17 @@ private func page(
 
     @Test func headersAndRowsDecodeAsTheyWereEncoded() throws {
         let headers = [
-            RecordHeader(modRevision: 1), RecordHeader(modRevision: 9, deadline: 0),
-            RecordHeader(modRevision: .max, createRevision: 1, version: .max, lease: .min, deadline: -1),
+            ValueHeader(modRevision: 1), ValueHeader(modRevision: 9, deadline: 0),
+            ValueHeader(modRevision: .max, createRevision: 1, version: .max, lease: .min, deadline: -1),
         ]
         for header in headers {
             let stored = header.stored([7], marker: 42)
-            let parsed = stored.withUnsafeBytes { RecordHeader.parse($0, marker: 42) }
+            let parsed = stored.withUnsafeBytes { ValueHeader.parse($0, marker: 42) }
             #expect(parsed?.header == header && parsed?.valueStart == stored.count - 1)
-            let foreign = stored.withUnsafeBytes { RecordHeader.parse($0, marker: 43) }
+            let foreign = stored.withUnsafeBytes { ValueHeader.parse($0, marker: 43) }
             #expect(foreign == nil)
             for count in 0..<stored.count - 1 {
-                let cut = stored.prefix(count).withUnsafeBytes { RecordHeader.parse($0, marker: 42) }
+                let cut = stored.prefix(count).withUnsafeBytes { ValueHeader.parse($0, marker: 42) }
                 #expect(cut == nil)
             }
         }

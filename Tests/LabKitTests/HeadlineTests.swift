@@ -92,14 +92,14 @@ import Testing
     @Test func theVerdictGivesTheGravestReason() {
         var report = ReportFixture.report()
         report.checks.append(Check("steady_rate", passed: false, detail: "slower", voidsRun: false))
-        #expect(RunVerdict(report).sentence.hasSuffix("; 1 warning (steady_rate)"))
+        #expect(RunVerdict(report).message.hasSuffix("; 1 warning (steady_rate)"))
         report.checks.append(Check("no_steal", passed: false, detail: "12 % stolen"))
-        #expect(RunVerdict(report).sentence.hasPrefix("Not valid: 12 % stolen (check no_steal)"))
+        #expect(RunVerdict(report).message.hasPrefix("Not valid: 12 % stolen (check no_steal)"))
         report.state = .failed
         report.failure = "node1 exited\nits log"
-        #expect(RunVerdict(report).sentence == "Failed: node1 exited")
+        #expect(RunVerdict(report).message == "Failed: node1 exited")
         report.checks.append(Check("present", passed: false, detail: "1 lost", isAboutData: true))
-        #expect(RunVerdict(report).sentence == "Data lost or wrong: 1 lost (check present)")
+        #expect(RunVerdict(report).message == "Data lost or wrong: 1 lost (check present)")
     }
 
     @Test func thePageLeadsWithTheFiguresAndQuotesItsCommand() throws {

@@ -97,8 +97,8 @@ import Testing
 
     @Test func thereIsRoomForTheInsertsOfARate() throws {
         let plan = try #require(try plan(["kv-d", "--rate", "1m"]).workload)
-        #expect(Suite.insertRoom(plan, seconds: 10, threads: 2) > 250_000)
-        #expect(Suite.insertRoom(plan, seconds: 1e6, threads: 2) <= (KeyValueCodec.firstOfferedKey - plan.keys) / 2)
+        #expect(Suite.insertCapacity(plan, seconds: 10, threads: 2) > 250_000)
+        #expect(Suite.insertCapacity(plan, seconds: 1e6, threads: 2) <= (KeyValueCodec.firstOfferedKey - plan.keys) / 2)
     }
 
     /// The first generator that fails stops the others, and the error includes its output.
@@ -141,7 +141,7 @@ import Testing
         let servers = try SimulatedServers(
             .init(answer: answer, answerTime: { $0.time + milliseconds(1 + $0.number % 7) }))
         var plan = LoopPlan(clients: 8, windowSeconds: 60)
-        var loaded = MixedClients(codec: codec, keys: 0..<40, room: 10_000, clients: 0..<8, seed: 1)
+        var loaded = MixedClients(codec: codec, keys: 0..<40, capacity: 10_000, clients: 0..<8, seed: 1)
         _ = try LoadLoop.run(plan, &loaded, to: servers.route)
         #expect(loaded.isExhausted && loaded.ledger.written.count == 40)
         try loaded.start(mix, .zipf(skew: 0.99))
@@ -187,7 +187,7 @@ import Testing
     /// Completes the client's operation as a store of keys 0 to 9 would, after `change` has damaged a scan's answer.
     private func scan(_ change: (inout [[UInt8]]) -> Void) throws -> ReadFindings {
         let codec = KeyValueCodec(seed: 13, sizes: 8...40)
-        var clients = MixedClients(codec: codec, keys: 0..<10, room: 0, clients: 0..<1, seed: 1)
+        var clients = MixedClients(codec: codec, keys: 0..<10, capacity: 0, clients: 0..<1, seed: 1)
         let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: clients.scratchBytes, alignment: 8)
         defer { scratch.deallocate() }
         var stored: [(key: [UInt8], value: [UInt8])] = []

@@ -10,7 +10,7 @@ final class NumberedLoad: Sendable {
     private static let partitions = 3
     /// Each step of a test lasts this many rounds, which is enough to fill a log of 64 KiB.
     private static let roundsPerStep = 100
-    private static let patience = Duration.seconds(120)
+    private static let timeout = Duration.seconds(120)
 
     private let client: StrataClient
     /// The rounds whose writes are all acknowledged.
@@ -19,7 +19,7 @@ final class NumberedLoad: Sendable {
 
     init(endpoints: [String]) async throws {
         var options = ClientOptions()
-        options.requestTimeout = Self.patience
+        options.requestTimeout = Self.timeout
         client = try StrataClient(endpoints: endpoints, options: options)
         try await client.createTopic(Self.topic, partitions: UInt32(Self.partitions))
     }
@@ -49,7 +49,7 @@ final class NumberedLoad: Sendable {
 
     func waitForProgress() async throws {
         let (goal, deadline) = (
-            rounds.load(ordering: .relaxed) + Self.roundsPerStep, ContinuousClock.now + Self.patience
+            rounds.load(ordering: .relaxed) + Self.roundsPerStep, ContinuousClock.now + Self.timeout
         )
         while rounds.load(ordering: .relaxed) < goal {
             guard !isStopped.load(ordering: .relaxed), ContinuousClock.now < deadline else {

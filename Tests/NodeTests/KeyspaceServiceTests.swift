@@ -1,4 +1,4 @@
-// Keys with revisions on a whole node: the way of requests, reads past a deadline, and the upkeep.
+// Keys with revisions on a whole node: the way of requests, reads past a deadline, and the maintenance.
 import Cluster
 import KeyValue
 import SteppedNodes

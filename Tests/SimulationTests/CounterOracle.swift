@@ -27,7 +27,7 @@ final class CounterOracle: Sendable {
     }
     private let state: Mutex<State>
     /// Rounds after which an answer counts as lost.
-    private static let patience = 20
+    private static let timeout = 20
 
     init(clients: Int) {
         state = Mutex(State(clients: Array(repeating: Client(), count: clients)))
@@ -42,7 +42,7 @@ final class CounterOracle: Sendable {
         for client in 0..<count {
             let isDue = state.withLock { state in
                 state.clients[client].waited += 1
-                guard state.clients[client].underWay == 0 || state.clients[client].waited > Self.patience else {
+                guard state.clients[client].underWay == 0 || state.clients[client].waited > Self.timeout else {
                     return false
                 }
                 state.clients[client].waited = 0

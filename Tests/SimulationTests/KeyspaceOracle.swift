@@ -68,7 +68,7 @@ final class KeyspaceOracle {
     private(set) var problems: [String] = []
     /// Answers to writes that had been answered before.
     private(set) var repeatedAnswers = 0
-    private static let patience: UInt64 = 300_000_000
+    private static let timeout: UInt64 = 300_000_000
 
     private var world: SimulatedWorld { cluster.world }
     var plan: KeyspaceClient { clients[0].plan }
@@ -88,7 +88,7 @@ final class KeyspaceOracle {
         for number in clients.indices where clients[number].due <= world.now {
             if clients[number].open?.isPlain == true { finish(number, .unknown, at: world.now) }
             if clients[number].open == nil, beginsCalls, clients[number].session != nil { begin(number) }
-            clients[number].due = world.now + Self.patience
+            clients[number].due = world.now + Self.timeout
             send(number)
             if clients[number].open?.isPlain == false, world.random.chance(0.2) { send(number) }
         }

@@ -13,7 +13,7 @@ import Synchronization
 import Testing
 
 @Suite(.shared) struct LastCopySimulationTests {
-    private static let patience: UInt64 = 30_000_000_000
+    private static let timeout: UInt64 = 30_000_000_000
     private static let segment = "data/t-0/00000000000000000000.log"
     private let cluster: SimulatedCluster
 
@@ -23,11 +23,11 @@ import Testing
     }
 
     private func wait(_ location: SourceLocation = #_sourceLocation, until condition: () -> Bool) throws {
-        let isReached = cluster.world.run(for: Self.patience, until: condition)
+        let isReached = cluster.world.run(for: Self.timeout, until: condition)
         try #require(isReached, sourceLocation: location)
     }
 
-    private func settle() { cluster.world.run(for: Self.patience / 2) }
+    private func settle() { cluster.world.run(for: Self.timeout / 2) }
 
     private func partition(on node: SimulatedNode) -> PartitionDescription? {
         node.node?.broker.describe().topics.first { $0.name == "t" }?.partitions.first

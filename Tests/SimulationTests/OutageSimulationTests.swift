@@ -44,11 +44,11 @@ import Testing
         node.node?.broker.fetch(topic: "t", partition: 1, offset: 0, maxBytes: 1, waitMilliseconds: 0) { result in
             if case .failure(let error) = result { answer.withLock { $0 = error } }
         }
-        guard case .unavailable(let sentence)? = answer.withLock({ $0 }) else {
+        guard case .unavailable(let message)? = answer.withLock({ $0 }) else {
             Issue.record("\(String(describing: answer.withLock { $0 }))")
             return
         }
-        #expect(sentence.contains("t-1 is out of service"), "\(sentence)")
+        #expect(message.contains("t-1 is out of service"), "\(message)")
         let others = [GroupID(rawValue: Self.partition.rawValue - 1), GroupID(rawValue: Self.partition.rawValue + 1)]
         for other in others { #expect(table.status(of: other)?.role == .leader, "\(other)") }
         #expect(world.run(for: 10 * Self.second, until: { table.status(of: Self.partition)?.role == .leader }))

@@ -193,7 +193,7 @@ final class SimulatedNode: HostEnvironment {
     private func scheduleKeyUpkeep(after delay: UInt64) {
         let epoch = epoch
         cluster.world.after(delay) { [weak self] in
-            guard let self, epoch == self.epoch, let keeper = node?.keyUpkeep else { return }
+            guard let self, epoch == self.epoch, let keeper = node?.keyMaintenance else { return }
             let now = cluster.world.now
             guard now >= pausedUntil else { return scheduleKeyUpkeep(after: pausedUntil - now) }
             clock.now.store(now, ordering: .relaxed)

@@ -10,7 +10,7 @@ import Synchronization
 import Testing
 
 @Suite(.shared) struct SingleReplicaSimulationTests {
-    private static let patience: UInt64 = 20_000_000_000
+    private static let timeout: UInt64 = 20_000_000_000
     private let cluster: SimulatedCluster
 
     init() throws {
@@ -22,7 +22,7 @@ import Testing
     }
 
     private func wait(until condition: () -> Bool) throws {
-        let isReached = cluster.world.run(for: Self.patience, until: condition)
+        let isReached = cluster.world.run(for: Self.timeout, until: condition)
         try #require(isReached)
     }
 
@@ -36,7 +36,7 @@ import Testing
     private func loseLog(replicas: UInt32) throws -> SimulatedNode {
         let holder = try #require(cluster.nodes.first { status(on: $0) != nil })
         holder.node?.broker.changeTopic("t", replicationFactor: replicas, settings: []) { _ in }
-        cluster.world.run(for: Self.patience)
+        cluster.world.run(for: Self.timeout)
         holder.stop()
         for name in try holder.fileSystem.list("data/t-0") where name.hasSuffix(".log") {
             try holder.fileSystem.remove("data/t-0/\(name)")
@@ -55,7 +55,7 @@ import Testing
     }
 
     @Test func aRepairFitsTheMembersToTheShorterLog() throws {
-        cluster.world.run(for: Self.patience / 10)
+        cluster.world.run(for: Self.timeout / 10)
         let holder = try #require(cluster.nodes.first { status(on: $0) != nil })
         let id = try #require(group(on: holder))
         holder.stop()
@@ -78,7 +78,7 @@ import Testing
     }
 
     @Test func noNodeDeniesAPartitionThatWasJustAdded() throws {
-        cluster.world.run(for: Self.patience / 10)
+        cluster.world.run(for: Self.timeout / 10)
         cluster.nodes[0].node?.broker.addPartitions(to: "t", count: 2) { _ in }
         try wait { cluster.nodes.contains { $0.node?.topics.record("t")?.partitionCount == 2 } }
         let answers = Mutex<[String]>([])

@@ -63,7 +63,7 @@ package final class SteppedNode: HostEnvironment {
     package func run(milliseconds: Int) {
         for _ in 0..<milliseconds {
             let now = clock.nanoseconds.add(1_000_000, ordering: .relaxed).newValue
-            if pollsKeeper, now >= nextPoll { nextPoll = now + (node?.keyUpkeep?.poll() ?? 0) }
+            if pollsKeeper, now >= nextPoll { nextPoll = now + (node?.keyMaintenance?.poll() ?? 0) }
             _ = node?.host.poll(now: now)
             reads.finish()
             if !holdsScans { scans.finish() }

@@ -108,7 +108,7 @@ import Testing
                 let start = DataFile.headerBytes
                 bytes.store(littleEndian: UInt32(1 << 30), at: start + 4)
                 let record = bytes[start...].withUnsafeBytes { rest -> (UInt32, Int) in
-                    let count = RecordHeader(rest)?.recordBytes ?? 0
+                    let count = HashRecordHeader(rest)?.recordBytes ?? 0
                     let checksums = RecordChecksum(store: store, file: 3)
                     return (checksums.of(UnsafeRawBufferPointer(rebasing: rest[..<count]), at: UInt32(start)), count)
                 }

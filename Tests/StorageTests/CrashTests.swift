@@ -110,28 +110,28 @@ import Testing
     }
 
     @Test func goesOnWhenThereIsSpaceAgain() throws {
-        for room in stride(from: 0, to: 12_000, by: 1000) {
-            let system = SimulatedFileSystem(seed: UInt64(room))
+        for capacity in stride(from: 0, to: 12_000, by: 1000) {
+            let system = SimulatedFileSystem(seed: UInt64(capacity))
             let store = try LSMStoreTests.open(system, at: Self.folder)
             let used = try system.files(in: Self.folder).reduce(0) { try $0 + system.bytes($1).count }
             for index in 1...12 {
                 _ = try store.apply(Self.batch(index), at: LogPosition(index: UInt64(index), term: 2))
             }
-            system.capacityBytes = used + room
+            system.capacityBytes = used + capacity
             do {
                 try store.flush()
             } catch StorageError.io(let cause) {
                 #expect(cause.reason == .noSpace)
                 #expect(store.flushed == .zero)
             }
-            try LSMStoreTests.checkAll(store, Self.model(upTo: 12), "room \(room), full")
+            try LSMStoreTests.checkAll(store, Self.model(upTo: 12), "room \(capacity), full")
             system.capacityBytes = nil
             try store.flush()
-            #expect(store.flushed.index == 12, "room \(room)")
-            try LSMStoreTests.checkAll(store, Self.model(upTo: 12), "room \(room), mended")
+            #expect(store.flushed.index == 12, "room \(capacity)")
+            try LSMStoreTests.checkAll(store, Self.model(upTo: 12), "room \(capacity), mended")
             store.close()
             system.crash()
-            try Self.verify(system, atLeast: LogPosition(index: 12, term: 2), "room \(room)")
+            try Self.verify(system, atLeast: LogPosition(index: 12, term: 2), "room \(capacity)")
             #expect(try system.files(in: Self.folder, suffix: ".sst").count == 1)
         }
     }

@@ -55,7 +55,7 @@ final class Membership: Sendable {
     private var clock: ClientClock { client.clock }
     private var epoch: Int32 { state.withLock { $0.epoch } }
     /// The time limit for one request: at most a third of the session, because heartbeats may wait for it.
-    private var patience: Duration { min(options.sessionTimeout / 3, client.options.requestTimeout) }
+    private var timeout: Duration { min(options.sessionTimeout / 3, client.options.requestTimeout) }
 
     /// What keeps the member from reading at the moment.
     var problems: [ClientError] { [state.withLock { $0.problem }].compactMap(\.self) + ownership.problems }
@@ -151,7 +151,7 @@ final class Membership: Sendable {
     ) async throws(ClientError) -> (response: Strata_V1_GroupHeartbeatResponse, sent: ClientClock.Instant) {
         let (client, group) = (client, group)
         typealias Answer = (response: Strata_V1_GroupHeartbeatResponse, sent: ClientClock.Instant)
-        return try await client.retrying(first: client.coordinators.leader(group, 0), until: clock.now + patience) {
+        return try await client.retrying(first: client.coordinators.leader(group, 0), until: clock.now + timeout) {
             (address, options) async -> Attempt<Answer> in
             let sent = client.clock.now
             let result: Attempt<Strata_V1_GroupHeartbeatResponse> = await client.attempt(at: address) {
@@ -192,7 +192,7 @@ final class Membership: Sendable {
     private func startPlan() async -> StartPlan? {
         while true {
             do throws(ClientError) {
-                return try await client.startPlan(options.start, group: group, topics: topics, patience: patience)
+                return try await client.startPlan(options.start, group: group, topics: topics, timeout: timeout)
             } catch {
                 report(error)
                 guard !Self.isFinal(error), (try? await clock.sleep(for: Self.retryPause)) != nil else { return nil }
@@ -204,7 +204,7 @@ final class Membership: Sendable {
         var offsets: [OwnedPartition: UInt64] = [:]
         while true {
             do throws(ClientError) {
-                for offset in try await client.storedOffsets(of: group, until: clock.now + patience) {
+                for offset in try await client.storedOffsets(of: group, until: clock.now + timeout) {
                     let partition = OwnedPartition(
                         topic: offset.topic, topicID: offset.topicID, number: offset.partition)
                     offsets[partition] = offset.offset
@@ -291,7 +291,7 @@ final class Membership: Sendable {
     }
 
     private func send(_ scope: CommitScope) async throws(ClientError) {
-        let deadline = clock.now + patience
+        let deadline = clock.now + timeout
         var includesCurrent = scope == .delivered
         while true {
             // Read the epoch first. Offsets from before a lost session must never be sent with a later epoch.

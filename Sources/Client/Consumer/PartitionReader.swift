@@ -56,8 +56,8 @@ struct PartitionReader {
         var problem = error
         problem.description = "\(partition.topic)-\(partition.number) can't be read: \(error)"
         // The coordinator learns of a deleted topic too, and then takes its partitions away.
-        let patience = options.sessionTimeout + client.options.requestTimeout
-        let isDeniedForGood = deniedSince.map { client.clock.now - $0 >= patience } ?? false
+        let timeout = options.sessionTimeout + client.options.requestTimeout
+        let isDeniedForGood = deniedSince.map { client.clock.now - $0 >= timeout } ?? false
         switch error.code {
         case .offsetOutOfRange: return true
         case .unavailable, .unknown, .storage, .unknownTopic:

@@ -31,17 +31,17 @@ struct StartPlan {
 
 extension StrataClient {
     /// Looks up what a member needs before it joins.
-    /// - Parameter patience: the time limit for each request.
+    /// - Parameter timeout: the time limit for each request.
     func startPlan(
-        _ start: ConsumeStart, group: String, topics: [String], patience: Duration
+        _ start: ConsumeStart, group: String, topics: [String], timeout: Duration
     ) async throws(ClientError) -> StartPlan {
         var plan = StartPlan(start)
         guard plan.dependsOnTime else { return plan }
-        let stored = try await storedOffsets(of: group, until: clock.now + patience)
+        let stored = try await storedOffsets(of: group, until: clock.now + timeout)
         let known = Set(stored.map(\.topic))
         let new = topics.filter { !known.contains($0) }
         guard !new.isEmpty else { return plan }
-        for topic in try await describeTopics(new, until: clock.now + patience) { plan.noteEnds(of: topic) }
+        for topic in try await describeTopics(new, until: clock.now + timeout) { plan.noteEnds(of: topic) }
         return plan
     }
 }

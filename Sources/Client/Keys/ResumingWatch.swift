@@ -60,7 +60,7 @@ final class ResumingWatch: Sendable {
         at address: String, until deadline: ClientClock.Instant, _ receive: @escaping Receiver
     ) async -> ClientError? {
         position.withLock { $0.beginStream() }
-        let patience: Duration = client.attemptTime(until: deadline, isRepeatable: true)
+        let timeout: Duration = client.attemptTime(until: deadline, isRepeatable: true)
         do {
             try await withThrowingTaskGroup(of: Bool.self) { group in
                 group.addTask {
@@ -68,7 +68,7 @@ final class ResumingWatch: Sendable {
                     return true
                 }
                 group.addTask {
-                    try await self.client.clock.sleep(for: patience)
+                    try await self.client.clock.sleep(for: timeout)
                     if self.position.withLock({ $0.isAccepted }) { return false }
                     throw ClientError(.unavailable, "\(address) did not accept the watch in time")
                 }

@@ -129,7 +129,7 @@ public final class PartitionProducer: Sendable {
     /// - Throws: ``ClientError/Code/invalid`` if the batch is too large; ``ClientError/Code/closed`` after `finish()`.
     public func send(_ batch: [UInt8], id: UInt64) async throws(ClientError) {
         if let error = sizeError(batch) { throw error }
-        await roomForOne()
+        await waitForOnePlace()
         if !submit(item(batch, id: id), isReserved: true) { throw Self.finished }
     }
 
@@ -173,7 +173,7 @@ public final class PartitionProducer: Sendable {
 
     private static let finished = ClientError(.closed, "the producer is finished; make another one")
 
-    /// - Parameter isReserved: the batch uses the room that `roomForOne()` reserved.
+    /// - Parameter isReserved: the batch uses the room that `waitForOnePlace()` reserved.
     /// - Returns: false when the producer takes no more.
     private func submit(_ item: Item, isReserved: Bool) -> Bool {
         let (isTaken, seat) = state.withLock { state -> (Bool, ProduceStream.Seat?) in
@@ -203,9 +203,9 @@ public final class PartitionProducer: Sendable {
     }
 
     /// Waits until room for one batch is reserved, or the producer is finished.
-    private func roomForOne() async {
+    private func waitForOnePlace() async {
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-            let hasRoom = state.withLock { state in
+            let hasCapacity = state.withLock { state in
                 if state.isFinished { return true }
                 if state.count + state.reserved < batchesMax {
                     state.reserved += 1
@@ -214,7 +214,7 @@ public final class PartitionProducer: Sendable {
                 state.senders.append(continuation)
                 return false
             }
-            if hasRoom { continuation.resume() }
+            if hasCapacity { continuation.resume() }
         }
     }
 

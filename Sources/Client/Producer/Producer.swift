@@ -101,7 +101,7 @@ public final class Producer: Sendable {
             way = self.way(topic, partition, record, bytes)
         }
         guard case .lane(let lane) = way else { throw Self.finished }
-        if !buffer.enterAtOnce(bytes: bytes) { try await waitForRoom(bytes) }
+        if !buffer.enterAtOnce(bytes: bytes) { try await waitForCapacity(bytes) }
         guard let receipt = lane.append(record, timestamp: timestamp, bytes: bytes) else {
             buffer.leave(bytes: bytes)
             throw Self.finished
@@ -121,7 +121,7 @@ public final class Producer: Sendable {
 
     private static let finished = ClientError(.closed, "the producer is finished; make another one")
 
-    private func waitForRoom(_ bytes: Int) async throws(ClientError) {
+    private func waitForCapacity(_ bytes: Int) async throws(ClientError) {
         guard await buffer.enter(bytes: bytes, waitingAtMost: client.options.requestTimeout) else {
             throw ClientError(
                 .unavailable,

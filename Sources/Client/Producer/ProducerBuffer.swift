@@ -14,7 +14,7 @@ final class ProducerBuffer: Sendable {
         var nextWaiter: UInt64 = 0
 
         /// An empty buffer also admits a record that exceeds the limit.
-        func hasRoom(_ bytes: Int, _ limit: Int) -> Bool { used == 0 || bytes <= limit - used }
+        func hasCapacity(_ bytes: Int, _ limit: Int) -> Bool { used == 0 || bytes <= limit - used }
     }
 
     private let limit: Int
@@ -27,15 +27,15 @@ final class ProducerBuffer: Sendable {
         self.clock = clock
     }
 
-    /// Acquires room, waiting at most for `patience`.
+    /// Acquires room, waiting at most for `timeout`.
     /// - Returns: false when there was none in time or the task is cancelled.
-    func enter(bytes: Int, waitingAtMost patience: Duration) async -> Bool {
+    func enter(bytes: Int, waitingAtMost timeout: Duration) async -> Bool {
         if enterAtOnce(bytes: bytes) { return true }
         let id = state.withLock { state in
             state.nextWaiter += 1
             return state.nextWaiter
         }
-        let deadline = clock.now + patience
+        let deadline = clock.now + timeout
         let timer = Task {
             try await clock.sleep(until: deadline)
             leaveQueue(id)
@@ -45,7 +45,7 @@ final class ProducerBuffer: Sendable {
             await withCheckedContinuation { continuation in
                 let answer = state.withLock { state -> Bool? in
                     if Task.isCancelled { return false }
-                    if state.waiters.isEmpty, state.hasRoom(bytes, limit) {
+                    if state.waiters.isEmpty, state.hasCapacity(bytes, limit) {
                         state.used += bytes
                         return true
                     }
@@ -64,7 +64,7 @@ final class ProducerBuffer: Sendable {
     /// Takes room if there is some and nobody waits for it.
     func enterAtOnce(bytes: Int) -> Bool {
         state.withLock { state in
-            guard state.waiters.isEmpty, state.hasRoom(bytes, limit) else { return false }
+            guard state.waiters.isEmpty, state.hasCapacity(bytes, limit) else { return false }
             state.used += bytes
             return true
         }
@@ -75,7 +75,7 @@ final class ProducerBuffer: Sendable {
         let woken = state.withLock { state in
             state.used -= bytes
             var count = 0
-            while count < state.waiters.count, state.hasRoom(state.waiters[count].bytes, limit) {
+            while count < state.waiters.count, state.hasCapacity(state.waiters[count].bytes, limit) {
                 state.used += state.waiters[count].bytes
                 count += 1
             }

@@ -3,12 +3,12 @@ import Cluster
 import Synchronization
 
 extension HostInbox {
-    /// Completes with those of the groups that have applied, within `patience` nanoseconds, everything that was
+    /// Completes with those of the groups that have applied, within `timeout` nanoseconds, everything that was
     /// committed before the call. `groups` must not be empty.
-    func confirm(_ groups: [GroupID], patience: UInt64, completion: @escaping @Sendable (Set<GroupID>) -> Void) {
+    func confirm(_ groups: [GroupID], timeout: UInt64, completion: @escaping @Sendable (Set<GroupID>) -> Void) {
         let tally = Tally(missing: groups.count)
         for group in groups {
-            let read = ReadRequest(patience: patience) { result in
+            let read = ReadRequest(patience: timeout) { result in
                 if let confirmed = tally.note(group, result) { completion(confirmed) }
             }
             post(.read(group, read))

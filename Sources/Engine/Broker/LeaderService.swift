@@ -52,7 +52,7 @@ extension ReplicatedBroker: LeaderService {
             if let group: GroupID = Self.doubt(source, at: position.offset) { doubted.insert(group) }
         }
         guard !doubted.isEmpty else { return read(sources, positions, maxBytes, confirmed: [], completion) }
-        inbox.confirm(doubted.sorted(), patience: Self.confirmationPatience) { [self] confirmed in
+        inbox.confirm(doubted.sorted(), timeout: Self.confirmationTimeout) { [self] confirmed in
             let settled: [Result<Partition, RequestError>] = positions.map { position in
                 let found: Result<Partition, RequestError> = source(of: position)
                 guard let group: GroupID = Self.doubt(found, at: position.offset), !confirmed.contains(group) else {
@@ -108,7 +108,7 @@ extension ReplicatedBroker: LeaderService {
         ofTerm term: UInt64, topic: String, partition: UInt32,
         completion: @escaping @Sendable (Result<TermEnd?, RequestError>) -> Void
     ) {
-        locate(topic, partition, patience: Self.confirmationPatience, completion) { [self] group in
+        locate(topic, partition, timeout: Self.confirmationTimeout, completion) { [self] group in
             do throws(RequestError) {
                 let local: Partition = try readable(group, topic, partition, from: .leader)
                 confirmEnd(of: local, from: .leader, completion) { [self] confirmed in

@@ -33,12 +33,12 @@ final class ProduceBudget: Sendable {
 
         var waitingCount: Int { waiting.count - head }
 
-        static func hasRoom(for count: Int, beside used: Int) -> Bool {
+        static func hasCapacity(for count: Int, beside used: Int) -> Bool {
             used == 0 || used + count <= ProduceBudget.bytesMax
         }
 
         mutating func enterAtOnce(bytes count: Int) -> Bool {
-            guard waitingCount == 0, !isReleasing, Self.hasRoom(for: count, beside: bytes) else { return false }
+            guard waitingCount == 0, !isReleasing, Self.hasCapacity(for: count, beside: bytes) else { return false }
             bytes += count
             return true
         }
@@ -114,7 +114,7 @@ final class ProduceBudget: Sendable {
     private func nextToBegin() -> Waiting? {
         state.withLock { state in
             let used = state.bytes
-            let next = state.removeFirst { State.hasRoom(for: $0.bytes, beside: used) }
+            let next = state.removeFirst { State.hasCapacity(for: $0.bytes, beside: used) }
             if let next { state.bytes += next.bytes } else { state.isReleasing = false }
             return next
         }

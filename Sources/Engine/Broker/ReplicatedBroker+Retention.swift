@@ -20,7 +20,7 @@ extension ReplicatedBroker {
         topic: String, partition number: UInt32, before offset: UInt64,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
-        locate(topic, number, patience: Self.confirmationPatience, completion) { [self] group in
+        locate(topic, number, timeout: Self.confirmationTimeout, completion) { [self] group in
             do throws(RequestError) {
                 let partition = try readable(group, topic, number, from: .leader)
                 confirmEnd(of: partition, from: .leader, completion) { [self] in

@@ -120,7 +120,7 @@ extension ReplicatedBroker: TopicAdministration {
     public func balance(
         isDryRun: Bool, completion: @escaping @Sendable (Result<[ReplicaMove], RequestError>) -> Void
     ) {
-        catchUp(patience: Self.confirmationPatience) { [self] result in
+        catchUp(timeout: Self.confirmationTimeout) { [self] result in
             if case .failure(let error) = result { return completion(.failure(error)) }
             let before = controller.current
             var after = before
@@ -152,7 +152,7 @@ extension ReplicatedBroker: TopicAdministration {
         _ found: @escaping @Sendable (TopicRecord) -> Void
     ) {
         if let error = BrokerLimits.check(lengthOf: name) { return completion(.failure(error)) }
-        catchUp(patience: Self.confirmationPatience) { [self] result in
+        catchUp(timeout: Self.confirmationTimeout) { [self] result in
             if case .failure(let error) = result { return completion(.failure(error)) }
             if let topic = topics.record(name) { return found(topic) }
             completion(
@@ -166,7 +166,7 @@ extension ReplicatedBroker: TopicAdministration {
 extension ReplicatedBroker: TopicValidation {
     package func validate(_ topic: NewTopic, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         if let error: RequestError = check(topic) { return completion(.failure(error)) }
-        catchUp(patience: Self.confirmationPatience) { [self] result in
+        catchUp(timeout: Self.confirmationTimeout) { [self] result in
             if case .failure = result { return completion(result) }
             dryRun(topic.command, completion)
         }

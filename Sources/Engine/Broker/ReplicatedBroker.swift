@@ -25,9 +25,9 @@ public final class ReplicatedBroker: BrokerService {
     let producerIDs: ProducerIDs
 
     /// How long a reader waits to learn whether a topic exists, or where a log ends, in nanoseconds.
-    static let confirmationPatience = UInt64(BrokerLimits.readyWaitMilliseconds) * 1_000_000
+    static let confirmationTimeout = UInt64(BrokerLimits.readyWaitMilliseconds) * 1_000_000
     /// How long a read that accepts any replica waits to learn where a log ends. It then gets the replica's own end.
-    private static let replicaPatience: UInt64 = 500_000_000
+    private static let replicaTimeout: UInt64 = 500_000_000
 
     /// Creates the broker of a node. Disk reads run on `blocking`; `clock` returns monotonic nanoseconds.
     public init(
@@ -88,7 +88,7 @@ public final class ReplicatedBroker: BrokerService {
         {
             return enqueue(checked, for: group, topic, partition, record)
         }
-        locate(topic, partition, patience: checked.leaderTimeout, completion) { [self] group in
+        locate(topic, partition, timeout: checked.leaderTimeout, completion) { [self] group in
             enqueue(checked, for: group, topic, partition, topics.record(topic))
         }
     }
@@ -105,7 +105,7 @@ public final class ReplicatedBroker: BrokerService {
     private func enqueue(
         _ batch: CheckedBatch, for group: GroupID, _ topic: String, _ partition: UInt32, _ record: TopicRecord?
     ) {
-        if let error = refusal(of: group, topic, partition, record, batch.bytes.count, patience: batch.leaderTimeout) {
+        if let error = refusal(of: group, topic, partition, record, batch.bytes.count, timeout: batch.leaderTimeout) {
             return batch.completion(.failure(error))
         }
         if budget.enterAtOnce(bytes: batch.bytes.count) { return propose(batch, to: group) }
@@ -138,7 +138,7 @@ public final class ReplicatedBroker: BrokerService {
     /// Returns a reason to refuse a batch before it reaches the host. Nil also if a leader may still be found in time.
     private func refusal(
         of group: GroupID, _ topic: String, _ partition: UInt32, _ record: TopicRecord?, _ byteCount: Int,
-        patience: UInt64
+        timeout: UInt64
     ) -> RequestError? {
         // Any other node names the leader, so that the producer moves there.
         if let refusal = disk.refusal, statuses.status(of: group)?.role == .leader { return refusal }
@@ -150,11 +150,11 @@ public final class ReplicatedBroker: BrokerService {
         guard let status = statuses.status(of: group) else {
             if let outage = statuses.outage(of: group) { return outage.error }
             if let elsewhere = holder(of: partition, in: record) { return .notLeader(leader: elsewhere) }
-            return patience > 0 ? nil : Self.opening(topic, partition)
+            return timeout > 0 ? nil : Self.opening(topic, partition)
         }
         if status.role == .leader { return nil }
         let leader = leader(of: group)
-        guard leader != nil || patience == 0 else { return nil }
+        guard leader != nil || timeout == 0 else { return nil }
         return .notLeader(leader: leader)
     }
 
@@ -181,7 +181,7 @@ public final class ReplicatedBroker: BrokerService {
         topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
         from replica: ReadReplica, completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
     ) {
-        locate(topic, partition, patience: Self.confirmationPatience, completion) { [self] group in
+        locate(topic, partition, timeout: Self.confirmationTimeout, completion) { [self] group in
             do throws(RequestError) {
                 let local = try readable(group, topic, partition, from: replica, offset: offset)
                 let end = local.highWatermark
@@ -242,7 +242,7 @@ public final class ReplicatedBroker: BrokerService {
         topic: String, partition: UInt32, from replica: ReadReplica,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
     ) {
-        locate(topic, partition, patience: Self.confirmationPatience, completion) { [self] group in
+        locate(topic, partition, timeout: Self.confirmationTimeout, completion) { [self] group in
             do throws(RequestError) {
                 let local = try readable(group, topic, partition, from: replica)
                 confirmEnd(of: local, from: replica, completion) {
@@ -265,8 +265,8 @@ public final class ReplicatedBroker: BrokerService {
         _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
         _ found: @escaping @Sendable (Partition) -> Void
     ) {
-        let patience = replica == .any ? Self.replicaPatience : Self.confirmationPatience
-        let read = ReadRequest(patience: patience) { [self] result in
+        let timeout = replica == .any ? Self.replicaTimeout : Self.confirmationTimeout
+        let read = ReadRequest(patience: timeout) { [self] result in
             do throws(RequestError) {
                 let local = try readable(local.group, local.topic, local.number, from: replica, offset: offset)
                 if case .failure = result, replica == .leader || offset > local.highWatermark {
@@ -289,8 +289,8 @@ public final class ReplicatedBroker: BrokerService {
         let led = named.filter { !$0.isInternal }.flatMap(\.partitions).map(\.group)
             .filter { statuses.status(of: $0)?.role == .leader }
         let isKnown = !names.isEmpty && names.allSatisfy { topics.record($0) != nil }
-        let patience = waitMilliseconds == 0 ? Self.confirmationPatience : UInt64(waitMilliseconds) * 1_000_000
-        inbox.confirm([.controller] + led, patience: patience) { [self] confirmed in
+        let timeout = waitMilliseconds == 0 ? Self.confirmationTimeout : UInt64(waitMilliseconds) * 1_000_000
+        inbox.confirm([.controller] + led, timeout: timeout) { [self] confirmed in
             // A partition that keeps its majority while the controller has none must stay reachable.
             guard confirmed.contains(.controller) || isKnown && !confirmed.isEmpty else {
                 return completion(.failure(notCaughtUp))
@@ -353,7 +353,7 @@ public final class ReplicatedBroker: BrokerService {
     /// Passes a partition's group to `found`. Catches up with the controller before it reports an unknown topic or
     /// partition: this node may have just started, or another node may have just created it.
     func locate<Value: Sendable>(
-        _ topic: String, _ partition: UInt32, patience: UInt64,
+        _ topic: String, _ partition: UInt32, timeout: UInt64,
         _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
         _ found: @escaping @Sendable (GroupID) -> Void
     ) {
@@ -361,7 +361,7 @@ public final class ReplicatedBroker: BrokerService {
             return completion(.failure(error))
         }
         if let group = topics.record(topic)?.group(of: partition) { return found(group) }
-        catchUp(patience: patience) { [self] result in
+        catchUp(timeout: timeout) { [self] result in
             if case .failure(let error) = result { return completion(.failure(error)) }
             if let record = topics.record(topic) { return locate(record, partition, completion, found) }
             completion(
@@ -387,8 +387,8 @@ public final class ReplicatedBroker: BrokerService {
     }
 
     /// Waits until this node has applied everything that the controller had committed when it was asked.
-    func catchUp(patience: UInt64, _ completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
-        let read = ReadRequest(.confirmed, patience: patience) { [self] result in
+    func catchUp(timeout: UInt64, _ completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
+        let read = ReadRequest(.confirmed, patience: timeout) { [self] result in
             completion(result.mapError { _ in notCaughtUp })
         }
         inbox.post(.read(.controller, read))
@@ -432,7 +432,7 @@ extension ReplicatedBroker: TimeIndexService {
         olderThan time: Int64, topic: String, partition: UInt32, from offset: UInt64,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
-        locate(topic, partition, patience: Self.confirmationPatience, completion) { [self] group in
+        locate(topic, partition, timeout: Self.confirmationTimeout, completion) { [self] group in
             // Without a replica nothing is skipped, and the search's next fetch gets the reason.
             guard let local = topics.partition(group) else { return completion(.success(offset)) }
             let isTaken = blocking.offer { completion(.success(local.skipRecords(olderThan: time, from: offset))) }

@@ -150,8 +150,8 @@ struct ConsumerMembership: Hashable, Sendable {
             guard isRead(layout.name) else { return nil }
             var layout = layout
             let known = topics[layout.name]
-            let room = limits.partitionsPerGroupMax - total + Int(known?.partitions ?? 0)
-            layout.partitions = min(layout.partitions, UInt32(clamping: min(limits.partitionsPerTopicMax, room)))
+            let capacity = limits.partitionsPerGroupMax - total + Int(known?.partitions ?? 0)
+            layout.partitions = min(layout.partitions, UInt32(clamping: min(limits.partitionsPerTopicMax, capacity)))
             if let known, known.id == layout.id { layout.partitions = max(layout.partitions, known.partitions) }
             guard known != layout else { return nil }
             total += Int(layout.partitions) - Int(known?.partitions ?? 0)

@@ -290,7 +290,7 @@ extension GroupDescription {
     }
 }
 
-extension Group {
+extension ConsumerGroup {
     fileprivate var state: GroupState {
         guard memberCount > 0 else { return .empty }
         guard type == .classic else { return consumer.isReconciled ? .stable : .reconciling }

@@ -4,7 +4,7 @@
 
 extension GroupCoordinator {
     /// The group whose name has exactly these bytes.
-    func group(spelled name: String) -> Group? {
+    func group(spelled name: String) -> ConsumerGroup? {
         groups[name].flatMap { $0.name.utf8.elementsEqual(name.utf8) ? $0 : nil }
     }
 

@@ -17,7 +17,7 @@ public enum GroupResult: Hashable, Sendable {
 public struct GroupCoordinator: Sendable {
     /// The bounds that commands are checked against.
     public let limits: GroupLimits
-    private(set) var groups: [String: Group] = [:]
+    private(set) var groups: [String: ConsumerGroup] = [:]
     private var changes: [GroupChange] = []
 
     /// A coordinator without groups.
@@ -37,7 +37,9 @@ public struct GroupCoordinator: Sendable {
         for (key, value) in records {
             switch GroupKey(key) {
             case .group(let name):
-                guard let group = Group(name: name, record: value) else { throw .corruptRecord("group \(name)") }
+                guard let group = ConsumerGroup(name: name, record: value) else {
+                    throw .corruptRecord("group \(name)")
+                }
                 groups[name] = group
             case .offset(let name, let partition):
                 var reader = ByteReader(value[...])
@@ -183,10 +185,10 @@ public struct GroupCoordinator: Sendable {
         } else if let member = commit.memberID, !byAdministrator {
             throw .unknownMember(group: commit.group, member: member)
         } else {
-            try checkRoomForGroup()
+            try checkCapacityForGroup()
         }
         try check(commit.offsets, beside: known.map { groups.values[$0].offsets.entries } ?? [:])
-        if known == nil { store(Group(name: commit.group, time: commit.time)) }
+        if known == nil { store(ConsumerGroup(name: commit.group, time: commit.time)) }
         guard let place = known ?? groups.index(forKey: commit.group) else { return }
         let name = groups.values[place].name
         let end = commit.time.after(commit.retentionMs ?? limits.retentionMs)
@@ -254,30 +256,30 @@ public struct GroupCoordinator: Sendable {
 
     // MARK: Groups
 
-    private func existingGroup(_ name: String) throws(GroupError) -> Group {
+    private func existingGroup(_ name: String) throws(GroupError) -> ConsumerGroup {
         guard let group = groups[name] else { throw .groupNotFound(name) }
         return group
     }
 
-    private func checkRoomForGroup() throws(GroupError) {
+    private func checkCapacityForGroup() throws(GroupError) {
         guard groups.count < limits.groupsMax else { throw .limitExceeded("consumer groups", max: limits.groupsMax) }
     }
 
     /// Changes a copy of the group and keeps it when nothing was refused. Without a time the group must exist.
     private mutating func update(
         _ name: String, member: String, creatingAt time: UInt64? = nil,
-        _ body: (inout Group) throws(GroupError) -> Void
+        _ body: (inout ConsumerGroup) throws(GroupError) -> Void
     ) throws(GroupError) {
         if groups[name] == nil {
             guard time != nil else { throw .unknownMember(group: name, member: member) }
-            try checkRoomForGroup()
+            try checkCapacityForGroup()
         }
-        var group = groups[name] ?? Group(name: name, time: time ?? 0)
+        var group = groups[name] ?? ConsumerGroup(name: name, time: time ?? 0)
         try body(&group)
         store(group)
     }
 
-    private mutating func store(_ group: Group) {
+    private mutating func store(_ group: ConsumerGroup) {
         guard groups[group.name] != group else { return }
         groups[group.name] = group
         changes.append(GroupChange(key: GroupKey.group(group.name).bytes, value: group.record))

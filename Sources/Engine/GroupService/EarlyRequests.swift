@@ -7,7 +7,7 @@ struct EarlyRequests: Sendable {
 
     /// Nanoseconds for which one request is tried again: an election with default time-outs usually takes less, and a
     /// client that was cut off together with this node should soon ask another.
-    static let patience: UInt64 = 500_000_000
+    static let timeout: UInt64 = 500_000_000
     /// Requests that may wait; the next one is refused at once.
     private static let countMax = 10_000
 

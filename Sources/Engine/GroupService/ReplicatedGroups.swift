@@ -77,7 +77,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
         decide: @escaping @Sendable (GroupCoordinator, inout Leadership) -> Result<Decision, RequestError>,
         then carryOut: @escaping @Sendable (Decision, Coordinator, _ term: UInt64) -> Void
     ) {
-        let end = end ?? clock() + EarlyRequests.patience
+        let end = end ?? clock() + EarlyRequests.timeout
         let postpone: @Sendable (RequestError) -> Void = { [self] error in
             let isTaken =
                 clock() < end

@@ -1,5 +1,5 @@
-// Commands other than plain writes: session writes, increments, transactions, leases and the store's own upkeep. An
-// entry of plain writes is a write batch, whose first eight bytes are 0; a list's are not.
+// Commands other than plain writes: session writes, increments, transactions, leases and the store's own maintenance.
+// An entry of plain writes is a write batch, whose first eight bytes are 0; a list's are not.
 // Docs/Formats/key-value-commands.md has the layout. Decoding trusts nothing.
 import Base
 import Cluster
@@ -20,7 +20,7 @@ struct KeyValueCommand {
         /// A request without a session that need not be decoded.
         case conditionalPut(EncodedPut)
         /// Answered with the Unix time of the entry's stamp.
-        case upkeep(Upkeep)
+        case maintenance(KeyMaintenance)
         /// Puts that share a time to live. Answered like `write`.
         case expiringWrite(WriteBatch, milliseconds: Int64)
     }
@@ -40,7 +40,7 @@ struct KeyValueCommand {
         case .write, .increment, .openSession, .closeSession: 0
         case .deleteCounting: FeatureLevel.countingDelete
         case .openOwnedSession: FeatureLevel.accessControl
-        case .request, .conditionalPut, .upkeep, .expiringWrite: FeatureLevel.keyspace
+        case .request, .conditionalPut, .maintenance, .expiringWrite: FeatureLevel.keyspace
         }
     }
 
@@ -59,9 +59,9 @@ struct KeyValueCommand {
         case .write(let batch), .expiringWrite(let batch, _): return KeyValueLimits.check(batch)
         case .increment(let key, _): return KeyValueLimits.check(key: key)
         case .deleteCounting(let keys): return KeyValueLimits.check(deleting: keys)
-        case .upkeep(.expire(let keys)): return keys.lazy.compactMap { KeyValueLimits.check(key: $0.key) }.first
+        case .maintenance(.expire(let keys)): return keys.lazy.compactMap { KeyValueLimits.check(key: $0.key) }.first
         // An invalid request is refused when it is applied, so that it does not fail the others of its proposal.
-        case .openSession, .openOwnedSession, .closeSession, .request, .conditionalPut, .upkeep: return nil
+        case .openSession, .openOwnedSession, .closeSession, .request, .conditionalPut, .maintenance: return nil
         }
     }
 }
@@ -106,7 +106,7 @@ enum CommandList {
 
     private enum Kind: UInt8 {
         case write = 0, increment = 1, openSession = 2, closeSession = 3, deleteCounting = 4, openOwnedSession = 5
-        case request = 6, upkeep = 7, expiringWrite = 8
+        case request = 6, maintenance = 7, expiringWrite = 8
     }
     /// Set in the kind byte if the command belongs to a session.
     private static let sessionFlag: UInt8 = 0x80
@@ -187,7 +187,7 @@ enum CommandList {
             case .closeSession: .closeSession
             case .deleteCounting: .deleteCounting
             case .request, .conditionalPut: .request
-            case .upkeep: .upkeep
+            case .maintenance: .maintenance
             case .expiringWrite: .expiringWrite
             }
         let start = begin(
@@ -207,7 +207,7 @@ enum CommandList {
             }
         case .request(let request): request.encode(into: &bytes)
         case .conditionalPut(let put): bytes.append(contentsOf: put.bytes)
-        case .upkeep(let upkeep): upkeep.encode(into: &bytes)
+        case .maintenance(let maintenance): maintenance.encode(into: &bytes)
         case .expiringWrite(let batch, let milliseconds):
             bytes.append(littleEndian: milliseconds)
             bytes.append(contentsOf: batch.bytes)
@@ -299,7 +299,7 @@ enum CommandList {
                 case .expiringWrite: !WriteBatch.hasOnlyPuts(encoded: rest.dropFirst(8))
                 // The answer to a repeated request is in a row.
                 case .request: hasSession || KeyspaceRequest.readsStore(encoded: rest)
-                case .upkeep: Upkeep.readsStore(encoded: rest)
+                case .maintenance: KeyMaintenance.readsStore(encoded: rest)
                 }
             if reads { return true }
         }
@@ -360,8 +360,8 @@ enum CommandList {
             return .deleteCounting(keys: keys)
         case .request:
             return KeyspaceRequest.decode(reader.rest).map { .request($0) }
-        case .upkeep:
-            return Upkeep.decode(reader.rest).map { .upkeep($0) }
+        case .maintenance:
+            return KeyMaintenance.decode(reader.rest).map { .maintenance($0) }
         case .expiringWrite:
             guard let milliseconds = reader.read(Int64.self),
                 (1...KeyValueCommand.timeToLiveMax).contains(milliseconds),

@@ -98,7 +98,7 @@ struct CommandRun {
     }
 
     /// The size that the next answer may have.
-    private var answerRoom: Int {
+    private var answerCapacity: Int {
         max(machine.limits.answerBytes - answerByteCount, ApplyLimits.smallAnswerBytes)
     }
 
@@ -153,7 +153,7 @@ struct CommandRun {
                 "sequence \(kept.sequence) was used for another kind of write; this attempt wrote nothing")
         }
         guard isRequest else { return answers.append(kept.result) }
-        guard kept.value <= UInt64(answerRoom) else {
+        guard kept.value <= UInt64(answerCapacity) else {
             return deferCommand(command, as: CommandAnswer.answerCrowdedOut)
         }
         let row: [UInt8] = try rows.row(SessionTable.answerKey(slot, sequence: kept.sequence)) ?? []
@@ -183,7 +183,7 @@ struct CommandRun {
         case .expiringWrite(let writes, let milliseconds): number = try keys?.write(writes, endingIn: milliseconds)
         case .increment(let key, let by): return .number(try increment(key, by: by))
         case .deleteCounting(let names): number = try delete(names)
-        case .upkeep(let upkeep): number = try keys?.perform(upkeep)
+        case .maintenance(let maintenance): number = try keys?.perform(maintenance)
         case .request(let request): return try execute(request, countsNet: command.countsNet)
         case .conditionalPut(let put):
             if let done = put.withPut({ keys?.performInPlace($0) }) {
@@ -203,8 +203,8 @@ struct CommandRun {
     }
 
     private mutating func execute(_ request: KeyspaceRequest, countsNet: Bool) throws(KeyspaceError) -> Executed {
-        let room = answerRoom
-        guard let answer = try keys?.perform(request, countsNet: countsNet, answerRoom: room) else {
+        let capacity = answerCapacity
+        guard let answer = try keys?.perform(request, countsNet: countsNet, answerCapacity: capacity) else {
             return .crowdedOut
         }
         return .answer(revision: answer.revision, bytes: answer.bytes)

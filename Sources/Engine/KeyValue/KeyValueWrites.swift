@@ -215,7 +215,7 @@ extension KeyValueCommand {
         case .conditionalPut(let put):
             guard let own = put.request else { return nil }
             request = own
-        case .upkeep: return nil
+        case .maintenance: return nil
         }
         return .keyspace(request, session: session, consistency: .linearizable)
     }

@@ -104,7 +104,7 @@ extension ReplicatedKeyValue {
     private func beginRevisions<Value>(
         orFail fail: @escaping @Sendable (Result<Value, RequestError>) -> Void, _ body: @escaping @Sendable () -> Void
     ) {
-        let proposal: Proposal = WriteRun(KeyValueCommand(action: .upkeep(.tick))).proposal {
+        let proposal: Proposal = WriteRun(KeyValueCommand(action: .maintenance(.tick))).proposal {
             [self] (result: Result<UInt64, RequestError>) in
             if case .failure(let error) = result { return fail(.failure(error.ofRead)) }
             afterConfirming(.linearizable, orFail: fail, body)

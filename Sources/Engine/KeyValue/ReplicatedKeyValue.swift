@@ -238,7 +238,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
     /// Where the user's bytes begin in a value that was just read; nil if it is past its deadline by this node's clock.
     private func valueStart(in stored: UnsafeRawBufferPointer) -> Int? {
         // The marker is known before the first header can be read, so it must be loaded after the value.
-        guard let marker = status.marker, let found = RecordHeader.parse(stored, marker: marker) else { return 0 }
+        guard let marker = status.marker, let found = ValueHeader.parse(stored, marker: marker) else { return 0 }
         if let deadline = found.header.deadline, wallClock() > deadline { return nil }
         return found.valueStart
     }

@@ -46,8 +46,8 @@ final class GroupTopics: TopicDirectory {
     }
 
     func catchUp(completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
-        let patience = UInt64(BrokerLimits.readyWaitMilliseconds) * 1_000_000
-        inbox.post(.read(.controller, ReadRequest(patience: patience, completion: completion)))
+        let timeout = UInt64(BrokerLimits.readyWaitMilliseconds) * 1_000_000
+        inbox.post(.read(.controller, ReadRequest(patience: timeout, completion: completion)))
     }
 
     func leader(of group: GroupID) -> MemberAddress? {

@@ -69,7 +69,7 @@ public final class Node {
     /// The key-value service.
     public let keyValue: ReplicatedKeyValue
     /// Ends keys and leases. Its owner must poll it. Nil if the key-value group's files could not be opened.
-    package let keyUpkeep: KeyspaceKeeper?
+    package let keyMaintenance: KeyspaceKeeper?
     /// The log broker service.
     public let broker: ReplicatedBroker
     /// The consumer group service.
@@ -137,7 +137,7 @@ public final class Node {
             on: host, initial: founding, blocking: blocking, clock: clock)
         (self.keyValue, store) = (keyValue, keyValue.store)
         watches = keyValue.watches
-        keyUpkeep = keyValue.store.map { _ in
+        keyMaintenance = keyValue.store.map { _ in
             KeyspaceKeeper(of: keyValue, statuses: statuses, history: options.history, clock: clock)
         }
         try registry.note(["controller", "keyvalue"])

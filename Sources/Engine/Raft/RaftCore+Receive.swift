@@ -1,5 +1,6 @@
 // Messages: the rules about terms that hold for every kind (paper §5.1, thesis §9.6 for PreVote), then the dispatch by
-// kind. A message must never be trusted to be well-formed or new: it may be stale, repeated, or from a stranger.
+// kind. A message must never be trusted to be well-formed or new: it may be stale, repeated, or from an unauthenticated
+// caller.
 
 extension RaftCore {
     mutating func receive<Log: LogReader>(_ message: Message, _ reader: borrowing Log, _ ready: inout Ready) {

@@ -94,14 +94,14 @@ extension RaftCore {
         guard ready.messages[place].kind == .append, ready.messages[place].term == term, count > 0,
             ready.messages[place].index + UInt64(count) + 1 == next
         else { return false }
-        var room = settings.appendBytesMax - progress[slot].window.newestBytes(endingAt: next - 1)
+        var capacity = settings.appendBytesMax - progress[slot].window.newestBytes(endingAt: next - 1)
         var added = 0
         var bytes = 0
         for position in Int(next - undrained)..<ready.entries.count {
             let size = Int(ready.entries[position].byteCount)
-            if size > room { break }
+            if size > capacity { break }
             ready.messages[place].entries.append(ready.entries[position])
-            room -= size
+            capacity -= size
             bytes += size
             added += 1
         }

@@ -16,9 +16,9 @@ extension RecordCodec {
     /// - Returns: nil when the result would not be smaller, or there is no memory for it.
     func compressed(_ records: UnsafeRawBufferPointer, behind headerBytes: Int) -> [UInt8]? {
         // Only a result smaller than the input is useful.
-        let room = records.count - 1
-        guard self != .none, room > 0 else { return nil }
-        let result = [UInt8](unsafeUninitializedCapacity: headerBytes + room) { buffer, initialized in
+        let capacity = records.count - 1
+        guard self != .none, capacity > 0 else { return nil }
+        let result = [UInt8](unsafeUninitializedCapacity: headerBytes + capacity) { buffer, initialized in
             let bytes = UnsafeMutableRawBufferPointer(buffer)
             UnsafeMutableRawBufferPointer(rebasing: bytes[..<headerBytes]).initializeMemory(
                 as: UInt8.self, repeating: 0)

@@ -120,8 +120,8 @@ extension SegmentIndex {
 
     /// Decodes an index file; nil when it is damaged, implausible or another segment's, since it can be rebuilt.
     static func decode(_ bytes: [UInt8], head: LogEnd) -> (index: SegmentIndex, logBytes: UInt64, end: LogEnd)? {
-        let entryRoom = bytes.count - headerBytes - footerBytes
-        guard entryRoom >= 0, entryRoom % entryBytes == 0 else { return nil }
+        let entryCapacity = bytes.count - headerBytes - footerBytes
+        guard entryCapacity >= 0, entryCapacity % entryBytes == 0 else { return nil }
         return bytes.withUnsafeBytes { raw in
             func get<Value: FixedWidthInteger>(_ offset: Int, _: Value.Type) -> Value {
                 Value(littleEndian: raw.loadUnaligned(fromByteOffset: offset, as: Value.self))
@@ -130,10 +130,10 @@ extension SegmentIndex {
             guard get(raw.count - 4, UInt32.self) == strata_crc32c(0, raw.baseAddress, raw.count - 4),
                 get(0, UInt32.self) == magic, get(4, UInt16.self) == version, get(6, UInt16.self) == UInt16(entryBytes),
                 get(8, UInt64.self) == head.nextOffset, get(16, UInt64.self) == head.lastIndex,
-                get(24, UInt64.self) == head.lastTerm, get(footer, UInt64.self) == UInt64(entryRoom / entryBytes)
+                get(24, UInt64.self) == head.lastTerm, get(footer, UInt64.self) == UInt64(entryCapacity / entryBytes)
             else { return nil }
             var index = SegmentIndex(head: head)
-            index.entries.reserveCapacity(entryRoom / entryBytes)
+            index.entries.reserveCapacity(entryCapacity / entryBytes)
             for start in stride(from: headerBytes, to: footer, by: entryBytes) {
                 guard let kind = FrameKind(rawValue: UInt8(truncatingIfNeeded: get(start + 12, UInt32.self))) else {
                     return nil

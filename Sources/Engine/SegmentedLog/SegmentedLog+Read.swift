@@ -143,8 +143,8 @@ extension SegmentedLog {
         var index = plan.before
         while true {
             // The first frame is handed out whatever its size.
-            let room = batch.isEmpty ? Int.max : maxBytes - batch.byteCount
-            switch try scanner.next(atMost: room) {
+            let capacity = batch.isEmpty ? Int.max : maxBytes - batch.byteCount
+            switch try scanner.next(atMost: capacity) {
             case .end:
                 return false
             case .tooLarge:

@@ -229,7 +229,7 @@ struct LogOpening {
         }
         var segment = scan.segment
         var isCut = torn != nil
-        if !isCut, size > end { isCut = try !hasRoom(file, from: end, to: size) }
+        if !isCut, size > end { isCut = try !hasCapacity(file, from: end, to: size) }
         var writer = SegmentedLog.WriterState(
             end: end, fileEnd: isCut ? end : size, markedIndex: scan.markedIndex, mapsFile: options.reservesSegments)
         try onDisk { () throws(FileIOError) in
@@ -254,10 +254,10 @@ struct LogOpening {
     }
 
     /// Reserves the space after the frames again, as a copied file may have a hole there. Returns whether it did.
-    private func hasRoom(_ file: any File, from end: UInt64, to size: UInt64) throws(SegmentedLogError) -> Bool {
+    private func hasCapacity(_ file: any File, from end: UInt64, to size: UInt64) throws(SegmentedLogError) -> Bool {
         guard options.reservesSegments else { return false }
         do throws(SegmentedLogError) {
-            try makingRoom { () throws(FileIOError) in try file.reserve(at: end, count: size - end) }
+            try makingSpace { () throws(FileIOError) in try file.reserve(at: end, count: size - end) }
             return true
         } catch {
             // The next append reports a full disk.

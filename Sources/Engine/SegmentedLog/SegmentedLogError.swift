@@ -70,7 +70,7 @@ func onDisk<Result>(_ operation: () throws(FileIOError) -> Result) throws(Segmen
 }
 
 /// Runs an operation that makes room before a write. If the disk is full, the error is repeatable.
-func makingRoom<Result>(_ operation: () throws(FileIOError) -> Result) throws(SegmentedLogError) -> Result {
+func makingSpace<Result>(_ operation: () throws(FileIOError) -> Result) throws(SegmentedLogError) -> Result {
     do throws(SegmentedLogError) {
         return try onDisk(operation)
     } catch {

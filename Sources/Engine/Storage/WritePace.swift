@@ -32,7 +32,7 @@ struct WritePace: Sendable {
 }
 
 /// Whether a rewrite that could also wait stays out of the disk's reserve, with a margin for the writes beside it.
-func hasRoom(toRewrite bytes: UInt64, in directory: String, _ fileSystem: any FileSystem) -> Bool {
+func hasCapacity(toRewrite bytes: UInt64, in directory: String, _ fileSystem: any FileSystem) -> Bool {
     // The next write reports a failing disk.
     guard let space = try? fileSystem.space(at: directory) else { return true }
     return space.freeBytes(beyond: space.reserveBytes) >= bytes + min(bytes, space.reserveBytes)

@@ -15,7 +15,7 @@ package final class GradualRemoval: Sendable {
     /// After a step, the disk is left alone for this many times as long as the step took.
     private static let restFactor: UInt64 = 3
     /// How long to wait for a file's other users to close it, in nanoseconds. The last of them then frees it at once.
-    private static let patience: UInt64 = 1_000_000_000
+    private static let timeout: UInt64 = 1_000_000_000
     /// Commands of fcntl(2), which the C library shows only to GNU sources.
     private static let setSignal: Int32 = 10
     private static let setLease: Int32 = 1024
@@ -56,14 +56,14 @@ package final class GradualRemoval: Sendable {
         else { return nil }
         let file = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW)
         guard file >= 0 else { return nil }
-        guard hasRoom(beside: file) else {
+        guard hasCapacity(beside: file) else {
             close(file)
             return nil
         }
         return file
     }
 
-    private func hasRoom(beside file: Int32) -> Bool {
+    private func hasCapacity(beside file: Int32) -> Bool {
         var disk = statvfs()
         return fstatvfs(file, &disk) == 0 && UInt64(disk.f_bavail) * UInt64(disk.f_frsize) >= freeBytesMin
     }
@@ -76,10 +76,10 @@ package final class GradualRemoval: Sendable {
         guard fstat(file, &status) == 0, status.st_nlink == 0, fcntl(file, Self.setSignal, SIGURG) == 0 else {
             return false
         }
-        let deadline = MonotonicClock.now() + Self.patience
+        let deadline = MonotonicClock.now() + Self.timeout
         while fcntl(file, Self.setLease, F_WRLCK) != 0 {
-            guard errno == EAGAIN, MonotonicClock.now() < deadline, hasRoom(beside: file) else { return false }
-            MonotonicClock.sleep(until: MonotonicClock.now() + Self.patience / 50)
+            guard errno == EAGAIN, MonotonicClock.now() < deadline, hasCapacity(beside: file) else { return false }
+            MonotonicClock.sleep(until: MonotonicClock.now() + Self.timeout / 50)
         }
         return fcntl(file, Self.setLease, F_UNLCK) == 0
     }
@@ -95,7 +95,7 @@ package final class GradualRemoval: Sendable {
 
     private func shorten(_ file: Int32) {
         var size = lseek(file, 0, SEEK_END)
-        while size > Self.stepBytes, hasRoom(beside: file) {
+        while size > Self.stepBytes, hasCapacity(beside: file) {
             size -= Self.stepBytes
             let start = MonotonicClock.now()
             guard ftruncate(file, size) == 0 else { return }

@@ -90,10 +90,10 @@ final class SimulatedFile: File {
             let start = disk.landing(of: try startOfWrite(position, total, &disk), path)
             if let capacity = disk.faults.capacityBytes {
                 let growth = max(start + total - disk.nodes[node].content.count, 0)
-                let room = max(capacity - disk.usedBytes, 0)
-                if growth > room, failure == nil {
+                let space = max(capacity - disk.usedBytes, 0)
+                if growth > space, failure == nil {
                     failure = disk.failure(.write, path, .noSpace, "No space left on device")
-                    allowed = max(total - (growth - room), 0)
+                    allowed = max(total - (growth - space), 0)
                 }
             }
             let isPowered = disk.isPowered()

@@ -78,9 +78,9 @@ final class UringRing {
                 prepared += 1
             }
             let isLast = fresh == requests.count && again.isEmpty
-            let hasRoom = inFlight < options.inFlightMax && !isLast
+            let hasCapacity = inFlight < options.inFlightMax && !isLast
             // Submit more as soon as a completion makes room: the device must not wait for this thread.
-            enter(isLast ? inFlight : hasRoom || io_uring_cq_ready(ring) > 0 ? 0 : 1)
+            enter(isLast ? inFlight : hasCapacity || io_uring_cq_ready(ring) > 0 ? 0 : 1)
             enters += 1
             submissions += prepared
             inFlight -= takeAnswers(requests, &again, isLast ? inFlight : options.perEnterMax, counters)

@@ -107,7 +107,7 @@ public struct ChaosResult: Codable, Hashable, Sendable {
         public var exceeded: Int
 
         /// The text for a check's detail.
-        fileprivate var sentence: String {
+        fileprivate var message: String {
             "\(fault) of \(target) \(NumberText.fixed(maxSeconds, 2)) s instead of "
                 + "\(NumberText.fixed(boundSeconds, 2)) s (\(exceeded) of \(times))"
         }
@@ -157,7 +157,7 @@ public struct ChaosResult: Codable, Hashable, Sendable {
     /// its bound, or if a node was sent too much.
     public var checks: [Check] {
         let unmeasured = events.count { $0.unavailable == nil }
-        let exceeded = (unavailability ?? []).filter { $0.exceeded > 0 }.map(\.sentence)
+        let exceeded = (unavailability ?? []).filter { $0.exceeded > 0 }.map(\.message)
         var detail = exceeded.isEmpty ? "every kind of fault within its bound" : exceeded.joined(separator: ", ")
         if unmeasured > 0 { detail += ", \(unmeasured) faults were not measured" }
         var checks = [

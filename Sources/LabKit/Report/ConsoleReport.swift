@@ -18,7 +18,7 @@ public enum ConsoleReport {
             for (index, line) in lines.enumerated() { table.add([index == 0 ? subject : ""] + line) }
         }
         let figures = report.headline.isEmpty ? "" : "\n" + text(of: table) + HeadlineFigure.originOfTargets + "\n"
-        return figures + "\n" + RunVerdict(report).sentence.printable + "\n"
+        return figures + "\n" + RunVerdict(report).message.printable + "\n"
     }
 
     private static func randomLine(_ figure: HeadlineFigure) -> [String]? {

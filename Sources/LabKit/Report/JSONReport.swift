@@ -15,7 +15,7 @@ public enum JSONReport {
             try report.encode(to: encoder)
             var fields = encoder.container(keyedBy: Key.self)
             try fields.encode(report.valid, forKey: .valid)
-            try fields.encode(RunVerdict(report).sentence, forKey: .verdict)
+            try fields.encode(RunVerdict(report).message, forKey: .verdict)
             try fields.encode(HeadlineFigure.all(of: report), forKey: .headline)
         }
     }

@@ -15,8 +15,8 @@ public enum JUnitReport {
         for check in checks {
             text += "    <testcase classname=\"loadgen.\(escaped(report.suite))\" name=\"\(escaped(check.check))\">"
             if check.isFailure {
-                let sentence = String(check.detail.prefix { !$0.isNewline })
-                text += "<failure message=\"\(escaped(sentence))\">\(escaped(check.detail))</failure>"
+                let message = String(check.detail.prefix { !$0.isNewline })
+                text += "<failure message=\"\(escaped(message))\">\(escaped(check.detail))</failure>"
             } else {
                 text += "<system-out>\(check.passed ? "" : "warning: ")\(escaped(check.detail))</system-out>"
             }

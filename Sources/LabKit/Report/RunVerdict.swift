@@ -6,7 +6,7 @@ struct RunVerdict {
     let word: String
     let reason: String
 
-    var sentence: String { "\(word): \(reason)" }
+    var message: String { "\(word): \(reason)" }
 
     init(_ report: RunReport) {
         let word: String = RunPage.word(report)

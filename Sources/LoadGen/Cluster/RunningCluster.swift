@@ -89,17 +89,17 @@ package struct RunningCluster: Sendable {
 
     /// Asks any of the addresses who the members are, then each member about itself.
     private static func describe(_ addresses: [String]) throws(LoadGenError) -> [Member] {
-        let patience = Duration.seconds(askSeconds)
+        let timeout = Duration.seconds(askSeconds)
         let (advertised, found) = try Blocking.run { () -> ([String], [(String, NodeDetails)]) in
             var options = ClientOptions()
-            options.requestTimeout = patience
-            options.attemptTimeout = patience
+            options.requestTimeout = timeout
+            options.attemptTimeout = timeout
             return try await withStrataClient(addresses, options: options) { client in
                 let members = try await client.members()
                 let answers: [(String, NodeDetails)] = await withTaskGroup(of: (String, NodeDetails)?.self) { group in
                     for member in members {
                         group.addTask {
-                            (try? await client.describeNode(at: member, within: patience)).map { (member, $0) }
+                            (try? await client.describeNode(at: member, within: timeout)).map { (member, $0) }
                         }
                     }
                     return await group.reduce(into: []) { list, answer in if let answer { list.append(answer) } }

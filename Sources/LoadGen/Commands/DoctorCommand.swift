@@ -33,7 +33,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
     }
 
     private static let watchedSeconds = 3
-    private static let roomBytesMin: UInt64 = 4 << 30
+    private static let spaceBytesMin: UInt64 = 4 << 30
     private static let timerSeconds = (flagged: 0.001, voiding: 0.01)
     private static let syncSecondsMax = 0.01
     /// A faster sync is taken as a sign that nothing reached a disk.
@@ -42,7 +42,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
         if selftest { return try SelfTest.run() }
         // Measure noise first, so that the other probes don't count as foreign load.
-        let found = try noise() + floors() + [disk(), room(), Self.governor()] + machine()
+        let found = try noise() + floors() + [disk(), capacity(), Self.governor()] + machine()
         for finding in found {
             StandardOutput.write("\(finding.verdict.rawValue) \(finding.check): \(finding.detail)\n")
             if finding.verdict != .ok, let remedy = finding.remedy { StandardOutput.write("       \(remedy)\n") }
@@ -107,11 +107,11 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
             remedy: "something else writes to this disk, or it is slow: iostat -x 1")
     }
 
-    private func room() -> Finding {
+    private func capacity() -> Finding {
         var disk = statvfs()
         let free = statvfs(folder, &disk) == 0 ? UInt64(disk.f_bavail) * UInt64(disk.f_frsize) : 0
         return Finding(
-            verdict: free < Self.roomBytesMin ? .warning : .ok, check: "room",
+            verdict: free < Self.spaceBytesMin ? .warning : .ok, check: "room",
             detail: "\(free >> 20) MiB are free in \(folder)", remedy: "a run of a minute needs some GiB")
     }
 

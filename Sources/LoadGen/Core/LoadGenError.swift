@@ -13,7 +13,7 @@ package enum LoadGenError: Error, Hashable, Sendable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .usage(let sentence), .cluster(let sentence), .failed(let sentence): sentence
+        case .usage(let message), .cluster(let message), .failed(let message): message
         case .interrupted: "interrupted"
         }
     }

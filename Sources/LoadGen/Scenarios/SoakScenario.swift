@@ -28,7 +28,7 @@ struct SoakPlan: Sendable {
     private var bytesPerPartition: Int { Int(Double(bytesPerSecond) * seconds) / Int(partitions) }
 
     /// A partition's expected peak size, as retention lags and removes whole segments. Scales the tolerated growth.
-    var roomBytes: Int { retentionBytes + 3 * segmentBytes + 10 * bytesPerSecond / Int(partitions) }
+    var spaceBytes: Int { retentionBytes + 3 * segmentBytes + 10 * bytesPerSecond / Int(partitions) }
 }
 
 /// What a node holds at one moment.

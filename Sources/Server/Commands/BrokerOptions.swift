@@ -7,7 +7,7 @@ import UserInput
 /// The broker to talk to.
 struct BrokerOptions: ParsableArguments {
     /// How long one request is tried while there is no leader, or no server.
-    static let patience = Duration.seconds(5)
+    static let timeout = Duration.seconds(5)
 
     @Option(
         name: [.long, .customLong("broker")], parsing: .singleValue,
@@ -45,7 +45,7 @@ struct BrokerOptions: ParsableArguments {
         let (addresses, lookupTime) = try await Self.reach(endpoints.addresses, options)
         let names: [String] = addresses.map(\.description)
         // The names of the leaders may be as slow to look up as the endpoint's.
-        options.requestTimeout = Self.patience + lookupTime
+        options.requestTimeout = Self.timeout + lookupTime
         do {
             let client = try StrataClient(endpoints: names, options: options)
             let result: Result<Value, any Error>

@@ -61,8 +61,8 @@ package struct ClusterCommand: AsyncParsableCommand {
                 ])
             }
             StandardOutput.write(table)
-            for sentence in [cluster.levelSentence, cluster.roomSentence].compactMap(\.self) {
-                StandardOutput.write(sentence)
+            for message in [cluster.levelMessage, cluster.spaceMessage].compactMap(\.self) {
+                StandardOutput.write(message)
             }
             for outage in cluster.unavailableGroups ?? [] {
                 StandardOutput.write(

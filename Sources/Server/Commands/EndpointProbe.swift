@@ -9,7 +9,7 @@ import StrataClient
 
 enum EndpointProbe {
     /// How long to wait for a listener. A script may have started the server just before this command.
-    private static let patience = Duration.milliseconds(600)
+    private static let timeout = Duration.milliseconds(600)
     private static let pause = Duration.milliseconds(50)
     static let notGRPC: String = "what answers there does not speak gRPC"
 
@@ -39,7 +39,7 @@ enum EndpointProbe {
         throw .notServed(by: addresses.map(\.description), reason)
     }
 
-    /// Looks up an address's name, and then probes it for `patience`. The problem is nil if an attempt succeeds.
+    /// Looks up an address's name, and then probes it for `timeout`. The problem is nil if an attempt succeeds.
     ///
     /// Gives up only after two or more finished attempts, because a stall of this process can use up the whole time.
     private static func lastingProblem(
@@ -56,7 +56,7 @@ enum EndpointProbe {
         }
         let found = ContinuousClock.now
         var (reason, attempts) = ("", 0)
-        while attempts < 2 || (reason != notGRPC && .now + pause < found + patience) {
+        while attempts < 2 || (reason != notGRPC && .now + pause < found + timeout) {
             if attempts > 0 { try? await Task.sleep(for: pause) }
             attempts += 1
             for host in hosts {
@@ -105,7 +105,7 @@ enum EndpointProbe {
         guard let channel = connected else { return false }
         defer { channel.close(promise: nil) }
         let answer = channel.eventLoop.makePromise(of: Bool.self)
-        channel.eventLoop.scheduleTask(in: TimeAmount(patience)) { answer.succeed(false) }
+        channel.eventLoop.scheduleTask(in: TimeAmount(timeout)) { answer.succeed(false) }
         channel.closeFuture.whenComplete { _ in answer.succeed(false) }
         channel.eventLoop.execute {
             let verify: NIOSSLCustomVerificationCallback = { _, verdict in
@@ -135,7 +135,7 @@ enum EndpointProbe {
 final class HTTP2Greeting: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
-    private static let patience = TimeAmount.milliseconds(300)
+    private static let timeout = TimeAmount.milliseconds(300)
     private static let settings: UInt8 = 4
     /// The length and the type of a frame.
     static let headBytes: Int = 4
@@ -152,7 +152,7 @@ final class HTTP2Greeting: ChannelInboundHandler {
     /// Returns false if the server sends something else or closes the connection. Silence counts as an answer.
     static func isAnswered(on channel: any Channel) async throws -> Bool {
         let answer = channel.eventLoop.makePromise(of: Bool.self)
-        channel.eventLoop.scheduleTask(in: patience) { answer.succeed(true) }
+        channel.eventLoop.scheduleTask(in: timeout) { answer.succeed(true) }
         try await channel.eventLoop.submit {
             try channel.pipeline.syncOperations.addHandler(HTTP2Greeting(answer))
             channel.writeAndFlush(ByteBuffer(bytes: bytes), promise: nil)

@@ -25,7 +25,7 @@ struct NodeListener: Sendable {
 
     /// Probes an address. Returns nil if nothing answers there in one of a node's protocols.
     static func at(_ address: ListenAddress, options: ClientOptions) async -> NodeListener? {
-        let exchange: RawExchange = RawExchange(address: address, tls: options.tls, patience: probeTime)
+        let exchange: RawExchange = RawExchange(address: address, tls: options.tls, timeout: probeTime)
         let greeting: [UInt8]? = await exchange.send(HTTP2Greeting.bytes, protocols: ["h2", "http/1.1"]) {
             $0.count >= HTTP2Greeting.headBytes
         }
@@ -146,7 +146,7 @@ struct NodeListener: Sendable {
     /// Asks a RESP listener for its cluster, and for the gRPC address of the keys' leader.
     private func leader() async throws -> (cluster: String, addresses: [String]) {
         try options.credentials?.checkSending(to: address.host, isEncrypted: options.tls != nil)
-        let exchange: RawExchange = RawExchange(address: address, tls: options.tls, patience: Self.questionTime)
+        let exchange: RawExchange = RawExchange(address: address, tls: options.tls, timeout: Self.questionTime)
         let answer: [UInt8]? = await exchange.send(signIn + Self.command([Array("INFO".utf8)]), protocols: []) {
             $0.last == UInt8(ascii: "\n") && Self.lines($0).contains { $0.hasPrefix("-") || $0.hasPrefix("healthy:") }
         }

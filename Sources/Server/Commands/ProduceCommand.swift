@@ -133,7 +133,7 @@ package struct ProduceCommand: AsyncParsableCommand {
         _ report: ProduceReport
     ) async throws {
         for message in messages {
-            try await report.waitForRoom()
+            try await report.waitForCapacity()
             let place: Range<Int>? = separator?.find(in: message)
             report.add(try await enqueue(record(message, separatedAt: place), producer, client))
         }

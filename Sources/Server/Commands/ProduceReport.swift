@@ -6,7 +6,7 @@ import StrataClient
 import Synchronization
 
 final class ProduceReport: Sendable {
-    /// The limit of messages that are not yet reported. At the limit, `waitForRoom()` waits.
+    /// The limit of messages that are not yet reported. At the limit, `waitForCapacity()` waits.
     private static let pendingMax = 1 << 20
     private static let progressInterval = Duration.milliseconds(500)
 
@@ -38,7 +38,7 @@ final class ProduceReport: Sendable {
     func finish() { next.finish() }
 
     /// Waits while too many messages are unreported, for example because standard output is blocked.
-    func waitForRoom() async throws {
+    func waitForCapacity() async throws {
         while pending.load(ordering: .relaxed) >= Self.pendingMax { try await Task.sleep(for: .milliseconds(10)) }
     }
 

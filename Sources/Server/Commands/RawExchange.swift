@@ -10,7 +10,7 @@ struct RawExchange: Sendable {
     let address: ListenAddress
     let tls: ClientTLS?
     /// The time to connect, and again the time to answer.
-    let patience: Duration
+    let timeout: Duration
 
     /// - Parameters:
     ///   - protocols: offered in the TLS handshake (ALPN).
@@ -23,7 +23,7 @@ struct RawExchange: Sendable {
         guard let channel = await connect() else { return nil }
         defer { channel.close(promise: nil) }
         let answer: EventLoopPromise<[UInt8]?> = channel.eventLoop.makePromise(of: [UInt8]?.self)
-        channel.eventLoop.scheduleTask(in: TimeAmount(patience)) { answer.succeed(nil) }
+        channel.eventLoop.scheduleTask(in: TimeAmount(timeout)) { answer.succeed(nil) }
         channel.eventLoop.execute {
             do {
                 if let handler = try tlsHandler(protocols) { try channel.pipeline.syncOperations.addHandler(handler) }
@@ -42,7 +42,7 @@ struct RawExchange: Sendable {
         guard let hosts = try? await HostNames.shared.addresses(of: address.host) else { return nil }
         for host in hosts {
             let channel: (any Channel)? = try? await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-                .channelOption(ChannelOptions.autoRead, value: false).connectTimeout(TimeAmount(patience))
+                .channelOption(ChannelOptions.autoRead, value: false).connectTimeout(TimeAmount(timeout))
                 .connect(to: SocketAddress(ipAddress: host, port: address.port)).get()
             if let channel { return channel }
         }

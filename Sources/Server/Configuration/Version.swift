@@ -7,5 +7,5 @@ package enum StrataVersion {
     /// The first twelve digits of the build's commit, with '+' if the build may have later changes; empty if unknown.
     package static let commit = String(cString: strata_build_commit())
     /// What `Server --version` prints.
-    package static let sentence = "strata \(number)" + (commit.isEmpty ? "" : " (commit \(commit))")
+    package static let message = "strata \(number)" + (commit.isEmpty ? "" : " (commit \(commit))")
 }

@@ -85,7 +85,7 @@ extension Console {
     {
         guard gate.current != nil else { throw gate.notYet }
         guard let topic: TopicDescription = gate.describe().topics.first(where: { $0.name == name && !$0.isInternal })
-        else { throw HTTPProblem(status: .notFound, sentence: "there is no such topic; /console/topics lists them") }
+        else { throw HTTPProblem(status: .notFound, message: "there is no such topic; /console/topics lists them") }
         var partitions: [PartitionDescription] = topic.partitions
         if let text: [UInt8] = parameters.first("partition") {
             let number: UInt32? = UInt32(String(decoding: text, as: UTF8.self))
@@ -128,7 +128,7 @@ extension Console {
         let name = String(decoding: try query(request, known: ["name"]).first("name") ?? [], as: UTF8.self)
         let content: Data? = try await readDisk { [reports] in try reports?.read(name) }
         guard let content else {
-            throw HTTPProblem(status: .notFound, sentence: "there is no such report; /console/reports lists them")
+            throw HTTPProblem(status: .notFound, message: "there is no such report; /console/reports lists them")
         }
         return .console("text/html", .init(byteBuffer: ByteBuffer(bytes: content)), policy: ReportFolder.policy)
     }

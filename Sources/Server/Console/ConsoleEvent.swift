@@ -57,7 +57,7 @@ struct ConsoleAlert: Encodable {
         if let first = status.outages.first {
             critical.append("\(node) can't serve \(status.outages.count) of its groups; \(first.name): \(first.reason)")
         }
-        critical.append(cluster?.roomSentence)
+        critical.append(cluster?.spaceMessage)
         for member in members {
             if member.state != "up" {
                 warnings.append("\(member.name) is \(member.state); check its process and its network")
@@ -65,7 +65,7 @@ struct ConsoleAlert: Encodable {
                 warnings.append("\(member.name) is \(behind) entries behind; check its disk and its network")
             }
         }
-        warnings.append(cluster?.levelSentence)
+        warnings.append(cluster?.levelMessage)
         if isExposed { warnings.append("\(node) runs with --insecure-listen; secure it as Docs/Security.md says") }
         return critical.compactMap { $0.map { ConsoleAlert(severity: "critical", text: $0) } }
             + warnings.compactMap { $0.map { ConsoleAlert(severity: "warning", text: $0) } }

@@ -17,7 +17,7 @@ package final class EtcdCalls {
 
     private let service: EtcdService
     private let connection: AcceptedConnection
-    private let requests: KeyRequests
+    private let requests: KeyDispatcher
     private let loop: any EventLoop
     /// Nil once the connection is closed.
     private var transport: (any EtcdTransport)?
@@ -245,7 +245,7 @@ extension EtcdCalls: KeyClient {
     /// A Range counts once, with its first page.
     private func submit(_ operation: KeyOperation, of call: EtcdCall, attemptBegun begun: UInt64) {
         call.enter(.submitted(operation))
-        let request = KeyRequest(
+        let request = KeyTicket(
             from: self, tag: call.tag, caller: call.caller,
             operation: call.joined == nil ? service.operations.of(operation) : nil,
             receivedBytes: call.receivedBytes, begun: begun)
@@ -258,10 +258,10 @@ extension EtcdCalls: KeyClient {
         requests.submit(operation, request)
     }
 
-    package func room(for tag: UInt64) -> AnswerRoom {
+    package func capacity(for tag: UInt64) -> AnswerCapacity {
         let id: EtcdCallID = EtcdCall.id(ofTag: tag)
         guard calls[id]?.tag == tag, let transport else { return .gone }
-        return transport.room(forCall: id)
+        return transport.capacity(forCall: id)
     }
 
     package func accept(_ given: KeyAnswer, to tag: UInt64) -> Int {

@@ -86,7 +86,7 @@ enum EtcdError {
         case .unauthenticated: refusal == .noCredentials ? userEmpty : invalidToken
         case .denied: permissionDenied
         case .limited: tooManyRequests.coded(.errorNotEnoughReplicas)
-        case .unavailable: RPCError(code: .unavailable, message: refusal.sentence).coded(.errorNotEnoughReplicas)
+        case .unavailable: RPCError(code: .unavailable, message: refusal.message).coded(.errorNotEnoughReplicas)
         }
     }
 
@@ -94,7 +94,7 @@ enum EtcdError {
     static func status(of error: RequestError) -> RPCError {
         switch error {
         case .notLeader: noLeader.coded(.errorNotEnoughReplicas)
-        case .unavailable where error.isForLackOfRoom: noSpace.coded(.errorNotEnoughReplicas)
+        case .unavailable where error.isForLackOfSpace: noSpace.coded(.errorNotEnoughReplicas)
         case .unavailable: RPCError(code: .unavailable, message: "\(error)").coded(.errorNotEnoughReplicas)
         case .unknown: timedOut.coded(.errorRequestTimedOut)
         case .storage: RPCError(code: .internalError, message: "\(error)").coded(.errorStorage)
@@ -121,13 +121,13 @@ extension RequestError {
     var mayPass: Bool {
         switch self {
         case .notLeader: true
-        case .unavailable(let why): !isForLackOfRoom && !why.hasSuffix("slow down")
+        case .unavailable(let why): !isForLackOfSpace && !why.hasSuffix("slow down")
         case .unknown, .invalid, .storage: false
         }
     }
 
     /// Only the sentence tells the reason, also between nodes.
-    fileprivate var isForLackOfRoom: Bool {
+    fileprivate var isForLackOfSpace: Bool {
         if case .unavailable(let why) = self { why.hasSuffix("once there is room") } else { false }
     }
 }

@@ -40,7 +40,7 @@ package enum EtcdMethod: CaseIterable, Sendable {
     /// Whether both sides send many messages.
     package var isStream: Bool { self == .watch || self == .leaseKeepAlive }
 
-    /// The size of the largest request. Strangers may call `Authenticate`, so its request is small.
+    /// The size of the largest request. Unauthenticated callers may call `Authenticate`, so its request is small.
     package var requestBytesMax: Int {
         self == .authenticate ? EtcdLimits.signInBytesMax : EtcdLimits.messageBytesMax
     }

@@ -15,7 +15,7 @@ package final class EtcdService: Sendable {
     let layer: RequestLayer
     let admission: ServiceAdmission<Void> = ServiceAdmission { _ in nil }
     let watches: EtcdWatches
-    let operations: KeyOperations
+    let operations: KeyMetrics
     let tracer: TraceFile?
     /// What the node's ``JoinedRange``s hold.
     let joinedBytes: Atomic<Int> = Atomic(0)
@@ -26,7 +26,7 @@ package final class EtcdService: Sendable {
         self.node = node
         self.layer = layer
         self.authenticator = authenticator
-        operations = KeyOperations(metrics, of: .etcd)
+        operations = KeyMetrics(metrics, of: .etcd)
         status = metrics.operation("Status", of: .etcd)
         signIn = metrics.operation("Authenticate", of: .etcd)
         tracer = metrics.tracer

@@ -10,7 +10,7 @@ package typealias EtcdCallID = Int32
 package protocol EtcdTransport: AnyObject {
     /// Whether the call's client reads what it is sent. After `.full`, the transport calls ``EtcdCalls/resume()`` when
     /// there is room again, or when the call has gone.
-    func room(forCall call: EtcdCallID) -> AnswerRoom
+    func capacity(forCall call: EtcdCallID) -> AnswerCapacity
 
     /// Queues one message, which is `head` followed by `body`. Many watches can share one `body`.
     func send(_ head: [UInt8], _ body: [UInt8], on call: EtcdCallID)

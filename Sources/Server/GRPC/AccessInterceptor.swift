@@ -1,6 +1,7 @@
 // Passes each call through ``ServiceAdmission``: it identifies the caller, and translates each message with
-// ``GRPCRules``. The services behind it never see an unchecked message, and no stranger's message is decoded for them.
-// `Peer` is not behind it: that service decodes a handshake first, and then checks the certificate itself.
+// ``GRPCRules``. The services behind it never see an unchecked message, and no unauthenticated caller's message is
+// decoded for them. `Peer` is not behind it: that service decodes a handshake first, and then checks the certificate
+// itself.
 import Foundation
 package import FrontEndKit
 import GRPCCore
@@ -11,7 +12,7 @@ import Synchronization
 
 extension Caller {
     /// The caller of the gRPC call that this task serves. Services filter their lists by it.
-    @TaskLocal static var ofCall = Caller.stranger
+    @TaskLocal static var ofCall = Caller.unauthenticated
 }
 
 /// Stands in front of every service but `Peer`.

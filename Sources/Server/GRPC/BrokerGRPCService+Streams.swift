@@ -200,15 +200,15 @@ extension BrokerGRPCService {
         let wanted = min(Int(request.minBytes), bytesMax)
         guard request.follow, !first.bytes.isEmpty, first.bytes.count < wanted else { return first }
         var found = first
-        let patience = request.maxWaitMs == 0 ? Self.followMilliseconds : request.maxWaitMs
-        let deadline = ContinuousClock.now + .milliseconds(Int64(min(patience, Self.lingerMillisecondsMax)))
+        let timeout = request.maxWaitMs == 0 ? Self.followMilliseconds : request.maxWaitMs
+        let deadline = ContinuousClock.now + .milliseconds(Int64(min(timeout, Self.lingerMillisecondsMax)))
         while found.bytes.count < wanted, !end.isReached {
             let left = (deadline - .now) / .milliseconds(1)
-            let room = bytesMax - found.bytes.count
+            let capacity = bytesMax - found.bytes.count
             // An empty result means that the time is up, or that the partition has too many waiters.
             guard left >= 1,
                 let more = try? await fetch(
-                    request, from: found.nextOffset, atMost: room, wait: UInt32(left), end
+                    request, from: found.nextOffset, atMost: capacity, wait: UInt32(left), end
                 ).get(), more.partitionID == found.partitionID, !more.bytes.isEmpty
             else { break }
             found.bytes += more.bytes

@@ -110,7 +110,7 @@ extension AccessRefusal: RPCErrorConvertible {
         }
     }
 
-    var rpcErrorMessage: String { sentence }
+    var rpcErrorMessage: String { message }
 
     /// For a temporary refusal, a code that tells clients that nothing was stored and that they may try again.
     var rpcErrorMetadata: Metadata {

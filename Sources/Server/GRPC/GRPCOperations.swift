@@ -18,7 +18,7 @@ package struct GRPCOperations: Sendable {
     let heartbeat: OperationMetrics
     /// The operation of each method that the interceptor counts.
     private let calls: [MethodDescriptor: OperationMetrics]
-    let keys: KeyOperations
+    let keys: KeyMetrics
     let tracer: TraceFile?
 
     package init(_ metrics: RequestMetrics = RequestMetrics()) {
@@ -30,7 +30,7 @@ package struct GRPCOperations: Sendable {
         heartbeat = operation("Heartbeat")
         typealias Broker = Strata_V1_LogBroker.Method
         typealias Groups = Strata_V1_ConsumerGroups.Method
-        keys = KeyOperations(metrics, of: .grpc)
+        keys = KeyMetrics(metrics, of: .grpc)
         let commit = operation("CommitOffsets")
         let status: OperationMetrics = operation("Status")
         var calls = [

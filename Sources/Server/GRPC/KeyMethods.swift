@@ -14,7 +14,7 @@ import Tracing
 struct KeyMethods: Sendable {
     let layer: RequestLayer
     let authenticator: Authenticator
-    let operations: KeyOperations
+    let operations: KeyMetrics
     let tracer: TraceFile?
 
     /// The client's trace context; nil if it sent none, or if tracing is off.
@@ -47,7 +47,7 @@ enum KeyMethod: CaseIterable {
     }
 
     /// Nil for a pipeline, whose operations are counted one by one.
-    func metrics(in operations: KeyOperations) -> OperationMetrics? {
+    func metrics(in operations: KeyMetrics) -> OperationMetrics? {
         switch self {
         case .get: operations.get
         case .put: operations.put
@@ -151,7 +151,7 @@ struct KeyCall {
         try messages.requireAtMostOne()
     }
 
-    /// A stranger gets no more than the first window.
+    /// An unauthenticated caller gets no more than the first window.
     mutating func drainCredit() -> Int? { caller == nil ? nil : messages.drainCredit(isAwaited: true) }
 
     /// Decodes the request after its last frame.

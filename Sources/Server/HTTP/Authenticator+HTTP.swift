@@ -1,5 +1,5 @@
 // Admits an HTTP request by its head alone: its site, its credentials, the route's permission, and the rates. No body
-// is read for a request that is refused. Strangers must never use up the rates of users.
+// is read for a request that is refused. Unauthenticated callers must never use up the rates of users.
 import AccessControl
 import FrontEndKit
 import HTTPTypes
@@ -12,7 +12,7 @@ extension Authenticator {
     func admit(
         _ request: Request, _ context: HTTPRequestContext, to access: HTTPAccess
     ) async throws(AccessRefusal) -> Caller {
-        if case .page = access { return .stranger }
+        if case .page = access { return .unauthenticated }
         if let refusal = CrossSite.refusal(of: request.head, hostNames: settings.hostNames) {
             throw refuse(refusal, origin(context), action: "cross-site", resource: request.uri.path)
         }

@@ -23,8 +23,8 @@ final class DirectKeyRoutes {
         var body = ByteBuffer()
     }
 
-    private let requests: KeyRequests
-    private let operations: KeyOperations
+    private let requests: KeyDispatcher
+    private let operations: KeyMetrics
     private let authenticator: Authenticator
     private let connection: AcceptedConnection
 
@@ -36,7 +36,7 @@ final class DirectKeyRoutes {
     private var answer: JSONAnswer?
     private var date = DateField()
 
-    init(requests: KeyRequests, operations: KeyOperations, authenticator: Authenticator, connection: AcceptedConnection)
+    init(requests: KeyDispatcher, operations: KeyMetrics, authenticator: Authenticator, connection: AcceptedConnection)
     {
         self.requests = requests
         self.operations = operations
@@ -105,7 +105,7 @@ extension DirectKeyRoutes {
         guard let operation = try? route.operation(route.parameters(whole.query), body) else { return false }
         (arrival, running) = (nil, operation)
         let metrics = route.metrics(in: operations)
-        let request = KeyRequest(
+        let request = KeyTicket(
             from: self, tag: 0, caller: whole.caller, operation: metrics, receivedBytes: body?.readableBytes ?? 0)
         request.sender.id = head.headerFields[HTTPProblem.requestID]
         request.sender.trace = metrics.tracer?.caller(head.headerFields, HTTPTraceExtractor())
@@ -117,7 +117,7 @@ extension DirectKeyRoutes {
 // MARK: - Answers
 
 extension DirectKeyRoutes: KeyClient {
-    func room(for tag: UInt64) -> AnswerRoom { dispatcher == nil ? .gone : .free }
+    func capacity(for tag: UInt64) -> AnswerCapacity { dispatcher == nil ? .gone : .free }
 
     func accept(_ result: KeyAnswer, to tag: UInt64) -> Int {
         guard let running else { return 0 }

@@ -50,11 +50,11 @@ final class GatewayRoutes {
         guard let refusal: AccessRefusal = CrossSite.refusal(of: head, hostNames: authenticator.settings.hostNames)
         else {
             guard let problem = HeaderRules().problem(of: head) else { return calls.begin(head) }
-            return calls.reject(problem.sentence, as: problem.status)
+            return calls.reject(problem.message, as: problem.status)
         }
         let origin: RequestOrigin = RequestOrigin(connection, on: connection.listener)
         let path: String = String((head.path ?? "").prefix { $0 != "?" })
-        calls.deny(authenticator.refuse(refusal, origin, action: "cross-site", resource: path).sentence)
+        calls.deny(authenticator.refuse(refusal, origin, action: "cross-site", resource: path).message)
     }
 
     /// Gives a request's body to its call, and returns what has to wait. The body of a request that has its answer is

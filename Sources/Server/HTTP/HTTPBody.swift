@@ -15,7 +15,7 @@ package struct HTTPRequestContext: RequestContext {
     package var coreContext: CoreRequestContextStorage
     package let channel: any Channel
     /// Set by ``HTTPRouteTable`` before a handler runs.
-    package var caller = Caller.stranger
+    package var caller = Caller.unauthenticated
 
     package init(source: ApplicationRequestContextSource) {
         coreContext = CoreRequestContextStorage(source: source)
@@ -137,7 +137,7 @@ package struct HTTPBody {
     static func bytes(of request: Request, _ context: HTTPRequestContext) async throws -> ByteBuffer {
         let tooLong = HTTPProblem(
             status: .contentTooLarge,
-            sentence: "the body is longer than \(bytesMax) bytes; a value has at most \(KeyValueLimits.valueBytesMax)")
+            message: "the body is longer than \(bytesMax) bytes; a value has at most \(KeyValueLimits.valueBytesMax)")
         // A length that overflows `Int` is too long. A non-numeric length was already refused with the head.
         if let length = request.headers[.contentLength], Int(length) ?? .max > bytesMax { throw tooLong }
         if request.headers[.expect] != nil {

@@ -1,6 +1,7 @@
 // Enforces the HTTP/1.1 rules that apply to every route: exactly one Host, `100 Continue` only when the body is needed,
 // no body in an answer to HEAD, and which answer is the last (RFC 9112 §9.6). All reads and writes of the connection
-// pass through here, so its ``ConnectionFlow`` is here too. It never reorders answers: its own wait for all earlier ones.
+// pass through here, so its ``ConnectionFlow`` is here too. It never reorders answers: its own wait for all earlier
+// ones.
 import FrontEndKit
 import NIOCore
 import NIOHTTP1
@@ -21,7 +22,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     static let headBytesMax = ConnectionLimits.httpHeadBytesMax
     static let headFieldsMax = 200
     /// Unanswered requests of a connection that has not authenticated to a secured node.
-    static let strangerRequestsMax = 8
+    static let unauthenticatedRequestsMax = 8
     /// A client may take as long to read the last answer as on a connection that stays open. It may still be sending a
     /// large body then.
     static let timeouts: ConnectionFlow.Timeouts = ConnectionFlow.Timeouts(
@@ -41,7 +42,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
 
     let flow: ConnectionFlow
     /// No further request is accepted. The refusal follows the earlier answers, unless one ends the connection.
-    private var refusal: (status: HTTPResponseStatus, sentence: String)?
+    private var refusal: (status: HTTPResponseStatus, message: String)?
     /// Oldest first.
     private var exchanges: [Exchange] = []
     /// The newest request's body has not ended.
@@ -77,7 +78,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         switch part {
         case .head(let head):
             if let problem = Self.problem(of: head) { return refuse(problem.0, problem.1, context) }
-            if exchanges.count >= Self.strangerRequestsMax, connection?.isUnauthenticated == true {
+            if exchanges.count >= Self.unauthenticatedRequestsMax, connection?.isUnauthenticated == true {
                 return refuse(
                     .tooManyRequests, "too many requests before authentication; wait for the first answer", context)
             }
@@ -228,16 +229,16 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
 
     // MARK: The end of a connection
 
-    private func refuse(_ status: HTTPResponseStatus, _ sentence: String, _ context: ChannelHandlerContext) {
-        refusal = (status, sentence)
+    private func refuse(_ status: HTTPResponseStatus, _ message: String, _ context: ChannelHandlerContext) {
+        refusal = (status, message)
         answerRefused(context)
     }
 
     private func answerRefused(_ context: ChannelHandlerContext) {
-        guard let (status, sentence) = refusal, flow.takesAnswers, exchanges.isEmpty else { return }
+        guard let (status, message) = refusal, flow.takesAnswers, exchanges.isEmpty else { return }
         var text = JSONText()
         text.write("success", false)
-        text.write("error", sentence)
+        text.write("error", message)
         let body = text.finished()
         let headers: HTTPHeaders = [
             "Content-Type": "application/json", "Content-Length": "\(body.readableBytes)", "Connection": "close",

@@ -6,7 +6,7 @@ import Hummingbird
 
 /// The operations of the HTTP front end.
 package struct HTTPOperations: Sendable {
-    let keys: KeyOperations
+    let keys: KeyMetrics
     /// Administration of the cluster.
     let admin: OperationMetrics
     /// Status, health and metrics, which monitoring systems poll.
@@ -16,7 +16,7 @@ package struct HTTPOperations: Sendable {
 
     init(_ metrics: RequestMetrics = RequestMetrics()) {
         func operation(_ api: String) -> OperationMetrics { metrics.operation(api, of: .http) }
-        keys = KeyOperations(metrics, of: .http)
+        keys = KeyMetrics(metrics, of: .http)
         admin = operation("Admin")
         status = operation("Status")
         unknown = operation("Unknown")

@@ -15,25 +15,25 @@ import Synchronization
 /// Why a request failed.
 package struct HTTPProblem: HTTPResponseError {
     package var status: HTTPResponse.Status
-    package var sentence: String
+    package var message: String
     var headers: HTTPFields = [:]
     /// Names the problem for programs, where the status does not tell it from others.
     var code: String?
     /// With the code `compacted`, the oldest revision that is kept.
     var floor: UInt64?
 
-    package static func badRequest(_ sentence: String) -> HTTPProblem {
-        HTTPProblem(status: .badRequest, sentence: sentence)
+    package static func badRequest(_ message: String) -> HTTPProblem {
+        HTTPProblem(status: .badRequest, message: message)
     }
 
-    package init(status: HTTPResponse.Status, sentence: String, headers: HTTPFields = [:]) {
+    package init(status: HTTPResponse.Status, message: String, headers: HTTPFields = [:]) {
         self.status = status
-        self.sentence = sentence
+        self.message = message
         self.headers = headers
     }
 
     package init(_ error: RequestError) {
-        sentence = "\(error)"
+        message = "\(error)"
         switch error {
         case .notLeader, .unavailable:
             status = .serviceUnavailable
@@ -48,7 +48,7 @@ package struct HTTPProblem: HTTPResponseError {
     }
 
     init(_ refusal: AccessRefusal) {
-        (status, sentence) = (refusal.status, refusal.sentence)
+        (status, message) = (refusal.status, refusal.message)
         headers =
             switch refusal.reason {
             // After a Basic challenge a browser would keep the password and send it along with any page's requests.
@@ -68,7 +68,7 @@ package struct HTTPProblem: HTTPResponseError {
     var answer: JSONAnswer {
         var body = JSONText()
         body.write("success", false)
-        body.write("error", sentence)
+        body.write("error", message)
         if let code { body.write("code", code) }
         if let floor { body.write("floor", floor) }
         return JSONAnswer(status: status, body: body.finished(), headers: headers)
@@ -90,7 +90,7 @@ package struct HTTPProblem: HTTPResponseError {
         if let leftOut = Self.refusals.withLock({ $0.admit(now: MonotonicClock.now()) }) {
             var metadata: Logger.Metadata = [
                 "request": "\(id)", "method": "\(request.method)", "path": "\(request.uri.path)",
-                "status": "\(status.code)", "why": "\(sentence)",
+                "status": "\(status.code)", "why": "\(message)",
             ]
             if leftOut > 0 { metadata["leftOut"] = "\(leftOut)" }
             context.logger.warning("a request was refused", metadata: metadata)

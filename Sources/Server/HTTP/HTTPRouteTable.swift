@@ -11,7 +11,7 @@ package import Hummingbird
 package enum HTTPAccess: Sendable {
     /// A static page: anybody, also by a link from another site.
     case page
-    /// Anybody. Credentials are not looked at, so the caller may be a stranger.
+    /// Anybody. Credentials are not looked at, so the caller may be an unauthenticated caller.
     case anybody
     /// Any caller who has authenticated, where that is required. The handler checks or filters by `context.caller`.
     case authenticated
@@ -85,7 +85,7 @@ package struct HTTPRouteTable {
                 _ = try await authenticator.admit(request, context, to: .authenticated)
                 throw HTTPProblem(
                     status: .methodNotAllowed,
-                    sentence: "\(request.uri.path) does not take \(request.method); use \(names)",
+                    message: "\(request.uri.path) does not take \(request.method); use \(names)",
                     headers: [.allow: names])
             }
         }
@@ -111,11 +111,11 @@ private struct UnknownRequest: RouterMiddleware {
         operation.record(since: MonotonicClock.now(), .rejected)
         _ = try await authenticator.admit(request, context, to: .authenticated)
         guard HTTPRouteTable.methods.contains(request.method) else {
-            throw HTTPProblem(status: .notImplemented, sentence: "this server knows no method \(request.method)")
+            throw HTTPProblem(status: .notImplemented, message: "this server knows no method \(request.method)")
         }
         throw HTTPProblem(
             status: .notFound,
-            sentence: "there is nothing at this path; try /v1/kv, /v1/watch, /v1/txn, /v1/leases, /get, /set, /put, "
+            message: "there is nothing at this path; try /v1/kv, /v1/watch, /v1/txn, /v1/leases, /get, /set, /put, "
                 + "/delete, /increment, /session, /status, /health, /healthz, /readyz, /metrics, /hash, /cluster, "
                 + "/cluster/members or /cluster/transfer")
     }

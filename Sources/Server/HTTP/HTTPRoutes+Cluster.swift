@@ -60,7 +60,7 @@ extension HTTPRoutes {
             if let harm = risk?.harm, !isForced {
                 throw HTTPProblem(
                     status: .conflict,
-                    sentence: "nothing was changed: \(harm); bring the replicas back first, or give that data up "
+                    message: "nothing was changed: \(harm); bring the replicas back first, or give that data up "
                         + "with --force (over HTTP, ?force=true)")
             }
             // The permission may have been revoked while the members were asked.
@@ -111,7 +111,7 @@ extension HTTPRoutes {
     private func administration() throws(HTTPProblem) -> any ClusterAdministration & ClusterApplicants & ClusterReports
     {
         guard let cluster else {
-            throw HTTPProblem(status: .notFound, sentence: "this server has no cluster to tell of")
+            throw HTTPProblem(status: .notFound, message: "this server has no cluster to tell of")
         }
         return cluster
     }
@@ -129,13 +129,13 @@ extension HTTPRoutes {
         guard let applicant = try await applicant(named: body.name, in: cluster) else {
             throw HTTPProblem(
                 status: .conflict,
-                sentence:
+                message:
                     "\(body.name) has not asked to be added; start it with --join and --peers naming this node first")
         }
         if let hidden = overview.membership.members.map(\.member).first(where: { !$0.isDialable }) {
             throw HTTPProblem(
                 status: .conflict,
-                sentence: "\(hidden.name) listens on \(hidden.address), which \(body.name) can't dial; start "
+                message: "\(hidden.name) listens on \(hidden.address), which \(body.name) can't dial; start "
                     + "\(hidden.name) with --advertise and the name or the address of its machine first")
         }
         return try await change(.add(applicant, role), cluster)

@@ -28,7 +28,7 @@ extension HTTPRoutes {
         let answer: JSONAnswer = try await withCheckedThrowingContinuation { continuation in
             loop.execute { [layer] in
                 let waiter = WaitingRoute(operation: operation, continuation: continuation)
-                let request = KeyRequest(from: waiter, tag: 0, caller: caller, operation: nil, receivedBytes: 0)
+                let request = KeyTicket(from: waiter, tag: 0, caller: caller, operation: nil, receivedBytes: 0)
                 request.sender.trace = trace
                 layer.requests(on: loop).submit(operation, request)
             }
@@ -48,7 +48,7 @@ private final class WaitingRoute: KeyClient {
     }
 
     /// Hummingbird runs one request of a connection at a time.
-    func room(for tag: UInt64) -> AnswerRoom { .free }
+    func capacity(for tag: UInt64) -> AnswerCapacity { .free }
 
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         continuation.resume(with: Result { try JSONAnswer(answer, to: operation) })

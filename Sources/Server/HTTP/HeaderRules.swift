@@ -50,7 +50,7 @@ struct HeaderRules: Sendable {
         if ["", "identity", "utf-8", "utf8"].contains(coding.lowercased()) { return nil }
         return HTTPProblem(
             status: .unsupportedMediaType,
-            sentence:
+            message:
                 "this server does not decode the Content-Encoding \(TypedValue.quoted(coding)); send a plain body",
             headers: [.acceptEncoding: "identity"])
     }

@@ -51,7 +51,7 @@ enum KeyRoute: CaseIterable {
 
     var headerRules: HeaderRules { HeaderRules(writesByGet: self == .put) }
 
-    func metrics(in operations: KeyOperations) -> OperationMetrics {
+    func metrics(in operations: KeyMetrics) -> OperationMetrics {
         switch self {
         case .get: operations.get
         case .set, .put: operations.put

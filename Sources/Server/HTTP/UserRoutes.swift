@@ -28,7 +28,7 @@ package struct UserRoutes: Sendable {
     static let passwordBytesAllowed = 8...PasswordHasher.passwordBytesMax
     /// The longest life of a token that expires: ten years.
     static let tokenSecondsMax: UInt64 = 3650 * 86_400
-    /// Bytes of the only body that a stranger may send.
+    /// Bytes of the only body that an unauthenticated caller may send.
     static let bootstrapBodyBytesMax = 4096
 
     let service: any GuardedAccessService
@@ -67,12 +67,12 @@ package struct UserRoutes: Sendable {
         guard let bootstrapToken else {
             throw HTTPProblem(
                 status: .conflict,
-                sentence: "authentication is off; start the node with --auth-mode optional or require")
+                message: "authentication is off; start the node with --auth-mode optional or require")
         }
         guard let length = Self.bodyLength(of: request), length <= Self.bootstrapBodyBytesMax else {
             throw HTTPProblem(
                 status: .contentTooLarge,
-                sentence: "send a body of at most \(Self.bootstrapBodyBytesMax) bytes, with Content-Length")
+                message: "send a body of at most \(Self.bootstrapBodyBytesMax) bytes, with Content-Length")
         }
         let body = try await HTTPBody(
             of: request, context, known: ["token", "tokenBase64", "name", "password", "passwordBase64"],
@@ -83,9 +83,9 @@ package struct UserRoutes: Sendable {
         }
         // A token that is used up must not cost a hash or an entry of the log. The controller decides a race.
         guard try !current().wasBootstrapped else {
-            let sentence = "the cluster has its first administrator already; ask that user for access"
-            _ = caller.refuse(AccessRefusal(.denied, sentence), "user.bootstrap", "users")
-            throw HTTPProblem(status: .conflict, sentence: sentence)
+            let message = "the cluster has its first administrator already; ask that user for access"
+            _ = caller.refuse(AccessRefusal(.denied, message), "user.bootstrap", "users")
+            throw HTTPProblem(status: .conflict, message: message)
         }
         let name = try body.required("name")
         guard let password = try await password(in: body) else { throw body.missing("password") }
@@ -252,9 +252,9 @@ package struct UserRoutes: Sendable {
 extension HTTPProblem {
     fileprivate init(access error: AccessError) {
         switch error.code {
-        case .invalid: self.init(status: .badRequest, sentence: error.description)
-        case .notFound: self.init(status: .notFound, sentence: error.description)
-        case .conflict: self.init(status: .conflict, sentence: error.description)
+        case .invalid: self.init(status: .badRequest, message: error.description)
+        case .notFound: self.init(status: .notFound, message: error.description)
+        case .conflict: self.init(status: .conflict, message: error.description)
         case .unavailable: self.init(RequestError.unavailable(error.description))
         case .unknown: self.init(RequestError.unknown(error.description))
         }

@@ -1,5 +1,6 @@
 // What a handler knows of its request beside the message: who asks, the node's services, and when to stop waiting. The
-// connection has applied the rates before a handler runs. A handler gets the engine only by an admission, for each name.
+// connection has applied the rates before a handler runs. A handler gets the engine only by an admission, for each
+// name.
 import AccessControl
 import Base
 import Broker
@@ -87,7 +88,7 @@ final class KafkaContext: Sendable {
         if refusal.reason == .unavailable { state.withLock { $0.doubt = refusal } }
         let isPassing = refusal.reason == .unavailable || refusal.reason == .limited
         note(isPassing ? RequestOutcome.unavailable : .rejected)
-        return KafkaFailure(isPassing ? codes.unavailable : codes.denied, refusal.sentence)
+        return KafkaFailure(isPassing ? codes.unavailable : codes.denied, refusal.message)
     }
 
     /// Whether the caller's permissions may be outdated.

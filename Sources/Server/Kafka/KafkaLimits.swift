@@ -9,7 +9,7 @@ enum KafkaLimits {
     /// The largest request of any other API.
     static let requestBytesMax: Int = 16 * 1024 * 1024 - 1
     /// The largest request before the client has signed in, where it must.
-    static let strangerRequestBytesMax: Int = 8 * 1024
+    static let unauthenticatedRequestBytesMax: Int = 8 * 1024
     /// Requests of one connection without an answer, and their bytes. Beyond either, the node stops reading.
     static let pipelinedRequestsMax: Int = 1024
     static let pipelinedBytesMax: Int = 32 * 1024 * 1024

@@ -37,7 +37,8 @@ enum PeerLimits {
     /// The most memory reserved for a frame on its claimed length alone, because that can't be trusted. A longer
     /// snapshot chunk is received like any other frame, with extra copying.
     static let frameReservedBytes = 4 * 1024 * 1024
-    /// The size limit of the hello, the first TCP frame, which identifies the caller. It bounds a stranger's memory.
+    /// The size limit of the hello, the first TCP frame, which identifies the caller. It bounds an unauthenticated
+    /// connection's memory.
     static let helloBytesMax = 4 * 1024
     /// How long a TCP connection may take to send its hello.
     static let helloSecondsMax: Int64 = 10

@@ -297,7 +297,7 @@ package final class PeerDirectory: Sendable {
     }
 
     /// One sentence about a cluster that has not formed yet, for clients that ask too early.
-    package var formingSentence: String {
+    package var formingMessage: String {
         if isJoining {
             return
                 "\(member.name) waits to be added to the cluster; ask one of its members: "

@@ -35,7 +35,7 @@ package struct PeerHandshake: Sendable {
         self.liveness = liveness
     }
 
-    /// Creates the transport of a gRPC client. `address` comes from ``locate(_:isSure:patience:)``. `connection`
+    /// Creates the transport of a gRPC client. `address` comes from ``locate(_:isSure:timeout:)``. `connection`
     /// records each TCP connection that the client makes.
     package func clientTransport(
         to address: ListenAddress, dial: PeerDial, connection: ClientConnection? = nil
@@ -60,11 +60,11 @@ package struct PeerHandshake: Sendable {
     /// Replaces the host's name by an IP address. Of several, it takes the first that accepts a connection.
     /// - Parameters:
     ///   - isSure: pass false to try a single address too.
-    ///   - patience: how long to wait for a name that has never been resolved.
+    ///   - timeout: how long to wait for a name that has never been resolved.
     package func locate(
-        _ address: ListenAddress, isSure: Bool = true, patience: Duration = HostNames.lookupWaitMax
+        _ address: ListenAddress, isSure: Bool = true, timeout: Duration = HostNames.lookupWaitMax
     ) async throws -> ListenAddress {
-        let hosts = try await directory.names.addresses(of: address.host, patience: patience)
+        let hosts = try await directory.names.addresses(of: address.host, timeout: timeout)
         var failure: any Error = HostNames.Failure.unknown
         for host in hosts {
             let located = ListenAddress(host: host, port: address.port)

@@ -359,25 +359,25 @@ package final class PeerNetwork: PeerTransport {
         let arrivals = directory.arrivals.counter(of: peer)
         var heard = arrivals.value
         var checks = 0
-        let patience = max(fewestSilentChecks, silence.withLock { $0[peer] ?? 0 })
+        let timeout = max(fewestSilentChecks, silence.withLock { $0[peer] ?? 0 })
         while true {
             try await Task.sleep(for: Self.silenceCheck)
             let value = arrivals.value
             if value != heard {
                 // After a partition the peer's new connection may work while this outgoing one is still stuck.
-                if checks >= patience, await channel.isStuck() { continue }
+                if checks >= timeout, await channel.isStuck() { continue }
                 heard = value
-                if checks >= patience { link.tell(.heard) }
+                if checks >= timeout { link.tell(.heard) }
                 checks = 0
                 silence.withLock { $0[peer] = nil }
             } else {
                 checks += 1
-                guard checks == patience else { continue }
-                silence.withLock { $0[peer] = min(2 * patience, Self.silentChecksMax) }
+                guard checks == timeout else { continue }
+                silence.withLock { $0[peer] = min(2 * timeout, Self.silentChecksMax) }
                 link.tell(.silent)
                 logger.notice(
                     "nothing is heard from a peer; it is dialled again",
-                    metadata: ["peer": "\(member.name)", "for": "\(Self.silenceCheck * patience)"])
+                    metadata: ["peer": "\(member.name)", "for": "\(Self.silenceCheck * timeout)"])
             }
         }
     }

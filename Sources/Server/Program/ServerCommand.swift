@@ -12,7 +12,7 @@ package struct ServerCommand: AsyncParsableCommand {
         commandName: ProgramName.server,
         abstract: "A replicated log broker and key-value store.",
         discussion: "Without a subcommand it runs a node. Every long option is accepted with one dash too.",
-        version: StrataVersion.sentence,
+        version: StrataVersion.message,
         subcommands: [
             ServeCommand.self, ProduceCommand.self, ConsumeCommand.self, TopicsCommand.self, GroupsCommand.self,
             ClusterCommand.self, StorageCommand.self, ConfigCommand.self, BackupCommand.self, RestoreCommand.self,

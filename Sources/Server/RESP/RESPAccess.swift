@@ -1,6 +1,6 @@
 // Who a RESP connection belongs to, and which of its commands may run. Commands are screened in the order of arrival;
-// those for keys are checked by the request layer. A stranger can only sign in (AUTH, HELLO with AUTH), RESET or
-// QUIT. It lives on its connection's event loop.
+// those for keys are checked by the request layer. An unauthenticated caller can only sign in (AUTH, HELLO with AUTH),
+// RESET or QUIT. It lives on its connection's event loop.
 import AccessControl
 import FrontEndKit
 import NIOCore
@@ -11,7 +11,7 @@ struct RESPAccess {
     private static let wrongPassword = RESPReply.error("WRONGPASS invalid username-password pair or user is disabled.")
 
     private let authenticator: Authenticator
-    /// A stranger until the connection has authenticated.
+    /// An unauthenticated caller until the connection has authenticated.
     private(set) var caller: Caller
     private var isIdentified: Bool
     /// The credentials of an AUTH are being checked. The next commands wait.
@@ -31,7 +31,8 @@ struct RESPAccess {
         RequestOrigin(authenticator.connections.connection(of: channel), on: .resp)
     }
 
-    /// Signs in by the client's certificate before the first command is whole: it may be larger than a stranger's.
+    /// Signs in by the client's certificate before the first command is whole: it may be larger than an unauthenticated
+    /// caller's.
     mutating func tryCertificate(of channel: any Channel) {
         guard !isIdentified, !hasTriedCertificate, authenticator.mode == .require else { return }
         let origin = origin(channel)
@@ -140,8 +141,8 @@ extension AccessRefusal {
     fileprivate var respText: String {
         switch reason {
         case .unauthenticated: "NOAUTH Authentication required."
-        case .denied: "NOPERM \(sentence)"
-        case .limited, .unavailable: "TRYAGAIN \(sentence)"
+        case .denied: "NOPERM \(message)"
+        case .limited, .unavailable: "TRYAGAIN \(message)"
         }
     }
 }

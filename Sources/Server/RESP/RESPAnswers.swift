@@ -43,7 +43,7 @@ struct RESPAnswers {
     }
 
     /// The oldest request must not wait for the answers that wait for it.
-    func hasRoom(for tag: UInt64) -> Bool {
+    func hasCapacity(for tag: UInt64) -> Bool {
         output.readableBytes < RESPLimits.outputBytesMax
             && (tag == oldest || queue.heldBytes < RESPLimits.heldReplyBytesMax)
     }

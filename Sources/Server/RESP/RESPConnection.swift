@@ -22,7 +22,7 @@ final class RESPConnection: StreamHandler {
         case writing
     }
 
-    private let requests: KeyRequests
+    private let requests: KeyDispatcher
     private let information: RESPInformation
     private let cursors: RESPCursors
     private let operations: RESPOperations
@@ -32,7 +32,7 @@ final class RESPConnection: StreamHandler {
     /// The store has given answers that are not written yet.
     private var isTouched = false
     /// Reads wait in the request layer until their answers have room.
-    private var lacksRoom = false
+    private var isBackedUp = false
     private var isStalled = false
     /// Input has arrived since the last step, so the loop is in the middle of its pass.
     private var hasRead: Bool = false
@@ -54,7 +54,7 @@ final class RESPConnection: StreamHandler {
 
     /// - Parameter id: the connection's number, see ``RESPClient/id``.
     init(
-        requests: KeyRequests, information: RESPInformation, cursors: RESPCursors, id: UInt64,
+        requests: KeyDispatcher, information: RESPInformation, cursors: RESPCursors, id: UInt64,
         operations: RESPOperations, authenticator: Authenticator
     ) {
         flow = ConnectionFlow(RESPLimits.timeouts, gate: authenticator.connections)
@@ -88,24 +88,24 @@ extension RESPConnection {
         (answers, held, parser) = (RESPAnswers(), nil, nil)
         sender = nil
         transaction.reset()
-        if exchange(&lacksRoom, with: false) { requests.resume(self) }
+        if exchange(&isBackedUp, with: false) { requests.resume(self) }
     }
 
     func advance() {
         while flow.takesAnswers, let channel = flow.context?.channel {
-            if lacksRoom, flow.isWritable {
-                lacksRoom = false
+            if isBackedUp, flow.isWritable {
+                isBackedUp = false
                 requests.resume(self)
             }
             requests.together { isStalled = !startRequests(channel) }
-            if xFlush, hasRead, !isStalled, !lacksRoom, !answers.hasLast, answers.hasOutput {
+            if xFlush, hasRead, !isStalled, !isBackedUp, !answers.hasLast, answers.hasOutput {
                 hasRead = false
                 requests.sendAtEndOfPass(self)
                 isTouched = true
                 break
             }
             hasRead = false
-            guard writeAnswers(), isStalled || lacksRoom else { break }
+            guard writeAnswers(), isStalled || isBackedUp else { break }
         }
         if flow.isInputClosed, !isStalled, isAnswered { flow.end() }
     }
@@ -128,7 +128,7 @@ extension RESPConnection {
                 guard try parser.parse() else { return true }
                 request = held.take() ?? access.screen(RESPRequest(parser), bytes: parser.argumentBytes, on: channel)
             } catch {
-                reply(.fatal("ERR Protocol error: \(error.sentence)"))
+                reply(.fatal("ERR Protocol error: \(error.message)"))
                 return false
             }
             guard start(request, parser) else {
@@ -247,12 +247,12 @@ extension RESPConnection {
     }
 
     /// Reserves the place of the store's answer.
-    private func track(_ operation: OperationMetrics, bytes: Int, isNumber: Bool = false) -> KeyRequest {
+    private func track(_ operation: OperationMetrics, bytes: Int, isNumber: Bool = false) -> KeyTicket {
         keyRequest(answers.expect(bytes: bytes, isNumber: isNumber), operation, bytes: bytes)
     }
 
-    private func keyRequest(_ tag: UInt64, _ operation: OperationMetrics, bytes: Int) -> KeyRequest {
-        KeyRequest(from: currentSender(), tag: tag, operation: operation, receivedBytes: bytes, begun: now)
+    private func keyRequest(_ tag: UInt64, _ operation: OperationMetrics, bytes: Int) -> KeyTicket {
+        KeyTicket(from: currentSender(), tag: tag, operation: operation, receivedBytes: bytes, begun: now)
     }
 
     private func currentSender() -> KeySender {
@@ -276,10 +276,10 @@ extension RESPConnection {
 // MARK: - Answers
 
 extension RESPConnection: KeyClient {
-    func room(for tag: UInt64) -> AnswerRoom {
+    func capacity(for tag: UInt64) -> AnswerCapacity {
         guard flow.takesAnswers else { return .gone }
-        if flow.isWritable, answers.hasRoom(for: tag) { return .free }
-        lacksRoom = true
+        if flow.isWritable, answers.hasCapacity(for: tag) { return .free }
+        isBackedUp = true
         return .full
     }
 

@@ -3,12 +3,12 @@ import FrontEndKit
 
 /// The operations of the RESP front end.
 struct RESPOperations: Sendable {
-    let keys: KeyOperations
+    let keys: KeyMetrics
     /// Commands that are answered without the store.
     let other: OperationMetrics
 
     init(_ metrics: RequestMetrics) {
-        keys = KeyOperations(metrics, of: .resp)
+        keys = KeyMetrics(metrics, of: .resp)
         other = metrics.operation("Other", of: .resp)
     }
 }

@@ -6,7 +6,7 @@ import NIOCore
 /// A protocol violation, which ends the connection.
 struct RESPProtocolError: Error, Hashable, Sendable {
     /// Follows `-ERR Protocol error: `.
-    var sentence: String
+    var message: String
 }
 
 /// An incremental parser of one connection's input.
@@ -54,7 +54,7 @@ struct RESPParser {
                 switch step {
                 case .complete: break
                 case .needsMore: return false
-                case .failed(let sentence): throw RESPProtocolError(sentence: sentence)
+                case .failed(let message): throw RESPProtocolError(message: message)
                 }
             }
             // An empty line and an empty array say nothing; Redis skips them too.
@@ -121,7 +121,7 @@ struct RESPParser {
         }
         guard let newline, newline < RESPLimits.lineBytesMax else {
             guard buffer.readableBytes < RESPLimits.lineBytesMax else {
-                throw RESPProtocolError(sentence: "too big inline request")
+                throw RESPProtocolError(message: "too big inline request")
             }
             progress.scanned = buffer.readableBytes
             return false
@@ -131,7 +131,7 @@ struct RESPParser {
             let line = UnsafeRawBufferPointer(rebasing: bytes[..<newline])
             return RESPInline.split(line, into: &unquoted, ranges: &progress.ranges)
         }
-        guard isBalanced else { throw RESPProtocolError(sentence: "unbalanced quotes in request") }
+        guard isBalanced else { throw RESPProtocolError(message: "unbalanced quotes in request") }
         progress.payloadBytes = unquoted.readableBytes
         progress.finish(at: newline + 1)
         return true

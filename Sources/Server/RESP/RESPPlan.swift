@@ -136,7 +136,7 @@ extension RESPReply {
 
     /// A step's failure in Redis's words.
     init(_ failure: StepFailure) {
-        let sentence: String =
+        let message: String =
             switch failure {
             case .notAnInteger: "value is not an integer or out of range"
             case .outOfRange: "increment or decrement would overflow"
@@ -146,7 +146,7 @@ extension RESPReply {
             case .noSuchKey: "no such key"
             case .invalidExpiry: "invalid expire time"
             }
-        self = .error("ERR " + sentence)
+        self = .error("ERR " + message)
     }
 
     init(_ refusal: KeyspaceRefusal) {

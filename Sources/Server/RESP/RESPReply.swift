@@ -72,14 +72,14 @@ enum RESPReply: Sendable {
     /// Converts a failure. `TRYAGAIN` means not applied, `UNKNOWN` means possibly applied, and `ERR` means an invalid
     /// request or a storage failure. `request` is the request's ID in the node's log.
     init(failure: RequestError, request: String? = nil) {
-        let sentence = "\(failure)" + (request.map { " (request \($0))" } ?? "")
+        let message = "\(failure)" + (request.map { " (request \($0))" } ?? "")
         switch failure {
-        case .notLeader, .unavailable: self = .error("TRYAGAIN \(sentence)")
-        case .unknown: self = .fatal("UNKNOWN \(sentence)")
+        case .notLeader, .unavailable: self = .error("TRYAGAIN \(message)")
+        case .unknown: self = .fatal("UNKNOWN \(message)")
         // In Redis's words, which client libraries know.
         case .invalid(.notAnInteger, IncrementRefusal.outOfRange): self.init(StepFailure.outOfRange)
         case .invalid(.notAnInteger, _): self.init(StepFailure.notAnInteger)
-        case .invalid, .storage: self = .error("ERR \(sentence)")
+        case .invalid, .storage: self = .error("ERR \(message)")
         }
     }
 

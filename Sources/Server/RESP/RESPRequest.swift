@@ -10,8 +10,8 @@ enum RESPRequest {
     case get
     /// A SET that answers +OK, or null if its condition does not hold. Its bytes stay in the parser's buffer.
     case put(RESPPut)
-    /// SET in a session and DELETE answer +OK, whether or not the key existed. Increments and decrements answer the new value. DEL
-    /// answers the number of keys that existed.
+    /// SET in a session and DELETE answer +OK, whether or not the key existed. Increments and decrements answer the new
+    /// value. DEL answers the number of keys that existed.
     indirect case change(KeyOperation)
     /// Any other command on keys.
     indirect case plan(RESPPlan)

@@ -10,23 +10,23 @@ import UserInput
 
 package final class FatalSignal: Sendable {
     /// How long services may take to shut down gracefully.
-    static let patienceMilliseconds: UInt32 = 600
+    static let timeoutMilliseconds: UInt32 = 600
 
     private let stream: AsyncStream<ServerError>
     private let continuation: AsyncStream<ServerError>.Continuation
     private let watchdog = Mutex<WorkerThread?>(nil)
     private let logger: Logger
-    private let patience: UInt32
+    private let timeout: UInt32
     private let end: @Sendable (ServerError) -> Void
 
-    /// A separate thread calls `end` to exit the process, `patience` milliseconds after the first error.
+    /// A separate thread calls `end` to exit the process, `timeout` milliseconds after the first error.
     package init(
-        logger: Logger, patience: UInt32 = FatalSignal.patienceMilliseconds,
+        logger: Logger, timeout: UInt32 = FatalSignal.timeoutMilliseconds,
         end: @escaping @Sendable (ServerError) -> Void = FatalSignal.endProcess
     ) {
         (stream, continuation) = AsyncStream.makeStream(of: ServerError.self, bufferingPolicy: .bufferingOldest(1))
         self.logger = logger
-        self.patience = patience
+        self.timeout = timeout
         self.end = end
     }
 
@@ -34,9 +34,9 @@ package final class FatalSignal: Sendable {
     package func fail(_ error: ServerError) {
         let isFirst = watchdog.withLock { watchdog in
             guard watchdog == nil else { return false }
-            watchdog = WorkerThread(name: "strata-end") { [patience, end] in
+            watchdog = WorkerThread(name: "strata-end") { [timeout, end] in
                 // Relative, so no step of the wall clock changes it.
-                usleep(patience * 1000)
+                usleep(timeout * 1000)
                 end(error)
             }
             return true

@@ -6,7 +6,7 @@ import ServiceLifecycle
 
 package struct HandoverService: Service {
     /// How long the handover waits without progress, in nanoseconds.
-    static let patience: UInt64 = 200_000_000
+    static let timeout: UInt64 = 200_000_000
     /// The time limit of the whole handover. The rest of `ServeCommand.shutdownMax` is for clients and files.
     static let waitMax = Duration.milliseconds(2500)
 
@@ -38,7 +38,7 @@ extension NodeRuntime {
         let (outcomes, outcome) = AsyncStream.makeStream(of: Bool.self, bufferingPolicy: .bufferingOldest(1))
         inbox.post(
             .run { host in
-                host.handOver(patience: HandoverService.patience) { isComplete in
+                host.handOver(patience: HandoverService.timeout) { isComplete in
                     outcome.yield(isComplete)
                     outcome.finish()
                 }

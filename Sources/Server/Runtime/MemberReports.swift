@@ -16,7 +16,7 @@ import SwiftProtobuf
 /// What one member says of itself.
 struct MemberAnswer: Sendable {
     /// How long a member may take to answer.
-    static let patience = Duration.milliseconds(700)
+    static let timeout = Duration.milliseconds(700)
 
     var version: String
     /// The groups that run there.
@@ -39,12 +39,12 @@ struct MemberAnswer: Sendable {
 
     /// Calls as a peer does: under TLS it shows this node's certificate, and accepts only that of the member.
     static func call<Answer: Sendable>(
-        _ member: Member, _ directory: PeerDirectory, patience: Duration,
+        _ member: Member, _ directory: PeerDirectory, timeout: Duration,
         _ request: (any Strata_V1_Admin.ClientProtocol, CallOptions) async throws -> Answer
     ) async throws -> Answer {
         let handshake = PeerHandshake(directory: directory, liveness: PeerNetwork.liveness)
-        let deadline = ContinuousClock.now + patience
-        let address = try await handshake.locate(ListenAddress(parsing: member.address), patience: patience)
+        let deadline = ContinuousClock.now + timeout
+        let address = try await handshake.locate(ListenAddress(parsing: member.address), timeout: timeout)
         let transport = try handshake.clientTransport(to: address, dial: PeerDial(directory, to: member.name))
         let client = GRPCClient(transport: transport)
         // Its connection ends by itself; nobody waits for that.
@@ -57,7 +57,7 @@ struct MemberAnswer: Sendable {
     }
 
     private static func ask(_ member: Member, withVoters: Bool, _ directory: PeerDirectory) async throws -> Self {
-        let answer: Strata_V1_DescribeNodeResponse = try await call(member, directory, patience: patience) {
+        let answer: Strata_V1_DescribeNodeResponse = try await call(member, directory, timeout: timeout) {
             try await $0.describeNode(.with { $0.withVoters = withVoters }, options: $1)
         }
         let replicas = answer.groups.map { group in

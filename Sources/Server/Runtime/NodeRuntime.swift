@@ -135,7 +135,7 @@ package final class NodeRuntime: Sendable {
                     let maintainers = node.store.map(maintenance.start) ?? []
                     threads.withLock { $0 += maintainers }
                     startWaking(waitersOf: node)
-                    startUpkeep(of: node)
+                    startMaintenance(of: node)
                     let hashes = NodeStateHash(
                         node: node, inbox: inbox, blocking: hashing, clock: MonotonicClock.now)
                     stateHash.withLock { $0 = hashes }
@@ -221,8 +221,8 @@ package final class NodeRuntime: Sendable {
     }
 
     /// Starts the thread that ends keys and leases. It has a thread of its own because it reads the disk.
-    private func startUpkeep(of node: Node) {
-        guard let keeper = node.keyUpkeep else { return }
+    private func startMaintenance(of node: Node) {
+        guard let keeper = node.keyMaintenance else { return }
         let thread: WorkerThread = WorkerThread(name: "strata-expiry") { [self] in
             let pause: Wakeup = Wakeup()
             while !stopping.load(ordering: .relaxed) { pause.sleep(nanoseconds: keeper.poll()) }

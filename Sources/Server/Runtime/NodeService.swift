@@ -139,7 +139,7 @@ package struct NodeService: Service {
             var metadata: Logger.Metadata = [:]
             let obstacles = transport.obstacles
             if !obstacles.isEmpty { metadata["unreachable"] = "\(obstacles.joined(separator: "; "))" }
-            logger.notice("\(directory.formingSentence)", metadata: metadata)
+            logger.notice("\(directory.formingMessage)", metadata: metadata)
             pause = min(pause * 2, .seconds(300))
         }
     }

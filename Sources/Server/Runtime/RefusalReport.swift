@@ -21,8 +21,8 @@ package struct RefusalReport: Service {
             while true {
                 try await Task.sleep(for: Self.interval)
                 let now = requests.unserved
-                if let sentence = Self.sentence(before, now) {
-                    logger.warning("requests could not be served", metadata: ["requests": "\(sentence)"])
+                if let message = Self.message(before, now) {
+                    logger.warning("requests could not be served", metadata: ["requests": "\(message)"])
                 }
                 before = now
             }
@@ -30,7 +30,7 @@ package struct RefusalReport: Service {
     }
 
     /// Describes the increase, as "12 Put over http, 3 Produce over grpc"; nil if there is none.
-    package static func sentence(_ before: [String: UInt64], _ now: [String: UInt64]) -> String? {
+    package static func message(_ before: [String: UInt64], _ now: [String: UInt64]) -> String? {
         let new = now.map { (name: $0.key, count: $0.value - min($0.value, before[$0.key] ?? 0)) }
             .filter { $0.count > 0 }
             .sorted { ($1.count, $0.name) < ($0.count, $1.name) }

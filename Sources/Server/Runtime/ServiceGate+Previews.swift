@@ -15,8 +15,8 @@ extension ServiceGate {
     package func newestRecords(
         of topic: String, _ partition: PartitionDescription, within milliseconds: Int64
     ) async throws -> [RecordPreview] {
-        let patience: Duration = .milliseconds(milliseconds)
-        let deadline: ContinuousClock.Instant = .now + patience * 2
+        let timeout: Duration = .milliseconds(milliseconds)
+        let deadline: ContinuousClock.Instant = .now + timeout * 2
         let own: String = directory.member.name
         let leader: String? = partition.isLeaderLost ? nil : partition.leader?.name
         func rank(_ name: String) -> Int { name == own ? 0 : name == leader ? 1 : 2 }
@@ -32,7 +32,7 @@ extension ServiceGate {
                     $0.topic = topic
                     $0.partition = partition.partition
                 }
-                return try await MemberAnswer.call(member, directory, patience: patience) { admin, options in
+                return try await MemberAnswer.call(member, directory, timeout: timeout) { admin, options in
                     try await admin.previewRecords(request, options: options)
                 }.records.map { RecordPreview($0) }
             } catch {

@@ -39,7 +39,7 @@ package final class ServiceGate: Sendable {
     }
 
     package var notYet: RequestError {
-        .unavailable(directory.cluster == nil ? directory.formingSentence : "the node is starting")
+        .unavailable(directory.cluster == nil ? directory.formingMessage : "the node is starting")
     }
 }
 
@@ -253,7 +253,7 @@ extension ServiceGate: NodeStatusService {
             nodeID: directory.member.name, clusterID: directory.cluster?.id ?? "",
             state: isFormed ? "starting" : "forming", term: 0, commitIndex: 0, logLength: 0, leader: nil,
             isLeader: false, isHealthy: false,
-            problem: isFormed ? "the node is starting" : directory.formingSentence)
+            problem: isFormed ? "the node is starting" : directory.formingMessage)
     }
 }
 

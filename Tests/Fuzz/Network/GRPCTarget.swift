@@ -91,4 +91,4 @@ private func talk(_ mutator: inout Mutator) throws {
     if !wasOpen { throw Refused() }
 }
 
-private let operations = KeyOperations(RequestMetrics(), of: .grpc)
+private let operations = KeyMetrics(RequestMetrics(), of: .grpc)

@@ -1,4 +1,5 @@
-// JSON from strangers and operators: the reader alone, the fields of a request's body, a configuration file.
+// JSON from unauthenticated callers and operators: the reader alone, the fields of a request's body, a configuration
+// file.
 @testable import DocumentInput
 @testable import FrontEndKit
 @testable import ServerConfig

@@ -37,7 +37,7 @@ private func framed(_ frame: [UInt8]) -> [UInt8] {
 
 // MARK: - A connection
 
-/// Connects as a stranger and sends a hello and some batches, any of which may be damaged.
+/// Connects as an unauthenticated caller and sends a hello and some batches, any of which may be damaged.
 private func admit(_ mutator: inout Mutator) throws {
     let founders = PeerCorpus.founders
     let formed = FormedCluster(id: "fuzz", members: founders)

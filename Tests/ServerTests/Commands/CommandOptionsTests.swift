@@ -36,8 +36,8 @@ import Testing
     }
 
     @Test func theVersionIsAsked() throws {
-        #expect(StrataVersion.sentence.hasPrefix("strata "))
-        #expect(ServerCommand.configuration.version == StrataVersion.sentence)
+        #expect(StrataVersion.message.hasPrefix("strata "))
+        #expect(ServerCommand.configuration.version == StrataVersion.message)
     }
 
     @Test func messagesMayLookLikeOptions() throws {

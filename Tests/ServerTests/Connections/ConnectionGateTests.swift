@@ -116,16 +116,16 @@ import Testing
     func aStrangerHasFewBytesAndLittleTime(isAuthenticated: Bool) throws {
         let (link, reads) = (try Link(gate()).shakeHands(), Reads())
         try link.server.pipeline.syncOperations.addHandler(reads, position: .first)
-        _ = link.send(String(repeating: "x", count: ConnectionLimits.strangerBytesMax))
+        _ = link.send(String(repeating: "x", count: ConnectionLimits.unauthenticatedBytesMax))
         link.server.read()
         if isAuthenticated { link.accepted.markAuthenticated() }
         #expect(reads.count == (isAuthenticated ? 1 : 0))
-        link.server.embeddedEventLoop.advanceTime(by: ConnectionLimits.strangerTimeMax)
+        link.server.embeddedEventLoop.advanceTime(by: ConnectionLimits.unauthenticatedTimeMax)
         #expect(link.isActive == isAuthenticated)
     }
 
     @Test func aFloodDisplacesOnlyItself() throws {
-        let gate = try gate(limits: .init(silentStrangersMax: 3))
+        let gate = try gate(limits: .init(silentUnauthenticatedMax: 3))
         let others = [try Link(gate, from: "10.0.0.2"), try Link(gate).shakeHands()]
         let flood = try (0..<4).map { _ in try Link(gate) }
         #expect((others + flood).map(\.isActive) == [true, true, false, false, true, true])

@@ -1,4 +1,4 @@
-// The bounds on what strangers and users without permissions can make a node hold.
+// The bounds on what unauthenticated connections and users without permissions can make a node hold.
 import GRPCCore
 import NIOCore
 import NIOEmbedded
@@ -13,12 +13,12 @@ import Testing
 @testable import ServerConfig
 
 @Suite(.shared) struct FloodBoundsTests {
-    private func stranger(_ id: UInt64) -> AcceptedConnection {
+    private func unauthenticated(_ id: UInt64) -> AcceptedConnection {
         AcceptedConnection(EmbeddedChannel(), id: id, listener: .grpc, awaitsAuthentication: true)
     }
 
     @Test func theLargestShareMakesRoom() {
-        let (budget, large, small) = (SharedBudget(totalMax: 10), stranger(1), stranger(2))
+        let (budget, large, small) = (SharedBudget(totalMax: 10), unauthenticated(1), unauthenticated(2))
         #expect(budget.acquire(9, for: large)?.id == nil)
         #expect(budget.acquire(2, for: small)?.id == 1)
         budget.release(9, of: large)
@@ -27,14 +27,14 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func onlyUnfinishedMessagesCount(isFinished: Bool) throws {
-        let call = ServiceCall(path: "/", metadata: [:], bytesMax: 100, on: stranger(1)) {}
+        let call = ServiceCall(path: "/", metadata: [:], bytesMax: 100, on: unauthenticated(1)) {}
         let frames: [[UInt8]] = [[0, 0, 0, 0, 4, 1, 2], isFinished ? [3, 4] : [3]]
         let held = try frames.map { frame in try frame.withUnsafeBytes { try call.receive($0) } }
         #expect(held == [2, isFinished ? 0 : 3])
     }
 
     @Test func aStrangerPipelinesFewRequests() throws {
-        let channel = EmbeddedChannel(handler: HTTPConnectionHandler(connection: stranger(1)))
+        let channel = EmbeddedChannel(handler: HTTPConnectionHandler(connection: unauthenticated(1)))
         let head = HTTPRequestHead(version: .http1_1, method: .GET, uri: "/", headers: ["Host": "a"])
         for _ in 0..<20 {
             try channel.writeInbound(HTTPServerRequestPart.head(head))
@@ -42,7 +42,7 @@ import Testing
         }
         var parts = 0
         while try channel.readInbound(as: HTTPServerRequestPart.self) != nil { parts += 1 }
-        #expect(parts == 2 * HTTPConnectionHandler.strangerRequestsMax)
+        #expect(parts == 2 * HTTPConnectionHandler.unauthenticatedRequestsMax)
     }
 
     @Test func anIPv6NetworkCountsAsOneHost() {

@@ -34,8 +34,8 @@ import X509
             (try authority.issue("ada", unit: "people"), "ada", "OU=strata-node"),
         ]
         for (files, node, words) in cases {
-            let sentence = problem { try NodeCertificates(files, node: node) }
-            #expect(sentence.contains(words))
+            let message = problem { try NodeCertificates(files, node: node) }
+            #expect(message.contains(words))
         }
     }
 
@@ -118,11 +118,11 @@ import X509
             "--address 0.0.0.0:1 \(tls) --auth-mode optional": "--auth-mode require", "--tls-mode allow": "--tls-key",
         ]
         for (line, words) in cases {
-            let sentence = problem {
+            let message = problem {
                 try NodeOptions.parse(line.components(separatedBy: " ")).sources(environment: [:]).effective()
                     .configuration().checkExposure()
             }
-            #expect(words.isEmpty ? sentence.isEmpty : sentence.contains(words), "\(line): \(sentence)")
+            #expect(words.isEmpty ? message.isEmpty : message.contains(words), "\(line): \(message)")
         }
     }
 }

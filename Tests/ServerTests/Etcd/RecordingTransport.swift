@@ -12,7 +12,7 @@ final class RecordingTransport: EtcdTransport {
     /// An entry that is nil means success.
     var ends: [EtcdCallID: RPCError?] = [:]
     /// A call without an entry has room.
-    var rooms: [EtcdCallID: AnswerRoom] = [:]
+    var rooms: [EtcdCallID: AnswerCapacity] = [:]
     /// The number of messages that a call with an entry takes before it is full.
     var credits: [EtcdCallID: Int] = [:]
     var shares: [AnyObject] = []
@@ -21,7 +21,9 @@ final class RecordingTransport: EtcdTransport {
     private(set) var flushes = 0
     private(set) var isFlushed = true
 
-    func room(forCall call: EtcdCallID) -> AnswerRoom { rooms[call] ?? (credits[call] ?? 1 > 0 ? .free : .full) }
+    func capacity(forCall call: EtcdCallID) -> AnswerCapacity {
+        rooms[call] ?? (credits[call] ?? 1 > 0 ? .free : .full)
+    }
 
     func send(_ head: [UInt8], _ body: [UInt8], on call: EtcdCallID) {
         #expect(ends.index(forKey: call) == nil, "call \(call) sends after its end")

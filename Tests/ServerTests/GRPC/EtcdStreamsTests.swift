@@ -44,7 +44,7 @@ extension EtcdService {
 
     private func fill(_ call: EtcdCallID, of streams: EtcdStreams, with body: [UInt8]) -> Int {
         var count = 0
-        while streams.room(forCall: call) == .free, count < 10_000 {
+        while streams.capacity(forCall: call) == .free, count < 10_000 {
             streams.send([1], body, on: call)
             count += 1
         }
@@ -78,7 +78,7 @@ extension EtcdService {
         try wire.grant(100_000, to: 3)
         try wire.grant(10, to: 5)
         #expect(try resets(on: wire, in: 10) == ["1 reset 2", "5 reset 2", "7 reset 2"])
-        #expect(share == nil && streams.room(forCall: 9) == .free)
+        #expect(share == nil && streams.capacity(forCall: 9) == .free)
         try wire.finish()
         #expect(service.output.usedBytes == 0)
     }
@@ -102,7 +102,7 @@ extension EtcdService {
     @Test func oneLongUnreadMessageLeavesRoomForOtherStreams() throws {
         let (wire, streams) = try open([.leaseKeepAlive, .leaseKeepAlive])
         #expect(fill(1, of: streams, with: [UInt8](repeating: 2, count: EtcdStreams.allStreamsBytesMax)) == 1)
-        #expect(streams.room(forCall: 3) == .free)
+        #expect(streams.capacity(forCall: 3) == .free)
         try wire.finish()
     }
 
@@ -112,9 +112,9 @@ extension EtcdService {
         service.output.change(by: OutputBudget.defaultBytesMax)
         modest.send([], [1], on: 1)
         #expect(fill(1, of: streams, with: [UInt8](repeating: 2, count: 1 << 20)) == 1)
-        #expect(streams.room(forCall: 3) == .full && modest.room(forCall: 1) == .free)
+        #expect(streams.capacity(forCall: 3) == .full && modest.capacity(forCall: 1) == .free)
         #expect(try resets(on: wire, in: 10) == ["1 reset 2"] && resets(on: other, in: 10) == [])
-        #expect(streams.room(forCall: 3) == .free)
+        #expect(streams.capacity(forCall: 3) == .free)
         #expect(service.output.usedBytes == OutputBudget.defaultBytesMax)
         try wire.finish()
         try other.finish()
@@ -145,10 +145,10 @@ extension EtcdService {
         let (wire, streams) = try open([.leaseKeepAlive, .leaseKeepAlive, .range])
         let body = [UInt8](repeating: 2, count: 1018)
         #expect(fill(1, of: streams, with: body) == EtcdStreams.streamBytesMax / 1024)
-        #expect(streams.room(forCall: 3) == .free && streams.room(forCall: 5) == .free)
+        #expect(streams.capacity(forCall: 3) == .free && streams.capacity(forCall: 5) == .free)
         try wire.grant(1500, to: 1)
         streams.finish(1, with: RPCError(code: .unavailable, message: "too slow"))
-        #expect(streams.room(forCall: 1) == .gone)
+        #expect(streams.capacity(forCall: 1) == .gone)
         try wire.grant(1 << 20, to: 1)
         // The second message had begun.
         #expect(try wire.sent() == ["1 200", "1 data", "1 data", "1 status 14"])
@@ -160,7 +160,7 @@ extension EtcdService {
         let (wire, streams) = try open([.leaseKeepAlive])
         let count = fill(1, of: streams, with: [UInt8](repeating: 2, count: 5000))
         try wire.grant(1 << 20, to: 1)
-        #expect(try wire.sent().count { $0 == "1 data" } == count && streams.room(forCall: 1) == .free)
+        #expect(try wire.sent().count { $0 == "1 data" } == count && streams.capacity(forCall: 1) == .free)
         try wire.finish()
     }
 
@@ -169,21 +169,21 @@ extension EtcdService {
         let body = [UInt8](repeating: 2, count: 1 << 20)
         let queued = (1...140).map { fill(EtcdCallID(1 + 2 * $0), of: streams, with: body) }.reduce(0, +)
         #expect(queued == EtcdStreams.allStreamsBytesMax / EtcdStreams.streamBytesMax)
-        #expect(streams.room(forCall: 1) == .free)
+        #expect(streams.capacity(forCall: 1) == .free)
         try wire.cancel(3)
-        #expect(streams.room(forCall: 281) == .free)
+        #expect(streams.capacity(forCall: 281) == .free)
         try wire.finish()
     }
 
     @Test func oneLongAnswerLeavesRoomForOthersAndTwoDoNot() throws {
         let (wire, streams) = try open([.range, .range, .range])
-        for (call, room) in [(1, AnswerRoom.free), (3, .full)] as [(EtcdCallID, AnswerRoom)] {
+        for (call, capacity) in [(1, AnswerCapacity.free), (3, .full)] as [(EtcdCallID, AnswerCapacity)] {
             streams.send([], [UInt8](repeating: 2, count: EtcdStreams.unaryBytesMax), on: call)
             streams.finish(call, with: nil)
-            #expect(streams.room(forCall: 5) == room)
+            #expect(streams.capacity(forCall: 5) == capacity)
         }
         try wire.cancel(3)
-        #expect(streams.room(forCall: 5) == .free)
+        #expect(streams.capacity(forCall: 5) == .free)
         try wire.finish()
     }
 

@@ -31,7 +31,7 @@ final class GRPCWire {
     ) throws {
         let gate = ConnectionGate()
         let keys = KeyMethods(
-            layer: layer, authenticator: .off, operations: KeyOperations(RequestMetrics(), of: .grpc), tracer: nil)
+            layer: layer, authenticator: .off, operations: KeyMetrics(RequestMetrics(), of: .grpc), tracer: nil)
         let accepted = AcceptedConnection(channel, id: 1, listener: .grpc, awaitsAuthentication: isStranger)
         let produce = broker.map {
             ProduceMethods(batches: BrokerGRPCService(broker: $0).batches, requests: ServiceAdmission { _ in nil })

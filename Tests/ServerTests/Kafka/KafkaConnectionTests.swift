@@ -260,7 +260,7 @@ private struct Client {
         let server = stage.server(Authenticator(AccessSettings(mode: .require)))
         let (asking, long) = (try Client(server), try Client(server))
         try asking.produce(0..<1)
-        try long.channel.writeInbound(ByteBuffer(integer: Int32(KafkaLimits.strangerRequestBytesMax + 1)))
+        try long.channel.writeInbound(ByteBuffer(integer: Int32(KafkaLimits.unauthenticatedRequestBytesMax + 1)))
         #expect(stage.count == 0 && !asking.channel.isActive && !long.channel.isActive)
     }
 

@@ -71,9 +71,9 @@ private final class HeldKeyspace: PlainKeysOnly {
 private final class Asker: KeyClient {
     var words: [UInt64: String] = [:]
     var last: KeyspaceAnswer?
-    var hasRoom = true
+    var hasCapacity = true
 
-    func room(for tag: UInt64) -> AnswerRoom { hasRoom ? .free : .full }
+    func capacity(for tag: UInt64) -> AnswerCapacity { hasCapacity ? .free : .full }
 
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         #expect(words[tag] == nil, "request \(tag) is answered twice")
@@ -97,14 +97,14 @@ private final class Desk {
     let loop = EmbeddedEventLoop()
     let store = HeldKeyspace()
     let client = Asker()
-    let requests: KeyRequests
+    let requests: KeyDispatcher
     private var tag: UInt64 = 0
 
     init() { requests = RequestLayer { [store] in .success(store) }.requests(on: loop) }
 
-    func next(_ caller: Caller = .unchecked, from other: Asker? = nil, counted: Bool = false) -> KeyRequest {
+    func next(_ caller: Caller = .unchecked, from other: Asker? = nil, counted: Bool = false) -> KeyTicket {
         defer { tag += 1 }
-        let request = KeyRequest(
+        let request = KeyTicket(
             from: other ?? client, tag: tag, caller: caller,
             operation: counted ? RequestMetrics().operation("Test", of: .resp) : nil, receivedBytes: 0)
         request.sender.timeout = 1 << 50
@@ -315,10 +315,10 @@ extension FakeUsers {
         #expect(desk.store.seen.reads.count == ConfirmedReads.evaluationsMax)
         desk.submit(steps(read(.all)), from: other)
         #expect(desk.store.seen.reads.count == ConfirmedReads.evaluationsMax + 1)
-        desk.client.hasRoom = false
+        desk.client.hasCapacity = false
         desk.finish()
         #expect(desk.client.words.count == ConfirmedReads.evaluationsMax && other.words.count == 1)
-        desk.client.hasRoom = true
+        desk.client.hasCapacity = true
         desk.requests.resume(desk.client)
         desk.finish()
         #expect(desk.client.words.count == 10)

@@ -11,15 +11,15 @@ import Testing
     /// A finite stream that records the largest buffer it was asked to fill.
     private final class Stream {
         private var bytes: ArraySlice<UInt8>
-        private(set) var roomMax = 0
+        private(set) var capacityMax = 0
 
         init(_ bytes: [UInt8]) { self.bytes = bytes[...] }
 
-        func read(into room: UnsafeMutableRawBufferPointer) -> Bool {
-            roomMax = max(roomMax, room.count)
-            guard room.count <= bytes.count else { return false }
-            room.copyBytes(from: bytes.prefix(room.count))
-            bytes = bytes.dropFirst(room.count)
+        func read(into space: UnsafeMutableRawBufferPointer) -> Bool {
+            capacityMax = max(capacityMax, space.count)
+            guard space.count <= bytes.count else { return false }
+            space.copyBytes(from: bytes.prefix(space.count))
+            bytes = bytes.dropFirst(space.count)
             return true
         }
     }
@@ -43,7 +43,7 @@ import Testing
         let stream = Stream(Self.length(PeerLimits.frameBytesMax) + [UInt8](repeating: 7, count: 1000))
         var source = FrameSource(rest: ByteBuffer()) { stream.read(into: $0) }
         #expect(try source.next() == nil)
-        #expect(stream.roomMax <= PeerLimits.frameReservedBytes)
+        #expect(stream.capacityMax <= PeerLimits.frameReservedBytes)
     }
 
     /// A batch longer than the first allocation still arrives whole.

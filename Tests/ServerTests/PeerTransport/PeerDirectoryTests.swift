@@ -91,22 +91,22 @@ import Testing
 
     @Test func aStrangerIsToldNothing() throws {
         let directory = formed()
-        let strangers = [
+        let unauthenticated = [
             hello(Self.member("stranger"), cluster: nil), hello(Self.member("stranger")),
             hello(Self.member("node22"), cluster: "another"), hello(Self.member("node22", incarnation: "x")),
             hello(Self.member("node1", incarnation: "x"), cluster: nil),
             hello(Member(name: "", incarnation: "", address: "")),
         ]
         var told: Set<String> = []
-        for stranger in strangers {
-            let (identity, refusal) = answer(directory, stranger)
+        for unauthenticated in unauthenticated {
+            let (identity, refusal) = answer(directory, unauthenticated)
             var empty = Strata_V1_PeerIdentity()
             empty.protocolVersion = peerProtocolVersion
             #expect(identity == empty)
-            let sentence = try #require(refusal)
-            // The refusal may contain the stranger's own name.
-            let name = stranger.member.name
-            told.insert(name.isEmpty ? "" : sentence.replacingOccurrences(of: name + " is", with: ""))
+            let message = try #require(refusal)
+            // The refusal may contain the unauthenticated connection's own name.
+            let name = unauthenticated.member.name
+            told.insert(name.isEmpty ? "" : message.replacingOccurrences(of: name + " is", with: ""))
         }
         told.remove("")
         #expect(told.count == 1, "one sentence for all, so that it can't be asked which names exist: \(told)")

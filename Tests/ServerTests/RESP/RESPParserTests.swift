@@ -77,7 +77,7 @@ import Testing
             let commands = try Self.parse(Array("*2\r\n$1".utf8) + bytes, &random)
             #expect(commands.allSatisfy { !$0.isEmpty }, "seed \(seed)")
         } catch {
-            #expect(!error.sentence.isEmpty, "seed \(seed)")
+            #expect(!error.message.isEmpty, "seed \(seed)")
         }
     }
 

@@ -185,12 +185,12 @@ import Testing
         ("SET \"k\"v 1\r\n", "unbalanced quotes in request"),
         (longLine, "too big inline request"),
     ])
-    func brokenInputEndsTheConnectionAfterTheAnswersBeforeIt(_ sent: String, _ sentence: String) async throws {
+    func brokenInputEndsTheConnectionAfterTheAnswersBeforeIt(_ sent: String, _ message: String) async throws {
         try await withServer { port, _ in
             let client = try LoopbackClient(port: port)
             try await client.send("SET before 1\r\n" + sent)
             // The server closes by itself; the client's sending side stays open.
-            #expect(try await client.receiveAll() == "+OK\r\n-ERR Protocol error: \(sentence)\r\n")
+            #expect(try await client.receiveAll() == "+OK\r\n-ERR Protocol error: \(message)\r\n")
         }
     }
 
@@ -292,9 +292,9 @@ import Testing
         (IncrementRefusal.notAnInteger, "-ERR value is not an integer or out of range\r\n"),
         (IncrementRefusal.outOfRange, "-ERR increment or decrement would overflow\r\n"),
     ])
-    func aRefusedIncrementIsToldAsRedisDoes(_ sentence: String, _ expected: String) async throws {
+    func aRefusedIncrementIsToldAsRedisDoes(_ message: String, _ expected: String) async throws {
         let store = FakeStore()
-        store.fail("n", with: .invalid(.notAnInteger, sentence))
+        store.fail("n", with: .invalid(.notAnInteger, message))
         try await withServer(store) { port, _ in
             let answer = try await exchange("INCR n\r\n", port: port)
             #expect(answer == expected)

@@ -17,7 +17,7 @@ import Testing
     }
 
     private func listener(_ reports: Reports) async throws -> any Channel {
-        let diagnostics = Diagnostics { _, sentence in reports.sentences.withLock { $0.append(sentence()) } }
+        let diagnostics = Diagnostics { _, message in reports.sentences.withLock { $0.append(message()) } }
         return try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .serverChannelInitializer { AcceptPause.install(on: $0, listener: "test", diagnostics: diagnostics) }
             .childChannelInitializer { channel in

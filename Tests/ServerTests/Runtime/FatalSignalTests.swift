@@ -10,7 +10,7 @@ import Testing
 @Suite(.exclusive) struct FatalSignalTests {
     @Test func theFirstReasonEndsTheProcessWhoeverStillWaits() async {
         let (ends, end) = AsyncStream<String>.makeStream()
-        let signal = FatalSignal(logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }, patience: 20) {
+        let signal = FatalSignal(logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }, timeout: 20) {
             end.yield($0.description)
         }
         signal.fail(.refused("first"))

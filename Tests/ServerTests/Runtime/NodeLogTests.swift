@@ -91,8 +91,8 @@ final class LoggedLines: Sendable {
     @Test func unservedRequestsAreSummedUp() {
         let now: [String: UInt64] = ["Put over http": 15, "Get over resp": 1, "Produce over grpc": 7]
         #expect(
-            RefusalReport.sentence(["Put over http": 3, "Get over resp": 1], now)
+            RefusalReport.message(["Put over http": 3, "Get over resp": 1], now)
                 == "12 Put over http, 7 Produce over grpc")
-        #expect(RefusalReport.sentence(now, now) == nil)
+        #expect(RefusalReport.message(now, now) == nil)
     }
 }

@@ -76,8 +76,8 @@ import Testing
                 let broker = Strata_V1_LogBroker.Client(wrapping: client)
                 let topics = ["orders", "wages"]
                 for topic in topics { _ = try await broker.createTopic(.with { $0.name = topic }, metadata: root) }
-                let stranger = await #expect(throws: RPCError.self) { try await broker.listTopics(.init()) }
-                #expect(stranger?.code == .unauthenticated)
+                let unauthenticated = await #expect(throws: RPCError.self) { try await broker.listTopics(.init()) }
+                #expect(unauthenticated?.code == .unauthenticated)
                 #expect(try await broker.listTopics(.init(), metadata: ada).topics.map(\.name) == ["orders"])
                 try await broker.produceStream(metadata: ada) { writer in
                     for topic in topics {

@@ -120,7 +120,7 @@ final class FakeStore: PlainKeysOnly {
         switch command.action {
         case .openSession, .openOwnedSession: return 77
         case .closeSession: return 0
-        case .request, .conditionalPut, .expiringWrite, .upkeep: throw .unavailable("this store is a fake")
+        case .request, .conditionalPut, .expiringWrite, .maintenance: throw .unavailable("this store is a fake")
         case .write(let batch):
             try check(batch.map(\.key))
             for write in batch { state.values[write.key] = write.kind == .put ? write.value : nil }

@@ -111,29 +111,29 @@ import Testing
     }
 
     @Test func goesOnWhenThereIsSpaceAgain() throws {
-        for room in stride(from: 0, to: 9000, by: 500) {
-            let system = SimulatedFileSystem(seed: UInt64(room))
+        for capacity in stride(from: 0, to: 9000, by: 500) {
+            let system = SimulatedFileSystem(seed: UInt64(capacity))
             let store = try Self.open(system)
             var applied = 0
-            system.capacityBytes = room
+            system.capacityBytes = capacity
             for step in 0..<60 {
                 do {
                     _ = try store.apply(Self.batch(applied + 1), at: LogPosition(index: UInt64(applied + 1), term: 2))
                     applied += 1
                     _ = try store.performMaintenance()
                 } catch StorageError.io(let cause) {
-                    #expect(cause.reason == .noSpace, "room \(room)")
+                    #expect(cause.reason == .noSpace, "room \(capacity)")
                 }
                 if step == 40 { system.capacityBytes = nil }
             }
             #expect(applied >= 19)
-            try HashLogStoreTests.checkAll(store, Self.model(upTo: applied), "room \(room), full")
+            try HashLogStoreTests.checkAll(store, Self.model(upTo: applied), "room \(capacity), full")
             try store.flush()
             try HashLogStoreTests.settle(store)
-            try HashLogStoreTests.checkAll(store, Self.model(upTo: applied), "room \(room), mended")
+            try HashLogStoreTests.checkAll(store, Self.model(upTo: applied), "room \(capacity), mended")
             store.close()
             system.crash()
-            try Self.verify(system, atLeast: LogPosition(index: UInt64(applied), term: 2), "room \(room)")
+            try Self.verify(system, atLeast: LogPosition(index: UInt64(applied), term: 2), "room \(capacity)")
         }
     }
 

@@ -58,9 +58,9 @@ import Testing
         let files = try kept.files()
         let used = files.reduce(0) { $0 + $1.bytes.count }
         var refusals = 0
-        for room in stride(from: 0, to: 4 * used, by: 3001) {
-            let system = try kept.disk(seed: UInt64(room))
-            system.capacityBytes = used + room
+        for capacity in stride(from: 0, to: 4 * used, by: 3001) {
+            let system = try kept.disk(seed: UInt64(capacity))
+            system.capacityBytes = used + capacity
             do throws(StorageError) {
                 try kept.open(system).close()
                 break
@@ -73,7 +73,7 @@ import Testing
             }
             system.capacityBytes = nil
             if refusals.isMultiple(of: 2) { system.crash() }
-            try kept.expect(content, on: system, "\(room) bytes free")
+            try kept.expect(content, on: system, "\(capacity) bytes free")
         }
         #expect((10..<4 * used / 3001).contains(refusals), "it fails without room, and succeeds with enough")
     }

@@ -83,12 +83,12 @@ public final class DiskWatermark: Sendable {
             note(isLow: space.freeBytes < reserved, space)
             inbox?.followerReserve.store(
                 space.freeBytes - min(space.freeBytes, reserved / Self.lastPart), ordering: .relaxed)
-            noteFollowerRoom(space.freeBytes - min(space.freeBytes, reserved / 2), space)
+            noteFollowerSpace(space.freeBytes - min(space.freeBytes, reserved / 2), space)
         }
     }
 
-    private func noteFollowerRoom(_ room: UInt64, _ space: DiskSpace) {
-        guard let inbox, inbox.followerRoom.exchange(room, ordering: .relaxed) > 0, room == 0 else { return }
+    private func noteFollowerSpace(_ capacity: UInt64, _ space: DiskSpace) {
+        guard let inbox, inbox.followerRoom.exchange(capacity, ordering: .relaxed) > 0, capacity == 0 else { return }
         inbox.diagnostics.report(
             .diskFull,
             "\(free(space)): as a follower this node takes no records and keys either; it votes and serves what it has "

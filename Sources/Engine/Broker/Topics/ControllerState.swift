@@ -300,13 +300,13 @@ public struct ControllerState: Hashable, Sendable {
                     : "topic \(topic.name) has no partition \(partition)")
         }
         let voters = membership.voters
-        guard let stranger = replicas.first(where: { !voters.contains($0) }) else {
+        guard let outsider = replicas.first(where: { !voters.contains($0) }) else {
             topics[id]?.partitions[Int(partition)].move(to: replicas, at: index)
             change.topics = topics[id].map { [$0] } ?? []
             return nil
         }
         return .invalid(
-            .invalidReplicationFactor, "node \(stranger) is not a voter of the cluster and can't hold a replica")
+            .invalidReplicationFactor, "node \(outsider) is not a voter of the cluster and can't hold a replica")
     }
 
     /// Clears the leaving nodes of groups that reached their target, so that those nodes delete their replicas.

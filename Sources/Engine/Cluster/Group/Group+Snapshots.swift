@@ -55,7 +55,7 @@ extension Group {
             guard term >= core.term, core.role != .leader else { return }
             snapshots?.receiver.offered(
                 manifest, term: term, transfer: message.transfer, from: peer, committed: applier.committed,
-                room: context.snapshotBytesMax, now: context.now, into: &effects)
+                capacity: context.snapshotBytesMax, now: context.now, into: &effects)
         case .chunk(let chunk):
             snapshots?.receiver.receive(
                 chunk, transfer: message.transfer, from: peer, now: context.now, into: &effects)

@@ -30,7 +30,7 @@ extension ClusterHost {
         var waiting: [Proposal] = []
         var bytes = 0
         for proposal in proposals where !forward(proposal, to: group, mustWait: !waiting.isEmpty) {
-            guard hasRoom(for: proposal, besideCount: waiting.count, bytes: bytes) else { continue }
+            guard hasCapacity(for: proposal, besideCount: waiting.count, bytes: bytes) else { continue }
             waiting.append(proposal)
             bytes += proposal.payload.count
         }
@@ -68,11 +68,11 @@ extension ClusterHost {
     /// Keeps a proposal until it can go on its way.
     private func park(_ proposal: Proposal, for id: GroupID) {
         noteRights()
-        if hasRoom(for: proposal, besideCount: 0, bytes: 0) { parked.append(proposal, for: id) }
+        if hasCapacity(for: proposal, besideCount: 0, bytes: 0) { parked.append(proposal, for: id) }
     }
 
     /// Whether one more proposal may wait here; refuses it when it may not.
-    private func hasRoom(for proposal: Proposal, besideCount count: Int, bytes: Int) -> Bool {
+    private func hasCapacity(for proposal: Proposal, besideCount count: Int, bytes: Int) -> Bool {
         guard parked.count + count < settings.parkedMax,
             parked.bytes + bytes + proposal.payload.count <= settings.parkedBytesMax
         else {

@@ -10,7 +10,7 @@ struct Handover {
     /// written. If hundreds of groups started together, all would wait for the last one.
     static let transfersMax = 16
     /// The whole handover may take at most this multiple of `patience`.
-    static let patienceFactor: UInt64 = 10
+    static let timeoutFactor: UInt64 = 10
 
     /// Nanoseconds without progress after which the handover is abandoned.
     var patience: UInt64
@@ -48,7 +48,7 @@ extension ClusterHost {
     ///     proposed here awaits its answer, with false on giving up. Not called if the host stops meanwhile.
     ///     Before that, peers get up to `patience` to learn of the new leaders.
     public func handOver(patience: UInt64, finished: @escaping @Sendable (_ complete: Bool) -> Void) {
-        handOver(patience: patience, within: Handover.patienceFactor * patience, finished: finished)
+        handOver(patience: patience, within: Handover.timeoutFactor * patience, finished: finished)
     }
 
     /// Starts a handover that takes at most `limit` nanoseconds in total.

@@ -66,8 +66,8 @@ public struct FormedCluster: Hashable, Sendable {
     }
 
     /// The message for a refused node, with the likely causes. It is the same for every cause and names only the
-    /// caller, so that a stranger learns nothing. The actual reason goes to the log.
-    static func strangerSentence(to name: String) -> String {
+    /// caller, so that an unauthenticated caller learns nothing. The actual reason goes to the log.
+    static func refusalMessage(to name: String) -> String {
         "\(name) is not a member of cluster (whose id is told to members only): the address may be wrong; or the "
             + "node has to be "
             + "started with --join and added; or it comes with another data folder than the member that it was, "
@@ -79,7 +79,7 @@ public struct FormedCluster: Hashable, Sendable {
     /// reason.
     public func told(_ view: PeerView) -> String? {
         guard let refusal = refusal(of: view) else { return nil }
-        return hasRemoved(view.member) ? refusal : Self.strangerSentence(to: view.member.name)
+        return hasRemoved(view.member) ? refusal : Self.refusalMessage(to: view.member.name)
     }
 
     /// Returns the reason for refusing a node, for the log; nil if it is admitted.
@@ -177,7 +177,7 @@ public struct Formation: Sendable {
             return "it expects \(view.expected) nodes and the node there expects \(expected); name the same nodes in "
                 + "--peers everywhere"
         }
-        return FormedCluster.strangerSentence(to: view.member.name)
+        return FormedCluster.refusalMessage(to: view.member.name)
     }
 
     /// The formed cluster, or nil until then. It forms when all expected nodes report the same members, or when a node

@@ -72,11 +72,11 @@ extension ForwardedResult {
 
     /// The answers to a proposal that wants each. Those that don't fit into one message become "unknown".
     init(request: UInt64, answers: Result<[CommandAnswer], RequestError>) {
-        var room: Int = PeerCodecLimits.answerBytesMax
+        var capacity: Int = PeerCodecLimits.answerBytesMax
         self.init(request: request, result: answers.map { _ in 0 })
         each = try? answers.get().map { answer in
-            guard answer.bytes.count <= room else { return CommandAnswer(result: .failure(Self.tooLarge)) }
-            room -= answer.bytes.count
+            guard answer.bytes.count <= capacity else { return CommandAnswer(result: .failure(Self.tooLarge)) }
+            capacity -= answer.bytes.count
             return answer
         }
     }

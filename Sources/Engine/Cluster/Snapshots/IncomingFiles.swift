@@ -44,7 +44,7 @@ final class IncomingFiles: Sendable {
     private let manifest: SnapshotManifest
     private let settings: SnapshotSettings
     /// Bytes that the disk has for files that are still to come.
-    private let room: UInt64
+    private let capacity: UInt64
     /// Up to this many bytes are accepted even on a full disk. Such a snapshot belongs to a log whose records were
     /// removed, so installing it frees space.
     private static let smallBytes: UInt64 = 1 << 20
@@ -54,13 +54,13 @@ final class IncomingFiles: Sendable {
 
     init(
         folder: String, fileSystem: any FileSystem, manifest: SnapshotManifest, settings: SnapshotSettings,
-        room: UInt64 = .max
+        capacity: UInt64 = .max
     ) {
         self.folder = folder
         self.fileSystem = fileSystem
         self.manifest = manifest
         self.settings = settings
-        self.room = room
+        self.capacity = capacity
         let pool = ChunkPool()
         writers = (0..<SnapshotTask.independentMax).map { _ in ChunkWriter(pool) }
         state = Mutex(State(entries: manifest.files.map { _ in Entry(written: 0, checksum: 0) }))
@@ -93,7 +93,7 @@ final class IncomingFiles: Sendable {
             return sizes
         }
         let missing = manifest.byteCount - min(manifest.byteCount, sizes.reduce(0, +))
-        guard missing <= max(room, Self.smallBytes) else {
+        guard missing <= max(capacity, Self.smallBytes) else {
             throw SnapshotFailure("its disk has no room for \(missing >> 20) MiB that are missing")
         }
         return sizes

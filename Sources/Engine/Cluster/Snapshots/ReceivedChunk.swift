@@ -66,9 +66,9 @@ public final class ReceivedChunk: @unchecked Sendable {
         }
         self.init(head, from: pool)
         var position = ChunkHead.byteCount
-        _ = fill { room in
-            room.copyBytes(from: batch[position..<position + room.count])
-            position += room.count
+        _ = fill { capacity in
+            capacity.copyBytes(from: batch[position..<position + capacity.count])
+            position += capacity.count
             return true
         }
     }

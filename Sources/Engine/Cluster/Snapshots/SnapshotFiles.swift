@@ -40,11 +40,11 @@ enum SnapshotFiles {
         var checksum: UInt32 = 0
         let bytes = [UInt8](unsafeUninitializedCapacity: prefix.count + count) { buffer, initialized in
             _ = UnsafeMutableBufferPointer(rebasing: buffer[..<prefix.count]).initialize(fromContentsOf: prefix)
-            let room = UnsafeMutableRawBufferPointer(UnsafeMutableBufferPointer(rebasing: buffer[prefix.count...]))
+            let space = UnsafeMutableRawBufferPointer(UnsafeMutableBufferPointer(rebasing: buffer[prefix.count...]))
             var done = 0
             do throws(FileIOError) {
                 while done < count {
-                    let block = UnsafeMutableRawBufferPointer(rebasing: room[done..<min(done + blockBytes, count)])
+                    let block = UnsafeMutableRawBufferPointer(rebasing: space[done..<min(done + blockBytes, count)])
                     let got = try file.read(into: block, at: offset + UInt64(done))
                     checksum = strata_crc32c(checksum, block.baseAddress, got)
                     done += got

@@ -29,10 +29,10 @@ struct SnapshotReceiver {
 
     /// - Parameters:
     ///   - committed: this node's commit index.
-    ///   - room: bytes that the disk has for files.
+    ///   - capacity: bytes that the disk has for files.
     mutating func offered(
         _ manifest: SnapshotManifest, term: Term, transfer: UInt64, from peer: NodeID, committed: LogIndex,
-        room: UInt64, now: UInt64, into effects: inout SnapshotEffects
+        capacity: UInt64, now: UInt64, into effects: inout SnapshotEffects
     ) {
         if let incoming {
             if incoming.transfer == transfer, incoming.peer == peer {
@@ -55,7 +55,7 @@ struct SnapshotReceiver {
         }
         let files = IncomingFiles(
             folder: source.store.incomingFolder, fileSystem: source.store.fileSystem, manifest: manifest,
-            settings: source.settings, room: room)
+            settings: source.settings, capacity: capacity)
         incoming = IncomingSnapshot(
             peer: peer, transfer: transfer, term: term, manifest: manifest, files: files, lastHeard: now)
         leftoversSince = nil

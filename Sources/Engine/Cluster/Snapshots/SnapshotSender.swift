@@ -212,12 +212,12 @@ struct SnapshotSender {
         guard var transfer else { return }
         let settings = source.settings
         let elapsed = min(now - min(refilledAt, now), 1_000_000_000)
-        let room = UInt64(settings.windowBytes)
+        let capacity = UInt64(settings.windowBytes)
         // Use Double: a high rate times nanoseconds overflows 64 bits.
-        let earned = min(Double(settings.bytesPerSecond.value) * Double(elapsed) / 1e9, Double(room))
-        budget = min(budget + UInt64(earned), room)
+        let earned = min(Double(settings.bytesPerSecond.value) * Double(elapsed) / 1e9, Double(capacity))
+        budget = min(budget + UInt64(earned), capacity)
         refilledAt = now
-        while budget >= UInt64(min(settings.chunkBytes, settings.windowBytes)), transfer.bytesUnderWay < room,
+        while budget >= UInt64(min(settings.chunkBytes, settings.windowBytes)), transfer.bytesUnderWay < capacity,
             let range = transfer.nextChunk(bytesMax: settings.chunkBytes)
         {
             budget -= min(budget, UInt64(range.count))

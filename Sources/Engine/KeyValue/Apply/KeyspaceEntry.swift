@@ -88,7 +88,7 @@ struct KeyspaceEntry {
     /// Writes a record and its event under the next revision. History must be off.
     private mutating func putRecord(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, deadline: Int64?) {
         state.revision += 1
-        let header: RecordHeader = RecordHeader(modRevision: state.revision, deadline: deadline)
+        let header: ValueHeader = ValueHeader(modRevision: state.revision, deadline: deadline)
         rows.batch.putRecord(key: key, header: header, marker: state.marker, value: value)
         events.put(key: key, value: value, revision: state.revision, deadline: deadline)
     }
@@ -108,7 +108,7 @@ struct KeyspaceEntry {
     /// Performs a request, and returns its encoded answer.
     /// - Returns: nil if the entry has no room left for the request or its answer. No live key has changed then.
     mutating func perform(
-        _ request: KeyspaceRequest, countsNet: Bool, answerRoom: Int
+        _ request: KeyspaceRequest, countsNet: Bool, answerCapacity: Int
     ) throws(KeyspaceError) -> (revision: UInt64, bytes: [UInt8])? {
         let work: Work = rows.work
         let isCrowded: Bool = work.exceeds(limits.entry)
@@ -129,18 +129,18 @@ struct KeyspaceEntry {
         let revision: UInt64 = state.revision + (writer.isCleared ? 2 : writer.changes.isEmpty ? 0 : 1)
         let bytes: [UInt8] = KeyspaceAnswer(revision: revision, now: now, outcome: outcome).encoded
         // Only a transaction's answer can be large, and its changes are all in the writer.
-        guard bytes.count <= answerRoom else { return nil }
+        guard bytes.count <= answerCapacity else { return nil }
         commit()
         return (revision, bytes)
     }
 
-    /// Performs a conditional put as ``perform(_:countsNet:answerRoom:)`` would, but copies nothing.
+    /// Performs a conditional put as ``perform(_:countsNet:answerCapacity:)`` would, but copies nothing.
     /// - Returns: nil if it meets history, a lease, an expired key, a limit or a failure. Nothing has changed then.
     mutating func performInPlace(_ put: BorrowedPut) -> (revision: UInt64, bytes: [UInt8])? {
         let (end, overflow) = now.addingReportingOverflow(put.milliseconds ?? 0)
         guard !state.hasHistory, !overflow, !rows.work.exceeds(limits.entry) else { return nil }
         var cost = Work(rowsRead: 1, bytesWritten: CommandWriter.size(of: put.key) + put.value.count)
-        var old: RecordHeader?
+        var old: ValueHeader?
         var holds = put.condition.holds(for: nil)
         let isRead = rows.peek(put.key) { stored in
             guard let stored else { return }
@@ -187,14 +187,14 @@ struct KeyspaceEntry {
         return .done
     }
 
-    // MARK: upkeep
+    // MARK: maintenance
 
     /// Returns the entry's Unix time.
-    mutating func perform(_ upkeep: Upkeep) throws(KeyspaceError) -> UInt64 {
+    mutating func perform(_ maintenance: KeyMaintenance) throws(KeyspaceError) -> UInt64 {
         // Whoever proposed it sees that it is still needed, and proposes it again.
         guard !rows.work.exceeds(limits.entry + limits.entry) else { return UInt64(bitPattern: now) }
         begin()
-        switch upkeep {
+        switch maintenance {
         case .tick: break
         case .expire(let keys): try expire(keys)
         case .expireLease(let id, let renewal):
@@ -348,7 +348,7 @@ extension WriteBatch {
         // Both buffers are copied.
         row.withUnsafeBytes { row in
             record.value.withUnsafeBytes {
-                putRecord(key: row, header: RecordHeader(record), marker: marker, value: $0)
+                putRecord(key: row, header: ValueHeader(record), marker: marker, value: $0)
             }
         }
     }

@@ -113,11 +113,11 @@ package final class KeyspaceStatus: Sendable {
     /// The `due` rows that this node has written since it started.
     var deadlinesWritten: UInt64 { shared.withLock { $0.deadlinesWritten } }
 
-    /// The cluster time from which ``Upkeep/sweepHistory`` may have work; nil if none is in sight.
+    /// The cluster time from which ``Maintenance/sweepHistory`` may have work; nil if none is in sight.
     var nextSweep: UInt64? { shared.withLock { $0.nextSweep } }
 
     /// The commands that end the leases which are over at a cluster time, the oldest first.
-    func leaseUpkeep(at time: UInt64, limit: Int) -> [Upkeep] {
+    func leaseMaintenance(at time: UInt64, limit: Int) -> [KeyMaintenance] {
         var over: [LeaseRow] = []
         shared.withLock { shared in
             guard let next = shared.nextLeaseEnd, time >= next else { return }

@@ -113,9 +113,9 @@ package struct KeyspaceState: Hashable, Sendable {
     /// Splits a user's stored value into its header and the place where the user's bytes begin.
     ///
     /// With history, a record that was written without history counts as created by its last change.
-    func header(of stored: UnsafeRawBufferPointer) -> (header: RecordHeader, valueStart: Int) {
-        guard var found = RecordHeader.parse(stored, marker: marker) else {
-            return (RecordHeader(modRevision: base, createRevision: base, version: 1), 0)
+    func header(of stored: UnsafeRawBufferPointer) -> (header: ValueHeader, valueStart: Int) {
+        guard var found = ValueHeader.parse(stored, marker: marker) else {
+            return (ValueHeader(modRevision: base, createRevision: base, version: 1), 0)
         }
         if hasHistory, found.header.createRevision == 0 {
             found.header.createRevision = found.header.modRevision
@@ -126,7 +126,7 @@ package struct KeyspaceState: Hashable, Sendable {
 
     /// Decodes a user's stored value.
     package func record(key: [UInt8], stored: UnsafeRawBufferPointer, withValue: Bool = true) -> KeyRecord {
-        let (header, start): (RecordHeader, Int) = header(of: stored)
+        let (header, start): (ValueHeader, Int) = header(of: stored)
         return header.record(
             key: key, value: withValue ? [UInt8](UnsafeRawBufferPointer(rebasing: stored[start...])) : [])
     }

@@ -3,8 +3,8 @@
 import Base
 
 extension LiveKeys {
-    /// Answers a query with at most `room` bytes of records, unless the first record alone is larger.
-    mutating func page(_ query: RangeQuery, room: Int) throws(KeyspaceError) -> RangePage {
+    /// Answers a query with at most `capacity` bytes of records, unless the first record alone is larger.
+    mutating func page(_ query: RangeQuery, capacity: Int) throws(KeyspaceError) -> RangePage {
         let revision: UInt64? = try revision(of: query)
         switch query.range {
         case .key(let key):
@@ -14,7 +14,7 @@ extension LiveKeys {
         case .span(let from, let to):
             guard query.content != .count else { return RangePage(count: try count(from: from, to: to, at: revision)) }
             // The key in `next` needs room too.
-            var builder: PageBuilder = PageBuilder(query, room: room - KeyValueLimits.keyBytesMax - 64)
+            var builder: PageBuilder = PageBuilder(query, capacity: capacity - KeyValueLimits.keyBytesMax - 64)
             let next: [UInt8]?
             let isAscending: Bool = query.sortTarget == .key && !query.isDescending
             if isAscending {
@@ -99,7 +99,7 @@ extension LiveKeys {
             bytes += record.answerBytes
             guard bytes > trimBytes else { return true }
             records.sort(by: query.precedes)
-            var builder: PageBuilder = PageBuilder(query, room: KeyspaceLimits.answerBytesMax)
+            var builder: PageBuilder = PageBuilder(query, capacity: KeyspaceLimits.answerBytesMax)
             if let last = records.firstIndex(where: { !builder.add($0) }) { records.removeSubrange((last + 1)...) }
             bytes = records.reduce(0) { $0 + $1.answerBytes }
             trimBytes = max(trimBytes, 2 * bytes)
@@ -116,9 +116,9 @@ private struct PageBuilder {
     private var bytesLeft: Int
     private(set) var records: [KeyRecord] = []
 
-    init(_ query: RangeQuery, room: Int) {
+    init(_ query: RangeQuery, capacity: Int) {
         self.query = query
-        bytesLeft = query.content == .keys && query.limit == 0 ? room : min(room, KeyspaceLimits.pageBytesMax)
+        bytesLeft = query.content == .keys && query.limit == 0 ? capacity : min(capacity, KeyspaceLimits.pageBytesMax)
     }
 
     /// Returns false if the record belongs to the next page.

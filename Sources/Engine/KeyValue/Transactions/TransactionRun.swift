@@ -88,7 +88,7 @@ private struct TransactionRun<Keys: KeyspaceReader> {
     private mutating func perform(_ step: TransactionStep) throws(KeyspaceError) -> StepResult {
         switch step {
         case .range(let query):
-            let page = try keys.page(query, room: answerBytesLeft)
+            let page = try keys.page(query, capacity: answerBytesLeft)
             return query.part?.result(for: page.records.first?.value ?? []) ?? .range(page)
         case .put(let put):
             return try keys.put(put)

@@ -19,7 +19,7 @@ struct ByteColumn: ~Copyable {
 
     mutating func append(_ source: UnsafeRawBufferPointer) {
         guard source.count > 0, let from = source.baseAddress else { return }
-        ensureRoom(source.count)
+        ensureCapacity(source.count)
         (memory.baseAddress.unsafelyUnwrapped + count).copyMemory(from: from, byteCount: source.count)  // never empty
         count &+= source.count
     }
@@ -27,7 +27,7 @@ struct ByteColumn: ~Copyable {
     /// Adds a value in this machine's byte order, for ``value(_:as:)``.
     mutating func append<Value: FixedWidthInteger>(_ value: Value) {
         let size = MemoryLayout<Value>.size
-        ensureRoom(size)
+        ensureCapacity(size)
         (memory.baseAddress.unsafelyUnwrapped + count).storeBytes(of: value, as: Value.self)  // never empty
         count &+= size
     }
@@ -44,7 +44,7 @@ struct ByteColumn: ~Copyable {
     }
 
     @inline(__always)  // the one check of every append
-    private mutating func ensureRoom(_ added: Int) {
+    private mutating func ensureCapacity(_ added: Int) {
         if count &+ added > memory.count { grow(count + added) }
     }
 

@@ -18,7 +18,7 @@ enum Record {
 }
 
 /// A record's header.
-struct RecordHeader {
+struct HashRecordHeader {
     var checksum: UInt32
     /// Logical time: the low 32 bits of the sequence. No clock is read, so all replicas write the same value.
     var timestamp: UInt32
@@ -121,7 +121,7 @@ final class DataFile: Sendable {
         guard count == bytes else { throw corruption(at: slot.offset, "the file ends inside a record") }
         let record = UnsafeRawBufferPointer(buffer)
         try check(record, at: slot.offset)
-        let header = RecordHeader(record)
+        let header = HashRecordHeader(record)
         guard header?.keyBytes == slot.keyBytes, header?.valueBytes == slot.valueBytes else {
             throw corruption(at: slot.offset, "another record than the index names")
         }

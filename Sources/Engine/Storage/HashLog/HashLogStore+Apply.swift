@@ -37,7 +37,7 @@ extension HashLogStore {
     func write(
         _ batch: WriteBatch, firstSequence: UInt64, offsets: [UInt32]?, _ state: inout State
     ) throws(StorageError) {
-        try makeRoom(&state, firstSequence: firstSequence)
+        try makeSpace(&state, firstSequence: firstSequence)
         try batch.bytes.withRawBytes { (bytes) throws(StorageError) in
             let known = try resolve(bytes, state)
             try insert(bytes, known, firstSequence: firstSequence, offsets: offsets, &state)
@@ -50,7 +50,7 @@ extension HashLogStore {
     }
 
     /// Writes the buffer out if it is full. Starts a new active file if the old one is full.
-    private func makeRoom(_ state: inout State, firstSequence: UInt64) throws(StorageError) {
+    private func makeSpace(_ state: inout State, firstSequence: UInt64) throws(StorageError) {
         if state.buffer.count >= options.writeBufferBytes { try drain(&state) }
         if let file = state.files[state.active] {
             // The timestamp tells sequences apart over 2^32 operations; half of that leaves room for any batch.

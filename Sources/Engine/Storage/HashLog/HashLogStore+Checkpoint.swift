@@ -97,7 +97,7 @@ extension HashLogStore {
 
     /// Ignores errors, because a hint only speeds up the next open.
     private func writeHint(_ file: FileState) {
-        guard hasRoom(toRewrite: file.bytes, in: directory, fileSystem) else { return }
+        guard hasCapacity(toRewrite: file.bytes, in: directory, fileSystem) else { return }
         let path = path(.hint(file.data.number))
         do throws(StorageError) {
             try HintFile.write(path, for: file.data, dataBytes: file.bytes, store: store, fileSystem: fileSystem)

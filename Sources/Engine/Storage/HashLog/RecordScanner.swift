@@ -21,14 +21,14 @@ struct RecordScanner {
     /// Gives the next record to `body`: where it is, its header and all of its bytes.
     /// - Returns: false at the end.
     mutating func next(
-        _ body: (_ offset: UInt32, _ header: RecordHeader, _ record: UnsafeRawBufferPointer) throws(StorageError) ->
+        _ body: (_ offset: UInt32, _ header: HashRecordHeader, _ record: UnsafeRawBufferPointer) throws(StorageError) ->
             Void
     ) throws(StorageError) -> Bool {
         guard position < end else { return false }
         let offset = UInt32(position)
         guard try fill(Record.headerBytes) else { throw data.corruption(at: offset, "the file ends inside a record") }
         let start = Int(position - windowStart)
-        let header = window.withUnsafeBytes { RecordHeader(UnsafeRawBufferPointer(rebasing: $0[start...])) }
+        let header = window.withUnsafeBytes { HashRecordHeader(UnsafeRawBufferPointer(rebasing: $0[start...])) }
         guard let header else { throw data.corruption(at: offset, "a record's lengths are impossible") }
         let bytes = header.recordBytes
         guard try fill(bytes) else { throw data.corruption(at: offset, "the file ends inside a record") }
@@ -60,7 +60,7 @@ struct RecordScanner {
     }
 }
 
-extension RecordHeader {
+extension HashRecordHeader {
     /// The key of this header's record.
     func key(_ record: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: record[Record.headerBytes..<Record.headerBytes + Int(keyBytes)])

@@ -18,7 +18,7 @@ extension LSMStore {
                 throw .staleEntry(index: position.index, applied: writer.applied.index)
             }
             let needed = MemTable.bytesNeeded(for: batch)
-            if writer.active.list.freeBytes < needed { try seal(&writer, roomFor: needed) }
+            if writer.active.list.freeBytes < needed { try seal(&writer, capacityFor: needed) }
             let first = writer.sequence + 1
             guard UInt64(batch.count) <= SkipList.sequenceMax - writer.sequence else {
                 throw .exhausted("2^56 operations were applied, which is the limit: copy the data into a new store")
@@ -40,7 +40,7 @@ extension LSMStore {
     private func reserve(_ batch: BorrowedBatch, bytes: Int, _ writer: inout Writer) throws(StorageError) {
         if writer.active.reserve(batch) { return }
         // A new memtable has all its window numbers (see `EntryHeap`), and the flush of the old one frees memory.
-        try seal(&writer, roomFor: bytes)
+        try seal(&writer, capacityFor: bytes)
         guard writer.active.reserve(batch) else {
             throw StorageError(MemoryError(bytes: bytes, allocator: pages.kind))
         }
@@ -87,7 +87,7 @@ extension LSMStore {
     }
 
     /// Starts a new memtable and leaves the old one, when it holds anything, to maintenance.
-    func seal(_ writer: inout Writer, roomFor needed: Int) throws(StorageError) {
+    func seal(_ writer: inout Writer, capacityFor needed: Int) throws(StorageError) {
         let capacity = max(options.memtableBytes, needed + SkipList.overheadBytes)
         let fresh = try MemTable(
             capacity: capacity, source: pages, seed: options.seed &+ writer.memtables &* 0x9e37_79b9_7f4a_7c15,

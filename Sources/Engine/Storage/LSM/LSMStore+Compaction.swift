@@ -54,7 +54,7 @@ extension LSMStore {
     private func dueCompaction(_ version: Version, defersLevel0: Bool) -> CompactionPlan? {
         let plan = CompactionPlan.next(version, options: options)
         guard defersLevel0, let plan, plan.level == 0, !plan.isMove(in: version, options: options),
-            hasRoom(toRewrite: plan.inputBytes * UInt64(Self.deferralFactor), in: directory, fileSystem)
+            hasCapacity(toRewrite: plan.inputBytes * UInt64(Self.deferralFactor), in: directory, fileSystem)
         else { return plan }
         return CompactionPlan.next(version, options: options, level0Factor: Self.deferralFactor)
     }
@@ -65,7 +65,7 @@ extension LSMStore {
         let due = dueCompaction(version, defersLevel0: defersLevel0)
         let plan = due ?? planForDeletes(version, &compaction)
         let fits = plan.map {
-            $0.isMove(in: version, options: options) || hasRoom(toRewrite: $0.inputBytes, in: directory, fileSystem)
+            $0.isMove(in: version, options: options) || hasCapacity(toRewrite: $0.inputBytes, in: directory, fileSystem)
         }
         compactionLacksSpace.store(due != nil && fits == false, ordering: .relaxed)
         if let plan, fits == true {

@@ -41,7 +41,7 @@ extension LSMStore {
             deleted &+= version.estimatedEntries(in: ranges, upTo: .max)
             deleted &+= table.entries(in: ranges, atMost: needed)
         }
-        guard deleted >= needed, hasRoom(toRewrite: bytes, in: directory, fileSystem) else { return false }
+        guard deleted >= needed, hasCapacity(toRewrite: bytes, in: directory, fileSystem) else { return false }
         return sealEarly(table)
     }
 
@@ -50,7 +50,7 @@ extension LSMStore {
         writer.withLock { (writer) -> Bool in
             guard writer.active === table, !table.list.isEmpty else { return false }
             do throws(StorageError) {
-                try seal(&writer, roomFor: 0)
+                try seal(&writer, capacityFor: 0)
                 return true
             } catch {
                 // There is no memory for a new memtable. The next period tries again.

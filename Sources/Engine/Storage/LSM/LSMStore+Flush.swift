@@ -10,7 +10,7 @@ extension LSMStore {
         try whileFlushing { () throws(StorageError) in
             let reached = try writer.withLock { (writer) throws(StorageError) -> SealedMemTable in
                 if let failure = writer.failure { throw failure }
-                if !writer.active.list.isEmpty { try seal(&writer, roomFor: 0) }
+                if !writer.active.list.isEmpty { try seal(&writer, capacityFor: 0) }
                 return SealedMemTable(
                     table: writer.active, applied: writer.applied, lastSequence: writer.sequence)
             }

@@ -18,7 +18,8 @@ struct WorkloadFile {
         var word: String { key == WorkloadFile.workloadKey ? value : "--\(key)=\(value)" }
     }
 
-    /// None names an address, a path, a program or a server's flag: a file from a stranger must be safe to run.
+    /// None names an address, a path, a program or a server's flag: a file from an unauthenticated caller must be safe
+    /// to run.
     static let keys: [String] = [
         workloadKey, "name", "protocol", "clients", "connections", "rate", "duration", "warmup", "seed", "threshold",
         "mix", "distribution", "keys", "value-size", "ttl", "scan-length", "topics", "partitions", "replicas",

@@ -21,7 +21,7 @@ extension EtcdChannel {
     /// Makes one call while no other is open, and waits for its answer.
     func ask<Answer: Message>(_ path: String, _ request: some Message) throws -> Answer {
         try call(path, request.serializedBytes(), on: 0, tag: 0)
-        let deadline: UInt64 = now() + EtcdLoad.patienceNanoseconds
+        let deadline: UInt64 = now() + EtcdLoad.timeoutNanoseconds
         var bytes: [UInt8]?
         while now() < deadline {
             try exchange(until: deadline) { bytes = Array(try $1.message()) }
@@ -124,7 +124,7 @@ final class EtcdConnections: EtcdChannel {
         for slot in addresses.indices {
             try call("/etcdserverpb.KV/Range", request.serializedBytes(), on: slot, tag: 0)
         }
-        let deadline: UInt64 = now() + EtcdLoad.patienceNanoseconds
+        let deadline: UInt64 = now() + EtcdLoad.timeoutNanoseconds
         while let slot: Int = calls.firstIndex(where: { !$0.isEmpty }) {
             guard now() < deadline else { throw LoadGenError.cluster("\(addresses[slot]): \(EtcdLoad.silence)") }
             try exchange(until: deadline) { _, _ in }

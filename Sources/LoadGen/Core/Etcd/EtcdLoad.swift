@@ -8,7 +8,7 @@ import SwiftProtobuf
 
 package final class EtcdLoad {
     /// How long the servers may leave all calls and events unanswered.
-    static let patienceNanoseconds: UInt64 = 10_000_000_000
+    static let timeoutNanoseconds: UInt64 = 10_000_000_000
     static let silence: LoadGenError = .cluster("no answer within 10 s")
     private static let tickNanoseconds: UInt64 = 10_000_000
     private static let keysPerDelete: Int = 1000
@@ -52,7 +52,7 @@ package final class EtcdLoad {
                     "/etcdserverpb.Watch/Watch", new.requests(of: stream), on: shape.callConnections + stream,
                     tag: firstStream + stream)
             }
-            let deadline: UInt64 = channel.now() + Self.patienceNanoseconds
+            let deadline: UInt64 = channel.now() + Self.timeoutNanoseconds
             while new.unconfirmed > 0 {
                 try Interruption.check()
                 guard channel.now() < deadline else { throw Self.silence }
@@ -68,7 +68,7 @@ package final class EtcdLoad {
     package func readBack(live: LiveCounters? = nil) throws(LoadGenError) {
         calls.follow(with: nil)
         channel = try Self.attempt { try connect(shape.callConnections) }
-        let deadline: UInt64 = channel.now() + Self.patienceNanoseconds
+        let deadline: UInt64 = channel.now() + Self.timeoutNanoseconds
         // Members that have just started may refuse at first.
         while let error: String = try run(EtcdPhase(.list, .operations(shape.kinds)), live: live).firstError {
             guard channel.now() < deadline else { throw .cluster("the keys could not be read back: \(error)") }
@@ -103,7 +103,7 @@ package final class EtcdLoad {
             (plan.warmupSeconds, plan.windowSeconds) = (warmup, seconds)
         }
         plan.besidePerSecond = phase.listsPerSecond
-        plan.silenceSeconds = Double(Self.patienceNanoseconds) / 1e9
+        plan.silenceSeconds = Double(Self.timeoutNanoseconds) / 1e9
         let wire = EtcdWire(channel, connections: shape.callConnections, clients: firstStream)
         let result = try LoadLoop.run(plan, &calls, over: wire, live: live ?? LiveCounters(), atEdge: atEdge)
         calls.auditWatchers()

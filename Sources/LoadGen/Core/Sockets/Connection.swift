@@ -170,7 +170,7 @@ final class Connection {
     /// Reads once. False when the peer closed or the connection is broken.
     func receive() -> Bool {
         if let tls { return tls.receive(append) }
-        makeRoom()
+        makeSpace()
         while true {
             let count = recv(descriptor, incoming.baseAddress! + incomingEnd, incoming.count - incomingEnd, 0)
             if count > 0 {
@@ -201,7 +201,7 @@ final class Connection {
         guard incomingEnd - incomingStart + bytes.count <= Self.incomingBytesMax else { return false }
         var rest = bytes[...]
         while !rest.isEmpty {
-            makeRoom()
+            makeSpace()
             let part = UnsafeRawBufferPointer(rebasing: rest.prefix(incoming.count - incomingEnd))
             UnsafeMutableRawBufferPointer(rebasing: incoming[incomingEnd...]).copyMemory(from: part)
             incomingEnd += part.count
@@ -210,7 +210,7 @@ final class Connection {
         return true
     }
 
-    private func makeRoom() {
+    private func makeSpace() {
         if incomingEnd < incoming.count { return }
         let unread = incomingEnd - incomingStart
         if incomingStart > 0 {

@@ -7,7 +7,7 @@ import NIOPosix
 final class MetricsListener: Sendable {
     private let channel: any Channel
 
-    private static let patience = TimeAmount.seconds(5)
+    private static let timeout = TimeAmount.seconds(5)
 
     /// Starts listening. Blocks the main thread until the socket is bound.
     /// - Parameter text: returns the body of `/metrics`, in Prometheus' text format 0.0.4.
@@ -17,7 +17,7 @@ final class MetricsListener: Sendable {
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let pipeline = channel.pipeline.syncOperations
-                    try pipeline.addHandler(IdleStateHandler(allTimeout: Self.patience))
+                    try pipeline.addHandler(IdleStateHandler(allTimeout: Self.timeout))
                     try pipeline.configureHTTPServerPipeline(withErrorHandling: true)
                     try pipeline.addHandler(MetricsHandler(text: text))
                 }

@@ -26,10 +26,10 @@ extension Suite {
             Check(
                 "soak_retention", passed: !outcome.starts.isEmpty && outcome.starts.allSatisfy { $0 > 0 },
                 detail: "the partitions begin at offsets \(outcome.starts)"))
-        let room = Double(soak.roomBytes) * Double(soak.partitions)
+        let capacity = Double(soak.spaceBytes) * Double(soak.partitions)
         check("memory", outcome, in: "MiB", of: 1024 * 1024, amount: Self.memoryBytesMax) { Double($0.memoryBytes) }
         check("open_files", outcome, in: "files", of: 1, amount: Self.openFilesMax) { Double($0.openFiles) }
-        check("disk", outcome, in: "MiB", of: 1024 * 1024, amount: room / 4) { Double($0.diskBytes) }
+        check("disk", outcome, in: "MiB", of: 1024 * 1024, amount: capacity / 4) { Double($0.diskBytes) }
         for check in report.checks.suffix(5) {
             progress.say("\(check.check): \(check.detail) (\(check.passed ? "as it should be" : "FAILED"))")
         }

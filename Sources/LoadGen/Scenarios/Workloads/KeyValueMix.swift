@@ -114,10 +114,10 @@ struct MixedClients: LoopWorkload, Sendable {
 
     /// - Parameters:
     ///   - keys: the initial keys.
-    ///   - room: the number of keys after `keys` that are reserved for inserts.
-    init(codec: KeyValueCodec, keys: Range<UInt32>, room: UInt32, clients: Range<Int>, seed: UInt64) {
+    ///   - capacity: the number of keys after `keys` that are reserved for inserts.
+    init(codec: KeyValueCodec, keys: Range<UInt32>, capacity: UInt32, clients: Range<Int>, seed: UInt64) {
         self.codec = codec
-        ledger = KeyValueLedger(keys: keys.lowerBound..<keys.upperBound + room)
+        ledger = KeyValueLedger(keys: keys.lowerBound..<keys.upperBound + capacity)
         loadedEnd = keys.upperBound
         nextKey = keys.lowerBound
         random = SeededRandom(seed: seed, stream: UInt64(clients.lowerBound))

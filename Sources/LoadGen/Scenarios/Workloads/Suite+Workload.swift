@@ -204,12 +204,12 @@ extension Suite {
     }
 
     /// New keys that each thread may write.
-    static func insertRoom(_ workload: WorkloadPlan, seconds: Double, threads: Int) -> UInt32 {
+    static func insertCapacity(_ workload: WorkloadPlan, seconds: Double, threads: Int) -> UInt32 {
         guard workload.mix.insert > 0 else { return 0 }
         let perSecond = (workload.rate ?? operationsPerSecondMax) * Double(workload.mix.insert) / 100
         let due = perSecond * seconds / Double(threads)
-        let roomMax = Double(KeyValueCodec.firstOfferedKey - workload.keys) / Double(threads)
-        return UInt32(min(due * (1 + spareKeys.share) + spareKeys.count, roomMax))
+        let capacityMax = Double(KeyValueCodec.firstOfferedKey - workload.keys) / Double(threads)
+        return UInt32(min(due * (1 + spareKeys.share) + spareKeys.count, capacityMax))
     }
 
     /// Writes the initial keys if the mix reads. Their number is rounded down to a multiple of the number of threads.
@@ -222,14 +222,14 @@ extension Suite {
         (loading.warmupSeconds, loading.windowSeconds) = (0, Self.preparationSecondsMax)
         loading.silenceSeconds = 2 * loading.giveUpSeconds
         let shares = loading.shares
-        let room = Self.insertRoom(workload, seconds: seconds, threads: shares.count)
+        let capacity = Self.insertCapacity(workload, seconds: seconds, threads: shares.count)
         let keys = workload.keys / UInt32(shares.count)
-        try footprint?.cover { $0.written = (keys + room) * UInt32(shares.count) }
-        if self.target.foreign != nil { foreignData = .keys(count: (keys + room) * UInt32(shares.count)) }
+        try footprint?.cover { $0.written = (keys + capacity) * UInt32(shares.count) }
+        if self.target.foreign != nil { foreignData = .keys(count: (keys + capacity) * UInt32(shares.count)) }
         var clients = shares.enumerated().map { index, clients in
-            let first = (keys + room) * UInt32(index)
+            let first = (keys + capacity) * UInt32(index)
             var mixed = MixedClients(
-                codec: codec, keys: first..<first + keys, room: room, clients: clients, seed: plan.seed)
+                codec: codec, keys: first..<first + keys, capacity: capacity, clients: clients, seed: plan.seed)
             (mixed.expirySeconds, mixed.scanLength) = (workload.expirySeconds, workload.scanLength)
             return mixed
         }

@@ -12,7 +12,7 @@ import UserInput
 
 final class ClusterCopy {
     /// How long the copy of a group is retried after all nodes have failed once.
-    private static let patience = Duration.seconds(30)
+    private static let timeout = Duration.seconds(30)
     /// The least number of times that each node is asked. Retention or a move can end a long copy more than once.
     private static let roundsMin = 5
     private static let pause = Duration.milliseconds(250)
@@ -63,7 +63,7 @@ final class ClusterCopy {
             let failures = try await askEachNode(for: part)
             if failures.isEmpty { return }
             rounds += 1
-            let end = deadline ?? .now + Self.patience
+            let end = deadline ?? .now + Self.timeout
             deadline = end
             guard failures.contains(where: { $0.code == .unavailable }), rounds < Self.roundsMin || .now < end else {
                 let reasons = failures.map(\.description).joined(separator: "; ")

@@ -9,7 +9,7 @@ import StrataClient
 struct NetworkChecks {
     /// The largest acceptable clock skew. Record timestamps, retention and sessions depend on the clocks.
     static let clockSecondsMax = 1.0
-    private static let patience = Duration.seconds(2)
+    private static let timeout = Duration.seconds(2)
 
     let configuration: ServerConfiguration
     /// TLS and credentials for the calls to peers.
@@ -73,7 +73,7 @@ struct NetworkChecks {
         let before = Date()
         let details: NodeDetails
         do {
-            details = try await client.describeNode(at: "\(peer)", within: Self.patience)
+            details = try await client.describeNode(at: "\(peer)", within: Self.timeout)
         } catch let error as ClientError where error.isRefusal {
             let remedy = CommandError(error, endpoints: ["\(peer)"]).description
             return DoctorFinding(check: check, found: "can't be asked", verdict: .poor, remedy: remedy)

@@ -38,7 +38,7 @@ struct KeyOptions: ParsableArguments {
         let request: HTTPCall.Request = HTTPCall.Request(
             method: method, path: path, query: query.joined(separator: "&"), headers: headers,
             body: body.map { ByteBuffer(bytes: $0) }, isRead: isRead)
-        let deadline: ContinuousClock.Instant = .now + BrokerOptions.patience
+        let deadline: ContinuousClock.Instant = .now + BrokerOptions.timeout
         while true {
             let call: HTTPCall = try await HTTPCall.toAny(of: node.endpoint, security: node.security)
             let (status, content): (HTTPResponseStatus, [UInt8]) = try await call.send(request) { response in

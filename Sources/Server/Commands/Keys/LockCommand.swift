@@ -45,11 +45,11 @@ package struct LockCommand: AsyncParsableCommand {
     package func run() async throws {
         let timeToLive: Duration = try Self.duration(ttl, of: "--ttl")
         guard timeToLive >= .seconds(1) else { throw CommandError.usage("--ttl must be at least 1s") }
-        let patience: Duration? = try wait.map { try Self.duration($0, of: "--wait") }
+        let timeout: Duration? = try wait.map { try Self.duration($0, of: "--wait") }
         let child: GuardedProcess = GuardedProcess(command)
         let signals: UnixSignalsSequence = await UnixSignalsSequence(trapping: GuardedProcess.signalsToPassOn)
         let work: Task<Int32, any Error> = Task {
-            try await broker.withClient { try await hold(with: $0, timeToLive, patience, child) }
+            try await broker.withClient { try await hold(with: $0, timeToLive, timeout, child) }
         }
         let relay: Task<Int32?, Never> = Task {
             for await signal in signals where !child.passOn(signal.rawValue) {
@@ -67,10 +67,10 @@ package struct LockCommand: AsyncParsableCommand {
 
     /// Returns the exit status.
     private func hold(
-        with client: StrataClient, _ timeToLive: Duration, _ patience: Duration?, _ child: GuardedProcess
+        with client: StrataClient, _ timeToLive: Duration, _ timeout: Duration?, _ child: GuardedProcess
     ) async throws -> Int32 {
         do {
-            return try await client.withLock(name, timeToLive: timeToLive, waitingAtMost: patience) { lock in
+            return try await client.withLock(name, timeToLive: timeToLive, waitingAtMost: timeout) { lock in
                 let variables: [String: String] = [
                     "LOCK_TOKEN": "\(lock.fencingToken)", "LOCK_KEY": String(decoding: lock.key, as: UTF8.self),
                 ]

@@ -76,7 +76,7 @@ package struct WatchCommand: AsyncParsableCommand {
     private func follow(_ first: HTTPCall.Request, to output: OutputBuffer) async throws {
         var request: HTTPCall.Request = first
         var progress: Progress = Progress(eventsLeft: maxEvents ?? .max)
-        var deadline: ContinuousClock.Instant = .now + BrokerOptions.patience
+        var deadline: ContinuousClock.Instant = .now + BrokerOptions.timeout
         while progress.eventsLeft > 0, !Task.isCancelled {
             let call: HTTPCall = try await HTTPCall.toAny(of: options.node.endpoint, security: options.node.security)
             if let id: String = progress.eventID { request.headers = ["Last-Event-ID": id] }

@@ -24,15 +24,15 @@ package struct CommandError: Error, Hashable, Sendable, CustomStringConvertible 
     /// One sentence, without a full stop.
     package var description: String
 
-    package static func usage(_ sentence: String) -> CommandError {
-        CommandError(kind: .usage, description: sentence)
+    package static func usage(_ message: String) -> CommandError {
+        CommandError(kind: .usage, description: message)
     }
 
-    package static func torn(_ sentence: String) -> CommandError {
-        CommandError(kind: .torn, description: sentence)
+    package static func torn(_ message: String) -> CommandError {
+        CommandError(kind: .torn, description: message)
     }
 
-    package static func failed(_ sentence: String) -> CommandError {
-        CommandError(kind: .failed, description: sentence)
+    package static func failed(_ message: String) -> CommandError {
+        CommandError(kind: .failed, description: message)
     }
 }

@@ -1,20 +1,22 @@
-// The bounds of accepted connections. A stranger is a connection that has not proved anything yet: its TLS handshake is
-// not done, or the node is secured and has seen no good credentials on it. Strangers have bounds of their own, because
-// they must never use up the room of clients and peers.
+// The bounds of accepted connections. An unauthenticated connection is a connection that has not proved anything yet:
+// its TLS handshake is not done, or the node is secured and has seen no good credentials on it. Unauthenticated
+// connections have bounds of their own, because they must never use up the room of clients and peers.
 package import NIOCore
 
 /// Limits of all listeners of a node together.
 package struct ConnectionLimits: Hashable, Sendable {
-    /// How long a connection may be a stranger.
-    package static let strangerTimeMax = TimeAmount.seconds(10)
-    /// After so many bytes of a stranger, with its handshake, the node stops reading. A whole TLS record fits.
-    package static let strangerBytesMax = 32 * 1024
+    /// How long a connection may be an unauthenticated connection.
+    package static let unauthenticatedTimeMax = TimeAmount.seconds(10)
+    /// After so many bytes of an unauthenticated connection, with its handshake, the node stops reading. A whole TLS
+    /// record fits.
+    package static let unauthenticatedBytesMax = 32 * 1024
     /// The largest head of an HTTP request.
     package static let httpHeadBytesMax = 256 * 1024
-    /// Strangers on the HTTP port that may send the largest head instead, at one time: credentials may come last.
+    /// Unauthenticated connections on the HTTP port that may send the largest head instead, at one time: credentials
+    /// may come last.
     package static let longHeadsMax = 32
-    /// Open HTTP/2 streams of all strangers of a secured node.
-    package static let strangerStreamsMax = 4096
+    /// Open HTTP/2 streams of all unauthenticated connections of a secured node.
+    package static let unauthenticatedStreamsMax = 4096
     /// Bytes that have arrived of unfinished gRPC messages, from all clients of a secured node.
     package static let unfinishedBytesMax = 256 * 1024 * 1024
     /// On a node with certificates, a client whose write buffer is full must read ``readerBytesMin`` per period.
@@ -27,26 +29,26 @@ package struct ConnectionLimits: Hashable, Sendable {
     package var connectionsMax: Int
     /// The same from one IP address.
     package var clientConnectionsMax: Int
-    /// Strangers that have sent nothing, and so have no TLS state.
-    package var silentStrangersMax: Int
-    package var speakingStrangersMax: Int
+    /// Unauthenticated connections that have sent nothing, and so have no TLS state.
+    package var silentUnauthenticatedMax: Int
+    package var speakingUnauthenticatedMax: Int
 
     package init(
-        connectionsMax: Int = 30_000, clientConnectionsMax: Int = 0, silentStrangersMax: Int = 2048,
-        speakingStrangersMax: Int = 1024
+        connectionsMax: Int = 30_000, clientConnectionsMax: Int = 0, silentUnauthenticatedMax: Int = 2048,
+        speakingUnauthenticatedMax: Int = 1024
     ) {
         self.connectionsMax = connectionsMax
         self.clientConnectionsMax = clientConnectionsMax
-        self.silentStrangersMax = silentStrangersMax
-        self.speakingStrangersMax = speakingStrangersMax
+        self.silentUnauthenticatedMax = silentUnauthenticatedMax
+        self.speakingUnauthenticatedMax = speakingUnauthenticatedMax
     }
 
-    /// These limits, with a quarter of the process's descriptors at most for strangers.
+    /// These limits, with a quarter of the process's descriptors at most for unauthenticated connections.
     package func within(descriptors: UInt64) -> ConnectionLimits {
         var limits = self
         let share = max(1, Int(clamping: descriptors / 8))
-        limits.silentStrangersMax = min(silentStrangersMax, share)
-        limits.speakingStrangersMax = min(speakingStrangersMax, share)
+        limits.silentUnauthenticatedMax = min(silentUnauthenticatedMax, share)
+        limits.speakingUnauthenticatedMax = min(speakingUnauthenticatedMax, share)
         return limits
     }
 }
@@ -64,9 +66,10 @@ extension ConnectionLimits {
 package enum ConnectionDrop: String, CaseIterable, Sendable {
     /// There are too many connections, in all or from its address.
     case limit
-    /// It was a stranger, and a newer connection needed its place; or it held most of a ``SharedBudget``.
+    /// It was an unauthenticated connection, and a newer connection needed its place; or it held most of a
+    /// ``SharedBudget``.
     case evicted
-    /// It was a stranger for too long.
+    /// It was an unauthenticated connection for too long.
     case deadline
     /// It spoke plain text where TLS is required.
     case plaintext

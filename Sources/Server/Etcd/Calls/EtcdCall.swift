@@ -27,7 +27,7 @@ final class EtcdCall {
     let headers: EtcdHeaders
     let begun: UInt64 = MonotonicClock.now()
     private(set) var stage: Stage = .opening
-    private(set) var caller: Caller = .stranger
+    private(set) var caller: Caller = .unauthenticated
     let trace: InstrumentationContext?
     private(set) var receivedBytes: Int = 0
     private(set) var isInputOver: Bool = false

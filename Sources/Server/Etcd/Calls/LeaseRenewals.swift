@@ -19,7 +19,7 @@ final class LeaseRenewals: KeyClient {
 
     private let call: EtcdCallID
     private let caller: Caller
-    private let requests: KeyRequests
+    private let requests: KeyDispatcher
     private let metrics: OperationMetrics
     /// Nil once the call has ended.
     private var outlet: Outlet?
@@ -28,12 +28,12 @@ final class LeaseRenewals: KeyClient {
     /// Oldest first. The first has the tag `answered`.
     private var open: CircularBuffer<(lease: Int64, response: [UInt8]?)> = CircularBuffer(initialCapacity: 1)
     private var answered: UInt64 = 0
-    private var lacksRoom: Bool = false
+    private var isBackedUp: Bool = false
     private var isInputOver: Bool = false
 
     /// - Parameter requiresLeader: the stream ends without a leader even if no renewal waits.
     init(
-        _ call: EtcdCallID, requiresLeader: Bool, caller: Caller, requests: KeyRequests, metrics: OperationMetrics,
+        _ call: EtcdCallID, requiresLeader: Bool, caller: Caller, requests: KeyDispatcher, metrics: OperationMetrics,
         outlet: Outlet
     ) {
         self.call = call
@@ -50,11 +50,11 @@ final class LeaseRenewals: KeyClient {
         }
     }
 
-    var wantsMessage: Bool { !lacksRoom && open.count < EtcdLimits.openRenewalsMax }
+    var wantsMessage: Bool { !isBackedUp && open.count < EtcdLimits.openRenewalsMax }
 
     func receive(_ message: [UInt8]) throws(RPCError) {
         let lease: Int64 = try EtcdMethod.numbers(in: RequestFields(message)).first
-        let request: KeyRequest = KeyRequest(
+        let request: KeyTicket = KeyTicket(
             from: self, tag: answered + UInt64(open.count), caller: caller, operation: metrics,
             receivedBytes: message.count)
         open.append((lease, nil))
@@ -71,7 +71,7 @@ final class LeaseRenewals: KeyClient {
 
     func close() { outlet.take()?.leaderless.remove(self) }
 
-    func room(for tag: UInt64) -> AnswerRoom { outlet == nil ? .gone : .free }
+    func capacity(for tag: UInt64) -> AnswerCapacity { outlet == nil ? .gone : .free }
 
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         guard let outlet else { return 0 }
@@ -102,7 +102,7 @@ final class LeaseRenewals: KeyClient {
             outlet.transport.send(response, [], on: call)
         }
         if isInputOver, open.isEmpty { return outlet.finish(nil) }
-        lacksRoom = outlet.transport.room(forCall: call) == .full
+        isBackedUp = outlet.transport.capacity(forCall: call) == .full
         if wantsMessage, !wanted { outlet.transport.resumeInput(of: call) }
     }
 }

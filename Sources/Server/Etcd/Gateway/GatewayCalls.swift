@@ -83,8 +83,8 @@ package final class GatewayCalls {
         let path: Substring = Self.path(of: request.path ?? "")
         if Self.probes.contains(path) { return answerProbe(path, request) }
         guard let prefix: String = Self.prefixes.first(where: { path.hasPrefix($0) }) else {
-            let sentence: String = "this port has only etcd's /v3/, /version and probes; use the node's --http port"
-            return refuse(RPCError(code: .notFound, message: sentence), as: .misdirectedRequest)
+            let reason: String = "this port has only etcd's /v3/, /version and probes; use the node's --http port"
+            return refuse(RPCError(code: .notFound, message: reason), as: .misdirectedRequest)
         }
         guard let route: GatewayRoute = GatewayRoute.named(path.dropFirst(prefix.count)) else {
             return refuse(RPCError(code: .unimplemented, message: "Strata does not serve this call of etcd's API"))
@@ -110,11 +110,11 @@ package final class GatewayCalls {
     }
 
     /// Answers a request that the connection does not let through.
-    package func deny(_ sentence: String) { refuse(RPCError(code: .permissionDenied, message: sentence)) }
+    package func deny(_ reason: String) { refuse(RPCError(code: .permissionDenied, message: reason)) }
 
     /// Answers a request with a header field that the gateway can't obey.
-    package func reject(_ sentence: String, as status: HTTPResponse.Status) {
-        refuse(RPCError(code: .invalidArgument, message: sentence), as: status)
+    package func reject(_ reason: String, as status: HTTPResponse.Status) {
+        refuse(RPCError(code: .invalidArgument, message: reason), as: status)
     }
 
     private static func headers(of fields: HTTPFields) -> EtcdHeaders {
@@ -261,7 +261,7 @@ package final class GatewayCalls {
 }
 
 extension GatewayCalls: EtcdTransport {
-    package func room(forCall call: EtcdCallID) -> AnswerRoom {
+    package func capacity(forCall call: EtcdCallID) -> AnswerCapacity {
         guard call == id, self.call != nil, let connection else { return .gone }
         return connection.isFull ? .full : .free
     }
@@ -269,8 +269,8 @@ extension GatewayCalls: EtcdTransport {
     package func send(_ head: [UInt8], _ body: [UInt8], on call: EtcdCallID) {
         guard call == id, let route: GatewayRoute = self.call?.route else { return }
         guard route.method != .range || head.count + body.count <= Self.rangeBytesMax else {
-            let sentence: String = "the answer is longer than \(Self.rangeBytesMax) bytes; read the range with a limit"
-            return abandon(call, RPCError(code: .resourceExhausted, message: sentence))
+            let reason: String = "the answer is longer than \(Self.rangeBytesMax) bytes; read the range with a limit"
+            return abandon(call, RPCError(code: .resourceExhausted, message: reason))
         }
         guard let json: [UInt8] = try? route.json(of: head + body) else {
             return abandon(call, RPCError(code: .internalError, message: "the answer has no form in JSON; use gRPC"))

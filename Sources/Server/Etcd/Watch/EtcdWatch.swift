@@ -71,7 +71,7 @@ final class WatchOpening {
     }
 
     private func open(
-        _ consistency: ReadConsistency, _ caller: Caller, _ keys: KeyRequests, _ done: @escaping () -> Void
+        _ consistency: ReadConsistency, _ caller: Caller, _ keys: KeyDispatcher, _ done: @escaping () -> Void
     ) {
         keys.watch(creation.query, consistency: consistency, caller: caller, progressEvery: nil) { [self] opened in
             if consistency != .stale, caller.user == nil, case .failure(let error) = opened,

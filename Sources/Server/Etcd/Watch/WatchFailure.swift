@@ -20,7 +20,7 @@ enum WatchFailure {
             switch refusal.reason {
             case .denied: self = .refused(reason: reason)
             case .unauthenticated: self = .signedOut(reason: reason)
-            case .limited, .unavailable: self = .endsStream(RPCError(code: .unavailable, message: refusal.sentence))
+            case .limited, .unavailable: self = .endsStream(RPCError(code: .unavailable, message: refusal.message))
             }
             return
         }

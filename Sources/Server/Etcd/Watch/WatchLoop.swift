@@ -15,7 +15,7 @@ final class WatchLoop {
     }
 
     let loop: any EventLoop
-    let keys: KeyRequests
+    let keys: KeyDispatcher
     /// The streams of lease renewals use it too.
     let leaderless: LeaderlessClock
     /// The encoded events that wait for room. Those that several watches share count once.
@@ -33,7 +33,7 @@ final class WatchLoop {
     private var encodedBytes: Int = 0
     private var isEndDue: Bool = false
 
-    init(on loop: any EventLoop, keys: KeyRequests, heldBytesMax: Int, node: @escaping @Sendable () -> WatchedNode) {
+    init(on loop: any EventLoop, keys: KeyDispatcher, heldBytesMax: Int, node: @escaping @Sendable () -> WatchedNode) {
         self.loop = loop
         self.keys = keys
         self.heldBytesMax = heldBytesMax

@@ -30,7 +30,7 @@ final class WatchOutbox {
     }
 
     /// Whether a message would leave at once.
-    func isFree() -> Bool { waiting.isEmpty && hasRoom() }
+    func isFree() -> Bool { waiting.isEmpty && hasCapacity() }
 
     func send(_ response: WatchResponse) { send(response, [], of: nil) }
 
@@ -44,7 +44,7 @@ final class WatchOutbox {
 
     /// Sends what waits, as far as there is room.
     func drain() {
-        while !waiting.isEmpty, hasRoom() {
+        while !waiting.isEmpty, hasCapacity() {
             let message: Message = waiting.removeFirst()
             if let events: EncodedEvents = message.events { shared.release(events) }
             transmit(message.head, message.body)
@@ -75,8 +75,8 @@ final class WatchOutbox {
         }
     }
 
-    private func hasRoom() -> Bool {
-        isBlocked = transport?.room(forCall: call) != .free
+    private func hasCapacity() -> Bool {
+        isBlocked = transport?.capacity(forCall: call) != .free
         if !isBlocked { stalledSeconds = 0 }
         return !isBlocked
     }

@@ -1,4 +1,5 @@
-// The fields of a request as values of the types that it must have. It allocates only for the bytes that it is asked for.
+// The fields of a request as values of the types that it must have. It allocates only for the bytes that it is asked
+// for.
 import Base
 package import GRPCCore
 

@@ -1,5 +1,5 @@
 // Why a request was refused before it reached a service. A refused request has changed nothing. The sentence must never
-// tell a stranger whether a user, a topic or a key exists.
+// tell an unauthenticated caller whether a user, a topic or a key exists.
 
 /// A request that its caller may not make, or may not make now.
 package struct AccessRefusal: Error, Hashable, Sendable {
@@ -9,11 +9,11 @@ package struct AccessRefusal: Error, Hashable, Sendable {
     }
 
     package let reason: Reason
-    package let sentence: String
+    package let message: String
 
-    package init(_ reason: Reason, _ sentence: String) {
+    package init(_ reason: Reason, _ message: String) {
         self.reason = reason
-        self.sentence = sentence
+        self.message = message
     }
 
     package static let noCredentials = AccessRefusal(

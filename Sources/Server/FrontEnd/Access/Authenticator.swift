@@ -60,9 +60,10 @@ package final class Authenticator: Sendable {
 
     package var mode: AuthMode { settings.mode }
 
-    /// The caller who has shown nothing: a stranger if authentication is required, and else unrestricted.
+    /// The caller who has shown nothing: an unauthenticated caller if authentication is required, and else
+    /// unrestricted.
     package func anonymous(from origin: RequestOrigin) -> Caller {
-        Caller(mode == .require ? .stranger : .anyone, origin, self)
+        Caller(mode == .require ? .unauthenticated : .anyone, origin, self)
     }
 
     /// Identifies a caller without credentials, by the connection's certificate if it has one.
@@ -148,8 +149,8 @@ package final class Authenticator: Sendable {
         return caller
     }
 
-    /// Lifts the limits of a stranger if the connection's certificate names a user, before any request. A gRPC client
-    /// connects to every node ahead of its calls, and connects again whenever it is closed.
+    /// Lifts the limits of an unauthenticated caller if the connection's certificate names a user, before any request.
+    /// A gRPC client connects to every node ahead of its calls, and connects again whenever it is closed.
     package func admitByCertificate(_ connection: AcceptedConnection) {
         guard mode != .off, case .user(let name)? = connection.certificate, table()?.user(named: name) != nil,
             limits.admit(connection, of: name)
@@ -160,8 +161,8 @@ package final class Authenticator: Sendable {
     private func admit(_ user: User, by proof: Caller.Proof, _ origin: RequestOrigin) throws(AccessRefusal) -> Caller {
         if let connection = origin.connection {
             guard limits.admit(connection, of: user.name) else {
-                let sentence = "--limit-user-connections is reached; nothing was stored; close a connection first"
-                throw refuse(AccessRefusal(.limited, sentence), origin, user: user.name)
+                let message = "--limit-user-connections is reached; nothing was stored; close a connection first"
+                throw refuse(AccessRefusal(.limited, message), origin, user: user.name)
             }
             connection.markAuthenticated()
         }

@@ -13,9 +13,9 @@ extension Caller {
     /// Why the caller may not use a session; nil if it may. Another user's session looks like one that is over.
     func failure(usingSession client: UInt64?) -> RequestError? {
         guard let client, sessionOwner?.mayUse(client: client) == false else { return nil }
-        let sentence = "session \(client) is unknown or over, this attempt wrote nothing; open a new one"
-        _ = refuse(AccessRefusal(.denied, sentence), "write", "session:\(client)")
-        return .invalid(.sessionExpired, sentence)
+        let message = "session \(client) is unknown or over, this attempt wrote nothing; open a new one"
+        _ = refuse(AccessRefusal(.denied, message), "write", "session:\(client)")
+        return .invalid(.sessionExpired, message)
     }
 
     /// Throws unless the caller may do this, and returns the operation as the store may get it. It has no default, so

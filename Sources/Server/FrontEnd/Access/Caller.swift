@@ -18,7 +18,7 @@ package final class Caller: Sendable {
     /// The kinds of callers.
     package enum Identity: Sendable {
         /// Has no permissions, and may use public routes only.
-        case stranger
+        case unauthenticated
         /// May do everything, because the node does not require authentication.
         case anyone
         /// Another member of the cluster. It has no permissions, but may call `DescribeNode`.
@@ -29,7 +29,7 @@ package final class Caller: Sendable {
     /// Stands for a caller of a node whose authenticator is not active.
     package static let unchecked = Caller(.anyone, RequestOrigin(listener: .grpc), .off)
     /// Stands for a caller who has not been identified.
-    package static let stranger = Caller(.stranger, RequestOrigin(listener: .http), .off)
+    package static let unauthenticated = Caller(.unauthenticated, RequestOrigin(listener: .http), .off)
 
     package let identity: Identity
     package let origin: RequestOrigin
@@ -61,7 +61,7 @@ package final class Caller: Sendable {
     /// As ``grants``, for answers that must fail rather than look empty.
     package func currentGrants() throws(AccessRefusal) -> Grants {
         switch identity {
-        case .stranger: throw .noCredentials
+        case .unauthenticated: throw .noCredentials
         case .anyone: return .all
         case .node: return .nothing
         case .user(let name, let id, let proof):
@@ -109,8 +109,8 @@ package final class Caller: Sendable {
     package func requireAnyAction(on resource: Resource) throws(AccessRefusal) {
         try requireAuthenticated()
         guard !grants.allowsAnyAction(on: resource) else { return }
-        let sentence = "\(title) has no permission for \(resource.auditName); ask an administrator for one"
-        throw refuse(AccessRefusal(.denied, sentence), "describe", resource.auditName)
+        let message = "\(title) has no permission for \(resource.auditName); ask an administrator for one"
+        throw refuse(AccessRefusal(.denied, message), "describe", resource.auditName)
     }
 
     /// Throws unless the caller has the role `admin`.
@@ -137,10 +137,10 @@ package final class Caller: Sendable {
             throw refuse(error, "authenticate", resource())
         }
         if isAllowed(grants) { return }
-        let sentence =
+        let message =
             "\(title) lacks the permission \(action.name):\(resource().excerpt); "
             + "ask an administrator for it"
-        throw refuse(AccessRefusal(.denied, sentence), action.name, resource())
+        throw refuse(AccessRefusal(.denied, message), action.name, resource())
     }
 
     // MARK: Rates
@@ -157,13 +157,13 @@ package final class Caller: Sendable {
 
     /// Counts a request unless a rate is reached. For a protocol that delays such a request instead of refusing it.
     /// - Parameter bytes: nil if no rate of bytes applies.
-    package func admitIfRoom(bytes: Int?, isUrgent: Bool) -> Bool {
+    package func admitIfWithinRates(bytes: Int?, isUrgent: Bool) -> Bool {
         authenticator.limits.admit(requests: 1, bytes: bytes, host: origin.host, user: user, isUrgent: isUrgent) == nil
     }
 
     /// How long the caller must pause until the rates have room; 0 if they have.
     package func pauseNanoseconds(withBytes: Bool = true) -> UInt64 {
-        authenticator.limits.timeUntilRoom(host: origin.host, user: user, withBytes: withBytes)
+        authenticator.limits.timeUntilWithinRates(host: origin.host, user: user, withBytes: withBytes)
     }
 
     /// The lowest rate of bytes that applies to the caller; `Int.max` without one.
@@ -174,7 +174,7 @@ package final class Caller: Sendable {
     /// Counts more bytes of an admitted request, or those of its answer. Later requests pay for them.
     package func count(bytes: Int) {
         guard authenticator.limits.countsBytes else { return }
-        if case .stranger = identity { return }
+        if case .unauthenticated = identity { return }
         authenticator.limits.count(bytes: bytes, host: origin.host, user: user)
     }
 

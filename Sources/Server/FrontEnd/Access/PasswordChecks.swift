@@ -32,7 +32,8 @@ final class PasswordChecks: Sendable {
         var verified: Set<Digest> = []
         /// The pairs of address and name that may skip the throttle; at most `cachedMax`.
         var clients: Set<String> = []
-        /// Throttled attempts of `clients` only, so that strangers can't fill the table and its shared bucket.
+        /// Throttled attempts of `clients` only, so that unauthenticated callers can't fill the table and its shared
+        /// bucket.
         var misses = RateTable(perSecond: failuresPerSecond, burstSeconds: burstSeconds)
         /// Bounded by the hasher's queue: a check that finds it full ends at once.
         var running: [Digest: Task<Verdict, Never>] = [:]

@@ -9,7 +9,8 @@ import Synchronization
 
 /// Hashes and verifies passwords.
 package final class PasswordHasher: Sendable {
-    /// Checks that may wait for the thread. New passwords have twice the room, so strangers can't crowd them out.
+    /// Checks that may wait for the thread. New passwords have twice the room, so unauthenticated callers can't crowd
+    /// them out.
     static let waitingMax = 32
     /// Bytes of a password.
     package static let passwordBytesMax = 1024

@@ -32,7 +32,7 @@ package struct RateTable {
     func isFull(_ name: String, now: UInt64) -> Bool { level(of: name, now: now) >= burstNanoseconds }
 
     /// Nanoseconds until the bucket is no longer full.
-    func timeUntilRoom(_ name: String, now: UInt64) -> UInt64 {
+    func timeUntilWithinRates(_ name: String, now: UInt64) -> UInt64 {
         max(level(of: name, now: now) + 1, burstNanoseconds) - burstNanoseconds
     }
 

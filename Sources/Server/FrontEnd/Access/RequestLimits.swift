@@ -22,9 +22,11 @@ package final class RequestLimits: Sendable {
             return withBytes && bytes.isFull(name, now: now) ? "bytes" : nil
         }
 
-        func timeUntilRoom(_ name: String?, withBytes: Bool, now: UInt64) -> UInt64 {
+        func timeUntilWithinRates(_ name: String?, withBytes: Bool, now: UInt64) -> UInt64 {
             guard let name else { return 0 }
-            return max(requests.timeUntilRoom(name, now: now), withBytes ? bytes.timeUntilRoom(name, now: now) : 0)
+            return max(
+                requests.timeUntilWithinRates(name, now: now),
+                withBytes ? bytes.timeUntilWithinRates(name, now: now) : 0)
         }
 
         mutating func add(requests count: Int, bytes byteCount: Int, to name: String?, now: UInt64) {
@@ -91,14 +93,14 @@ package final class RequestLimits: Sendable {
     }
 
     /// Nanoseconds until every bucket of this client has room.
-    func timeUntilRoom(host: String, user: String?, withBytes: Bool = true) -> UInt64 {
+    func timeUntilWithinRates(host: String, user: String?, withBytes: Bool = true) -> UInt64 {
         guard hasRates else { return 0 }
         let now: UInt64 = now()
         return state.withLock {
             max(
-                $0.client.timeUntilRoom(host, withBytes: withBytes, now: now),
-                $0.user.timeUntilRoom(user, withBytes: withBytes, now: now),
-                $0.node.timeUntilRoom("", withBytes: withBytes, now: now))
+                $0.client.timeUntilWithinRates(host, withBytes: withBytes, now: now),
+                $0.user.timeUntilWithinRates(user, withBytes: withBytes, now: now),
+                $0.node.timeUntilWithinRates("", withBytes: withBytes, now: now))
         }
     }
 

@@ -109,11 +109,11 @@ package final class AuditLog: Service {
             events.append((note, false))
         }
         guard !events.isEmpty else { return }
-        let room = file.bytesMax / 2 - file.byteCount
+        let capacity = file.bytesMax / 2 - file.byteCount
         var (kept, spilled) = (Batch(), Batch())
         for (event, isChange) in events {
             let line = event.line
-            if isChange || kept.bytes.count + line.count <= room {
+            if isChange || kept.bytes.count + line.count <= capacity {
                 kept.add(line, isChange: isChange)
             } else {
                 spilled.add(line, isChange: false)

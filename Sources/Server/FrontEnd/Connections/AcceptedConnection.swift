@@ -79,7 +79,7 @@ package final class AcceptedConnection: Sendable {
     /// Whom the client's verified certificate names; nil without one.
     package var certificate: CertificateIdentity? { handshake.withLock { $0.certificate } }
 
-    /// Lifts the limits of a stranger. Calls after the first cost one load.
+    /// Lifts the limits of an unauthenticated connection. Calls after the first cost one load.
     package func markAuthenticated() {
         guard awaitsAuthentication.load(ordering: .relaxed), awaitsAuthentication.exchange(false, ordering: .relaxed)
         else { return }

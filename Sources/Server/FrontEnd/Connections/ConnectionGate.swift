@@ -14,11 +14,11 @@ package import Telemetry
 package final class ConnectionGate: Sendable {
     /// Nil without TLS.
     package let certificates: NodeCertificates?
-    /// Whether a connection is a stranger until it is marked as authenticated.
+    /// Whether a connection is an unauthenticated connection until it is marked as authenticated.
     package let isSecured: Bool
     package let output: OutputBudget = OutputBudget()
 
-    private let strangerStreams = SharedBudget(totalMax: ConnectionLimits.strangerStreamsMax)
+    private let unauthenticatedStreams = SharedBudget(totalMax: ConnectionLimits.unauthenticatedStreamsMax)
     private let unfinishedBytes = SharedBudget(totalMax: ConnectionLimits.unfinishedBytesMax)
     private let newest = Atomic<UInt64>(0)
     /// Requests read it. It has its own lock, so that they never wait for the table during a flood.
@@ -62,15 +62,15 @@ package final class ConnectionGate: Sendable {
         return connection
     }
 
-    /// Counts a new HTTP/2 stream if it is a stranger's.
+    /// Counts a new HTTP/2 stream if it is an unauthenticated connection's.
     /// - Returns: whether it was counted; then call ``endStream(on:)`` when it closes.
     package func beginStream(on connection: AcceptedConnection) -> Bool {
         guard connection.isUnauthenticated else { return false }
-        strangerStreams.acquire(1, for: connection)?.evictSoon()
+        unauthenticatedStreams.acquire(1, for: connection)?.evictSoon()
         return true
     }
 
-    package func endStream(on connection: AcceptedConnection) { strangerStreams.release(1, of: connection) }
+    package func endStream(on connection: AcceptedConnection) { unauthenticatedStreams.release(1, of: connection) }
 
     /// Whether the stricter bounds on a client's messages apply: on a secured node, and not for a node certificate.
     package func limitsMessages(of connection: AcceptedConnection) -> Bool {
@@ -100,7 +100,7 @@ package final class ConnectionGate: Sendable {
 
     package func write(to text: inout PrometheusText) {
         text.family("strata_connections_strangers", .gauge, "Connections that still owe a handshake or credentials.")
-        text.sample("strata_connections_strangers", [], Double(table.withLock { $0.strangerCount }))
+        text.sample("strata_connections_strangers", [], Double(table.withLock { $0.unauthenticatedCount }))
         text.family("strata_connections_dropped_total", .counter, "Connections that the node has ended, by reason.")
         for reason in ConnectionDrop.allCases {
             text.sample("strata_connections_dropped_total", [("reason", reason.rawValue)], Double(dropped(for: reason)))
@@ -124,15 +124,15 @@ extension ConnectionGate {
         return isAdmitted
     }
 
-    func addStranger(_ connection: AcceptedConnection, hasSpoken: Bool) {
-        table.withLock { $0.addStranger(connection, hasSpoken: hasSpoken) }?.evict()
+    func addUnauthenticated(_ connection: AcceptedConnection, hasSpoken: Bool) {
+        table.withLock { $0.addUnauthenticated(connection, hasSpoken: hasSpoken) }?.evict()
     }
 
     func allowLongHead(_ connection: AcceptedConnection) -> Bool { table.withLock { $0.allowLongHead(connection) } }
 
     package func trust(_ connection: AcceptedConnection) {
         table.withLock { $0.trust(connection) }
-        strangerStreams.release(.max, of: connection)
+        unauthenticatedStreams.release(.max, of: connection)
     }
 
     func recordRefusedCertificate(of connection: AcceptedConnection) {

@@ -1,12 +1,13 @@
-// Counts connections against their limits, and chooses which stranger makes room: the oldest one of the address that
-// has most of them. A flood from one machine so displaces only itself. It must never choose a connection that is no
-// stranger. It touches no socket: the caller ends the connections that it returns.
+// Counts connections against their limits, and chooses which unauthenticated connection makes room: the oldest one of
+// the address that has most of them. A flood from one machine so displaces only itself. It must never choose a
+// connection that is no unauthenticated connection. It touches no socket: the caller ends the connections that it
+// returns.
 import ServerConfig
 
 /// The counts of a ``ConnectionGate``.
 struct ConnectionTable {
-    /// Strangers by address, oldest first.
-    private struct Strangers {
+    /// Unauthenticated connections by address, oldest first.
+    private struct Unauthenticated {
         private(set) var byHost: [String: [AcceptedConnection]] = [:]
         private(set) var count = 0
 
@@ -22,45 +23,47 @@ struct ConnectionTable {
             count -= 1
         }
 
-        /// - Complexity: linear in the number of strangers, which is bounded.
+        /// - Complexity: linear in the number of unauthenticated connections, which is bounded.
         func victim(where isEligible: (AcceptedConnection) -> Bool = { _ in true }) -> AcceptedConnection? {
             var worst: (count: Int, connection: AcceptedConnection)?
-            for strangers in byHost.values {
-                guard let oldest = strangers.first(where: isEligible) else { continue }
-                if let worst, (strangers.count, worst.connection.id) < (worst.count, oldest.id) { continue }
-                worst = (strangers.count, oldest)
+            for unauthenticated in byHost.values {
+                guard let oldest = unauthenticated.first(where: isEligible) else { continue }
+                if let worst, (unauthenticated.count, worst.connection.id) < (worst.count, oldest.id) { continue }
+                worst = (unauthenticated.count, oldest)
             }
             return worst?.connection
         }
     }
 
     private let limits: ConnectionLimits
-    private var silent = Strangers()
-    private var speaking = Strangers()
+    private var silent = Unauthenticated()
+    private var speaking = Unauthenticated()
     private var admitted: Set<UInt64> = []
     private var admittedByHost: [String: Int] = [:]
     private var longHeads: Set<UInt64> = []
 
     init(limits: ConnectionLimits) { self.limits = limits }
 
-    var strangerCount: Int { silent.count + speaking.count }
+    var unauthenticatedCount: Int { silent.count + speaking.count }
 
-    /// Adds a stranger, or notes that a silent one has spoken. Returns the one that has to go for it.
-    mutating func addStranger(_ connection: AcceptedConnection, hasSpoken: Bool) -> AcceptedConnection? {
+    /// Adds an unauthenticated connection, or notes that a silent one has spoken. Returns the one that has to go for
+    /// it.
+    mutating func addUnauthenticated(_ connection: AcceptedConnection, hasSpoken: Bool) -> AcceptedConnection? {
         var victim: AcceptedConnection?
         if hasSpoken {
             silent.remove(connection)
-            if speaking.count >= limits.speakingStrangersMax { victim = speaking.victim() }
+            if speaking.count >= limits.speakingUnauthenticatedMax { victim = speaking.victim() }
             speaking.add(connection)
         } else {
-            if silent.count >= limits.silentStrangersMax { victim = silent.victim() }
+            if silent.count >= limits.silentUnauthenticatedMax { victim = silent.victim() }
             silent.add(connection)
         }
         if let victim { remove(victim) }
         return victim
     }
 
-    /// Counts a client's connection, once. At a limit it gets the place of a stranger, if one holds a place.
+    /// Counts a client's connection, once. At a limit it gets the place of an unauthenticated connection, if one holds
+    /// a place.
     mutating func admit(_ connection: AcceptedConnection) -> (isAdmitted: Bool, victim: AcceptedConnection?) {
         if admitted.contains(connection.id) { return (true, nil) }
         let host = connection.host
@@ -76,12 +79,12 @@ struct ConnectionTable {
         return (true, victim)
     }
 
-    /// Whether a stranger may send a long HTTP head.
+    /// Whether an unauthenticated connection may send a long HTTP head.
     mutating func allowLongHead(_ connection: AcceptedConnection) -> Bool {
         longHeads.count < ConnectionLimits.longHeadsMax && longHeads.insert(connection.id).inserted
     }
 
-    /// Notes that a connection is no stranger any more.
+    /// Notes that a connection is no unauthenticated connection any more.
     mutating func trust(_ connection: AcceptedConnection) {
         silent.remove(connection)
         speaking.remove(connection)

@@ -1,6 +1,6 @@
 // The handler next to the socket of a node with certificates. It tells TLS from plain text by the first bytes, holds a
-// stranger to its deadline and its bytes, and ends a client that does not read. It must never make TLS state for a
-// connection that has sent nothing, and never pass plain text where TLS is required.
+// unauthenticated connection to its deadline and its bytes, and ends a client that does not read. It must never make
+// TLS state for a connection that has sent nothing, and never pass plain text where TLS is required.
 import NIOCore
 import NIOSSL
 import ServerConfig
@@ -25,9 +25,9 @@ final class SocketGuard: ChannelDuplexHandler {
 
     private var hasSpoken = false
     private var isDropped = false
-    /// Set while the connection is a stranger.
+    /// Set while the connection is an unauthenticated connection.
     private var deadline: Scheduled<Void>?
-    private var strangerBytesLeft = ConnectionLimits.strangerBytesMax
+    private var unauthenticatedBytesLeft = ConnectionLimits.unauthenticatedBytesMax
     private var isReadWanted = false
     private var writtenBytes = 0
     private var readerCheck: Scheduled<Void>?
@@ -44,7 +44,7 @@ final class SocketGuard: ChannelDuplexHandler {
 
     func handlerAdded(context: ChannelHandlerContext) {
         // Where plain text is allowed, a client may stay silent as long as on a node without TLS.
-        if certificates.mode == .require { treatAsStranger(context) }
+        if certificates.mode == .require { treatAsUnauthenticated(context) }
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
@@ -73,7 +73,7 @@ final class SocketGuard: ChannelDuplexHandler {
         if context.channel.isActive { context.close(promise: nil) }
     }
 
-    // MARK: Strangers
+    // MARK: Unauthenticated connections
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if !hasSpoken, !isDropped {
@@ -86,33 +86,33 @@ final class SocketGuard: ChannelDuplexHandler {
         context.fireChannelRead(data)
         guard deadline != nil else { return }
         if barrier.isOpen, !gate.isSecured { return trust(context) }
-        strangerBytesLeft -= unwrapInboundIn(data).readableBytes
-        guard strangerBytesLeft <= 0 else { return }
+        unauthenticatedBytesLeft -= unwrapInboundIn(data).readableBytes
+        guard unauthenticatedBytesLeft <= 0 else { return }
         if !barrier.isOpen {
             drop(.handshake, context)
         } else if connection.listener == .http, gate.allowLongHead(connection) {
-            strangerBytesLeft += ConnectionLimits.httpHeadBytesMax
+            unauthenticatedBytesLeft += ConnectionLimits.httpHeadBytesMax
         }
     }
 
     func read(context: ChannelHandlerContext) {
-        if deadline != nil, strangerBytesLeft <= 0 { isReadWanted = true } else { context.read() }
+        if deadline != nil, unauthenticatedBytesLeft <= 0 { isReadWanted = true } else { context.read() }
     }
 
     private func begin(isTLS: Bool, _ context: ChannelHandlerContext) {
         hasSpoken = true
         guard isTLS else { return certificates.mode == .require ? drop(.plaintext, context) : barrier.open() }
-        treatAsStranger(context)
+        treatAsUnauthenticated(context)
         let tls = NIOSSLServerHandler(context: certificates.current.serverContext(for: connection.listener))
         do { try context.pipeline.syncOperations.addHandler(tls, position: .after(self)) } catch {
             drop(.handshake, context)
         }
     }
 
-    private func treatAsStranger(_ context: ChannelHandlerContext) {
-        gate.addStranger(connection, hasSpoken: hasSpoken)
+    private func treatAsUnauthenticated(_ context: ChannelHandlerContext) {
+        gate.addUnauthenticated(connection, hasSpoken: hasSpoken)
         guard deadline == nil else { return }
-        deadline = context.eventLoop.assumeIsolated().scheduleTask(in: ConnectionLimits.strangerTimeMax) {
+        deadline = context.eventLoop.assumeIsolated().scheduleTask(in: ConnectionLimits.unauthenticatedTimeMax) {
             self.drop(.deadline, context)
         }
     }

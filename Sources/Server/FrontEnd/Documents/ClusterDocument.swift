@@ -97,14 +97,14 @@ package struct ClusterDocument: Codable, Sendable {
 
 extension ClusterDocument {
     /// Names the members whose disks are nearly full; nil if there are none.
-    package var roomSentence: String? {
+    package var spaceMessage: String? {
         let names = members.filter { $0.lacksRoom == true }.map(\.name)
         return names.isEmpty
             ? nil : "the disk of \(names.joined(separator: ", ")) is nearly full: no records and keys are taken there"
     }
 
     /// Explains why the cluster's feature level is below the highest that a member supports; nil if it isn't.
-    package var levelSentence: String? {
+    package var levelMessage: String? {
         let highest = members.compactMap(\.featureLevel).max() ?? 0
         guard let featureLevel, featureLevel < highest else { return nil }
         let missing = members.filter { $0.featureLevel ?? 0 < highest }.map(\.name)

@@ -22,7 +22,7 @@ final class ConfirmedReads {
     private let open: OpenRequests
     private let users: UsersWait
     /// By client. They have no deadline: like the requests in its socket, they wait as long as the connection lives.
-    private var withoutRoom: [ObjectIdentifier: [(read: OpenRequest, key: [UInt8])]] = [:]
+    private var withoutCapacity: [ObjectIdentifier: [(read: OpenRequest, key: [UInt8])]] = [:]
     private var forDisk = CircularBuffer<RequestBatch>()
     private var diskTasks = 0
     /// By client, so that the long ranges of one do not make the others queue here. Each batch is one read.
@@ -46,7 +46,8 @@ final class ConfirmedReads {
     /// - Parameter key: empty for a request about keys with revisions.
     func serve(_ read: OpenRequest, key: UnsafeRawBufferPointer) {
         if let request: KeyspaceRequest = read.keyspace?.request { return serve(read, request) }
-        guard findsRoom(read, key: key), !store.withValueInMemory(of: key, { release($0, to: read, key: key) }) else {
+        guard findsCapacity(read, key: key), !store.withValueInMemory(of: key, { release($0, to: read, key: key) })
+        else {
             return
         }
         // A batch whose reads have all expired is no longer watched.
@@ -58,7 +59,7 @@ final class ConfirmedReads {
     }
 
     func resume(_ client: any KeyClient) {
-        guard let reads = withoutRoom.removeValue(forKey: ObjectIdentifier(client)) else { return }
+        guard let reads = withoutCapacity.removeValue(forKey: ObjectIdentifier(client)) else { return }
         open.setAside(-reads.count)
         let now = MonotonicClock.now()
         for (var read, key) in reads {
@@ -73,11 +74,11 @@ final class ConfirmedReads {
     }
 
     /// If there is no room, the read waits or ends.
-    private func findsRoom(_ read: OpenRequest, key: UnsafeRawBufferPointer) -> Bool {
-        switch read.request.client.room(for: read.request.tag) {
+    private func findsCapacity(_ read: OpenRequest, key: UnsafeRawBufferPointer) -> Bool {
+        switch read.request.client.capacity(for: read.request.tag) {
         case .free: return true
         case .full:
-            withoutRoom[ObjectIdentifier(read.request.client), default: []].append((read, Array(key)))
+            withoutCapacity[ObjectIdentifier(read.request.client), default: []].append((read, Array(key)))
             open.setAside(1)
         case .gone: open.abandon(read)
         }
@@ -93,7 +94,7 @@ final class ConfirmedReads {
             let share = (forDisk.count + Self.diskTasksMax - 1) / Self.diskTasksMax
             for _ in 0..<min(share, Self.diskTaskKeysMax / Self.diskBatchKeysMax) {
                 forDisk.popFirst()?.drain { _, read, key in
-                    guard findsRoom(read, key: key) else { return }
+                    guard findsCapacity(read, key: key) else { return }
                     batch.append(read, key: key)
                     keys.append(Array(key))
                 }
@@ -122,7 +123,7 @@ final class ConfirmedReads {
     // MARK: Transactions and ranges
 
     private func serve(_ read: OpenRequest, _ request: KeyspaceRequest) {
-        guard findsRoom(read, key: .noKey) else { return }
+        guard findsCapacity(read, key: .noKey) else { return }
         if let answer: KeyspaceAnswer = store.answerInMemory(request) { return release(answer, to: read, request) }
         let client: any KeyClient = read.request.client
         let batch: RequestBatch = open.beginBatch()
@@ -168,7 +169,7 @@ final class ConfirmedReads {
         }
         if !read.isCheckedAgain || caller.isConfirmed { return answerIfAllowed() }
         let bytes: Int = request.byteCount + answer.encoded.count
-        guard users.hasRoom(for: UsersWait.bytesMax / 2 + bytes) else {
+        guard users.hasCapacity(for: UsersWait.bytesMax / 2 + bytes) else {
             return users.enqueue(read, bytes: request.byteCount) { [self] in serve(read, request) }
         }
         users.enqueue(read, bytes: bytes, proceed: answerIfAllowed)
@@ -181,7 +182,7 @@ final class ConfirmedReads {
         if read.request.caller.isConfirmed { return answerIfAllowed(read, value, key: key) }
         let bytes = key.count + (value?.count ?? 0)
         // Values take at most half of the queue. Beyond that, the key is read again afterwards.
-        guard users.hasRoom(for: UsersWait.bytesMax / 2 + bytes) else {
+        guard users.hasCapacity(for: UsersWait.bytesMax / 2 + bytes) else {
             return users.enqueue(read, bytes: key.count) { [self] in serve(read, key: key) }
         }
         let copy = value.map { Array($0) }

@@ -129,7 +129,7 @@ package final class KeyWatch: Sendable {
     }
 }
 
-extension KeyRequests {
+extension KeyDispatcher {
     /// The newest revision that this node has applied; 0 before it has started.
     package var appliedRevision: UInt64 { (try? findStore().get())?.watches?.revision ?? 0 }
 

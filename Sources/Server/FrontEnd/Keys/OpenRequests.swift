@@ -15,7 +15,7 @@ struct OpenRequest {
         /// The engine's time: for a write, until it is committed and applied, here or at the leader.
         let part: RecordedSpan?
 
-        init?(_ request: KeyRequest, isWrite: Bool) {
+        init?(_ request: KeyTicket, isWrite: Bool) {
             whole = request.operation?.startSpan(below: request.sender.trace)
             let parent = request.operation == nil ? request.sender.trace : whole?.context
             part = parent?.startPart(isWrite ? "commit" : "read")
@@ -30,7 +30,7 @@ struct OpenRequest {
         init(_ request: KeyspaceRequest) { self.request = request }
     }
 
-    let request: KeyRequest
+    let request: KeyTicket
     let isWrite: Bool
     let spans: Spans?
     /// On the monotonic clock.
@@ -109,7 +109,7 @@ final class OpenRequests {
     init(on loop: any EventLoop) { self.loop = loop }
 
     /// Nil if there are too many requests; the request is answered then.
-    func begin(_ request: KeyRequest, isWrite: Bool) -> OpenRequest? {
+    func begin(_ request: KeyTicket, isWrite: Bool) -> OpenRequest? {
         let spans = TraceFile.isInUse ? OpenRequest.Spans(request, isWrite: isWrite) : nil
         let open = OpenRequest(
             request: request, isWrite: isWrite, spans: spans, deadline: request.begun + request.sender.timeout)
@@ -131,7 +131,7 @@ final class OpenRequests {
                 error, id: request.operation?.nameFailure(outcome, why: "\(error)", given: request.sender.id))
         case .refused(let refusal, _):
             outcome = refusal.reason == .unavailable ? .unavailable : .rejected
-            let id = request.operation?.nameFailure(outcome, why: refusal.sentence, given: request.sender.id)
+            let id = request.operation?.nameFailure(outcome, why: refusal.message, given: request.sender.id)
             answer = .refused(refusal, id: id)
         }
         if open.isWrite, let change: KeyspaceRequest = open.keyspace?.request { request.caller.record(change, answer) }

@@ -19,7 +19,7 @@ extension RequestLayer {
         let trace: InstrumentationContext? = InstrumentationContext.current
         return try await withCheckedThrowingContinuation { continuation in
             loop.execute { [self] in
-                let asked = KeyRequest(
+                let asked = KeyTicket(
                     from: WaitingTask(continuation), tag: 0, caller: caller, operation: operation,
                     receivedBytes: receivedBytes)
                 asked.sender.trace = trace
@@ -31,7 +31,7 @@ extension RequestLayer {
         }
     }
 
-    /// Opens a watch; see ``KeyRequests/watch(_:consistency:caller:progressEvery:completion:)``.
+    /// Opens a watch; see ``KeyDispatcher/watch(_:consistency:caller:progressEvery:completion:)``.
     /// - Throws: `WatchEnd` or ``AccessRefusal``.
     package func watch(
         _ query: WatchQuery, consistency: ReadConsistency = .linearizable, caller: Caller,
@@ -53,7 +53,7 @@ private final class WaitingTask: KeyClient {
 
     init(_ continuation: CheckedContinuation<KeyspaceAnswer, any Error>) { self.continuation = continuation }
 
-    func room(for tag: UInt64) -> AnswerRoom { .free }
+    func capacity(for tag: UInt64) -> AnswerCapacity { .free }
 
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         switch answer {

@@ -1,5 +1,5 @@
-// The one way from every front end to the keys. Each event loop has its own ``KeyRequests``, so that a request takes no
-// lock of the layer. Docs/Architecture.md shows the path.
+// The one way from every front end to the keys. Each event loop has its own ``KeyDispatcher``, so that a request takes
+// no lock of the layer. Docs/Architecture.md shows the path.
 package import Cluster
 package import KeyValue
 package import NIOCore
@@ -11,15 +11,15 @@ package final class RequestLayer: Sendable {
     package typealias Store = @Sendable () -> Result<any KeyValueBatchService, RequestError>
 
     private let store: Store
-    private let loops = Mutex<[ObjectIdentifier: NIOLoopBound<KeyRequests>]>([:])
+    private let loops = Mutex<[ObjectIdentifier: NIOLoopBound<KeyDispatcher>]>([:])
 
     package init(store: @escaping Store) { self.store = store }
 
     /// Call it on `loop`, once for each connection.
-    package func requests(on loop: any EventLoop) -> KeyRequests {
+    package func requests(on loop: any EventLoop) -> KeyDispatcher {
         let bound = loops.withLock { loops in
             if let known = loops[ObjectIdentifier(loop)] { return known }
-            let new = NIOLoopBound(KeyRequests(on: loop, store: store), eventLoop: loop)
+            let new = NIOLoopBound(KeyDispatcher(on: loop, store: store), eventLoop: loop)
             loops[ObjectIdentifier(loop)] = new
             return new
         }

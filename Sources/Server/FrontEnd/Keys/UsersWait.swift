@@ -24,12 +24,12 @@ final class UsersWait {
 
     var isEmpty: Bool { asked.isEmpty && later.isEmpty }
 
-    func hasRoom(for count: Int) -> Bool { bytes + count <= Self.bytesMax }
+    func hasCapacity(for count: Int) -> Bool { bytes + count <= Self.bytesMax }
 
     /// Calls `proceed` when the users are up to date, or answers the request: nothing is done for it then.
     /// - Parameter count: the bytes that `proceed` holds.
     func enqueue(_ request: OpenRequest, bytes count: Int, proceed: @escaping () -> Void) {
-        guard hasRoom(for: count) else {
+        guard hasCapacity(for: count) else {
             let why = "too many requests wait until this node has confirmed the permissions; try again"
             return open.answer(request, with: .failed(.unavailable(why)))
         }

@@ -76,9 +76,9 @@ struct CallHeaders {
             rejection = .response.adding(
                 RPCError(code: .invalidArgument, message: "a gRPC call must use the method POST"))
         } else if let encoding {
-            let sentence = "\(encoding.prefix(64)) compression is not supported; send messages without compression"
+            let message = "\(encoding.prefix(64)) compression is not supported; send messages without compression"
             rejection = .response.adding(
-                RPCError(code: .unimplemented, message: sentence, metadata: ["grpc-accept-encoding": "identity"]))
+                RPCError(code: .unimplemented, message: message, metadata: ["grpc-accept-encoding": "identity"]))
         }
     }
 

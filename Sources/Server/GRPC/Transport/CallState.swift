@@ -19,7 +19,7 @@ struct CallState {
 
     /// What the stream holds of the node's budgets.
     private var answerShare: AnyObject?
-    private(set) var isStrangers: Bool = false
+    private(set) var isUnauthenticated: Bool = false
     private(set) var isStreaming: Bool = false
     private var unfinishedBytes: Int = 0
     private var unfinished: UnfinishedRequest = UnfinishedRequest()
@@ -36,7 +36,7 @@ struct CallState {
         now - opened >= .milliseconds(FloodGuard.earlyCancelMilliseconds) && service?.hasStarted != false
     }
 
-    mutating func noteStranger() { isStrangers = true }
+    mutating func noteUnauthenticated() { isUnauthenticated = true }
 
     mutating func noteStreaming() { isStreaming = true }
 

@@ -58,8 +58,8 @@ final class EtcdStreams {
     private var longAnswer: EtcdCallID?
     /// The streams that were told `.full` for their own bytes, and whether any call was for the connection's.
     private var fullStreams: Set<EtcdCallID> = []
-    private var streamsLackRoom: Bool = false
-    private var unaryLacksRoom: Bool = false
+    private var streamsAreFull: Bool = false
+    private var unaryIsFull: Bool = false
     private var cancelledCalls: Int = 0
     private var isResumeDue: Bool = false
 
@@ -123,7 +123,7 @@ extension EtcdStreams {
         guard stream.call.etcd.take() != nil else { return }
         calls?.cancel(stream.id)
         // Reads wait for room also after their call has ended. Resuming them drops those.
-        guard unaryLacksRoom || streamsLackRoom else { return }
+        guard unaryIsFull || streamsAreFull else { return }
         cancelledCalls += 1
         if cancelledCalls.isMultiple(of: KeyStreams.cancelledCallsMax) { resumeLater() }
     }
@@ -149,13 +149,13 @@ extension EtcdStreams {
             noteSent(session.dropOutbox(of: stream), on: stream)
         }
         // Other connections may have made room in the node's budget.
-        if streamsLackRoom, streamsHaveRoom {
-            streamsLackRoom = false
+        if streamsAreFull, streamsHaveCapacity {
+            streamsAreFull = false
             resumeLater()
         }
     }
 
-    private var streamsHaveRoom: Bool {
+    private var streamsHaveCapacity: Bool {
         wholeStreamsBytes < Self.streamBytesMax || (allStreamsBytes < Self.allStreamsBytesMax && !unsent.isOverBudget)
     }
 
@@ -173,15 +173,15 @@ extension EtcdStreams {
         count(-bytes, of: stream, left: left)
         if stream.carriesEtcdStream {
             if left <= Self.streamBytesMax / 2, fullStreams.remove(stream.id) != nil { resumeLater() }
-            guard streamsLackRoom, streamsHaveRoom else { return }
-            streamsLackRoom = false
+            guard streamsAreFull, streamsHaveCapacity else { return }
+            streamsAreFull = false
         } else if longAnswer == stream.id {
             if left == 0 { longAnswer = nil }
             return
         } else {
             unaryBytes -= bytes
-            guard unaryLacksRoom, unaryBytes < Self.unaryBytesMax else { return }
-            unaryLacksRoom = false
+            guard unaryIsFull, unaryBytes < Self.unaryBytesMax else { return }
+            unaryIsFull = false
         }
         resumeLater()
     }
@@ -200,16 +200,16 @@ extension EtcdStreams {
 // MARK: - Answers
 
 extension EtcdStreams: EtcdTransport {
-    func room(forCall call: EtcdCallID) -> AnswerRoom {
+    func capacity(forCall call: EtcdCallID) -> AnswerCapacity {
         guard let stream: HTTP2Stream = openStream(call) else { return .gone }
         if !stream.carriesEtcdStream {
             guard unaryBytes >= Self.unaryBytesMax else { return .free }
-            unaryLacksRoom = true
+            unaryIsFull = true
         } else if stream.unsentBytes >= Self.streamBytesMax {
             fullStreams.insert(call)
         } else {
-            if streamsHaveRoom { return .free }
-            streamsLackRoom = true
+            if streamsHaveCapacity { return .free }
+            streamsAreFull = true
         }
         return .full
     }

@@ -172,7 +172,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
     func streamOpened(_ stream: HTTP2Stream, with headers: HeaderBlock) {
         let call: CallHeaders = CallHeaders(headers)
         stream.call.noteOpened(at: lastRead)
-        if gate.beginStream(on: accepted) { stream.call.noteStranger() }
+        if gate.beginStream(on: accepted) { stream.call.noteUnauthenticated() }
         if let rejection: ResponseFields = call.rejection {
             guard call.needsExplanation else { return finish(stream, with: rejection) }
             return session.answer(stream, with: rejection, text: CallHeaders.notGRPC)
@@ -245,7 +245,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
         }
         endCall(of: stream)
         if stream.call.isStreaming { streamingCalls -= 1 }
-        if stream.call.isStrangers { gate.endStream(on: accepted) }
+        if stream.call.isUnauthenticated { gate.endStream(on: accepted) }
     }
 
     func pingReceived(_ data: UInt64, isAnswer: Bool) {

@@ -71,7 +71,7 @@ final class GRPCTransport: ServerTransport {
             throw address.unusable(by: "gRPC", because: error, option: "--address")
         }
         self.open = open
-        firstCaller = keys.authenticator.isActive ? .stranger : .unchecked
+        firstCaller = keys.authenticator.isActive ? .unauthenticated : .unchecked
         self.calls = calls
     }
 

@@ -15,10 +15,10 @@ final class KeyStreams {
     private let connection: GRPCConnection
     private let session: HTTP2Session
     private let keys: KeyMethods
-    private let requests: KeyRequests
+    private let requests: KeyDispatcher
 
     private var unsentBytes = 0
-    private var lacksRoom = false
+    private var isBackedUp = false
     private var cancelledCalls = 0
     /// The calls of `Pipeline` whose operations are submitted.
     private var pipelines: [Int32: KeyPipeline] = [:]
@@ -84,7 +84,7 @@ final class KeyStreams {
     }
 
     private func submit(_ operation: KeyOperation, of call: KeyCall, from caller: Caller, _ tag: Tag) {
-        let request = KeyRequest(
+        let request = KeyTicket(
             from: self, tag: tag.number, caller: caller, operation: keys.operations.of(operation),
             receivedBytes: operation.byteCount, begun: call.begun)
         (request.sender.id, request.sender.trace) = (call.requestID, call.trace)
@@ -101,14 +101,14 @@ final class KeyStreams {
 
     func noteSent(_ bytes: Int) {
         unsentBytes -= bytes
-        guard lacksRoom, unsentBytes < Self.unsentBytesMax else { return }
-        lacksRoom = false
+        guard isBackedUp, unsentBytes < Self.unsentBytesMax else { return }
+        isBackedUp = false
         resumeLater()
     }
 
     /// Reads wait for room without a deadline, also after their call has ended. Resuming them drops those.
     func noteClosed(_ stream: HTTP2Stream) {
-        if lacksRoom, stream.call.key != nil {
+        if isBackedUp, stream.call.key != nil {
             cancelledCalls += 1
             if cancelledCalls.isMultiple(of: Self.cancelledCallsMax) { resumeLater() }
         }
@@ -116,7 +116,7 @@ final class KeyStreams {
     }
 
     /// The connection is closed.
-    func close() { if lacksRoom { requests.resume(self) } }
+    func close() { if isBackedUp { requests.resume(self) } }
 
     /// The connection may be closed by then; its reads end in either case.
     private func resumeLater() { connection.later { self.requests.resume(self) } }
@@ -136,10 +136,10 @@ extension KeyStreams: KeyClient {
         var position: Int { Int(number >> 32) }
     }
 
-    func room(for tag: UInt64) -> AnswerRoom {
+    func capacity(for tag: UInt64) -> AnswerCapacity {
         guard session.streams[Tag(tag).id]?.call.key?.method != nil else { return .gone }
         guard unsentBytes >= Self.unsentBytesMax else { return .free }
-        lacksRoom = true
+        isBackedUp = true
         return .full
     }
 

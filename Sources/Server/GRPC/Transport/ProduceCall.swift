@@ -57,8 +57,8 @@ final class ProduceCall: ProduceClient {
         guard case .waiting = stage else { return }
         do throws(AccessRefusal) {
             let caller = try found.get()
-            // No stranger's message is decoded.
-            if case .stranger = caller.identity { try caller.requireAuthenticated() }
+            // No unauthenticated caller's message is decoded.
+            if case .unauthenticated = caller.identity { try caller.requireAuthenticated() }
             stage = .open(caller)
             // A client may wait for the headers before it sends.
             if method == .stream { connection.session.respond(on: stream) }
@@ -154,7 +154,7 @@ final class ProduceCall: ProduceClient {
         } catch {
             if method == .single || error.reason != .limited { throw RPCError(error) }
             // A batch over a rate is refused alone, and its stream goes on.
-            return try send(.failure(.unavailable(error.sentence)), to: message.requestID)
+            return try send(.failure(.unavailable(error.message)), to: message.requestID)
         }
         do throws(RequestError) {
             if batches.isFull { throw .unavailable("too many batches of this connection are under way; slow down") }

@@ -4,8 +4,8 @@ import HTTPTypes
 import KeyValue
 
 extension HTTPProblem {
-    init(_ status: HTTPResponse.Status, code: String, _ sentence: String) {
-        self.init(status: status, sentence: sentence)
+    init(_ status: HTTPResponse.Status, code: String, _ message: String) {
+        self.init(status: status, message: message)
         self.code = code
     }
 
@@ -39,8 +39,8 @@ extension HTTPProblem {
 
     init(_ failure: StepFailure) {
         switch failure {
-        case .notAnInteger, .notADecimal: self.init(status: .conflict, sentence: "the value is no whole number")
-        case .outOfRange, .notFinite: self.init(status: .conflict, sentence: "the sum does not fit into 64 bits")
+        case .notAnInteger, .notADecimal: self.init(status: .conflict, message: "the value is no whole number")
+        case .outOfRange, .notFinite: self.init(status: .conflict, message: "the sum does not fit into 64 bits")
         case .valueTooLong: self.init(.contentTooLarge, code: "tooLarge", "the value is too long; send less")
         case .noSuchKey: self.init(.notFound, code: "keyNotFound", "there is no such key")
         case .invalidExpiry: self.init(.badRequest, code: "invalid", "the time to live is too long")
@@ -49,5 +49,5 @@ extension HTTPProblem {
 
     /// The store's answer is not of the kind that its request gives.
     static let unexpectedAnswer: HTTPProblem = HTTPProblem(
-        status: .internalServerError, sentence: "the store's answer does not fit the request; see the node's log")
+        status: .internalServerError, message: "the store's answer does not fit the request; see the node's log")
 }

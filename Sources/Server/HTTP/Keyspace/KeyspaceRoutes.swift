@@ -24,7 +24,7 @@ struct KeyspaceRoutes: Sendable {
 
     let layer: RequestLayer
     let node: any NodeStatusService
-    let operations: KeyOperations
+    let operations: KeyMetrics
     let streams: WatchStream.Count
 
     func add(to table: HTTPRouteTable) {

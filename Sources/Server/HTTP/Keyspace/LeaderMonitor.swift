@@ -9,7 +9,7 @@ final class LeaderMonitor {
     /// The streams end after this many checks in a row, one each second, that find no leader.
     static let leaderlessSecondsMax: Int = 3
     static let noLeader: HTTPProblem = HTTPProblem(
-        status: .serviceUnavailable, sentence: "this node knows no leader; use another")
+        status: .serviceUnavailable, message: "this node knows no leader; use another")
 
     private let loop: any EventLoop
     private var streams: [ObjectIdentifier: WatchStream] = [:]

@@ -23,7 +23,7 @@ final class WatchOutput {
     /// Encoding an event counts in a turn like writing this many bytes.
     private static let encodingBytes: Int = 1024
     /// How often the line looks for room, which any loop may make.
-    private static let roomPause: TimeAmount = .milliseconds(10)
+    private static let capacityPause: TimeAmount = .milliseconds(10)
     /// About the text of an event without its key and values.
     private static let eventBytes: Int = 128
 
@@ -102,14 +102,14 @@ final class WatchOutput {
     private static func cost(ofBytes bytes: Int) -> Int { max(bytes, turnBytesMax / turnWritesMax) }
 
     /// Each loop may exceed the limit by one batch, so that none is shut out.
-    private var hasRoom: Bool { writes.isEmpty || !budget.isHalfSpent }
+    private var hasCapacity: Bool { writes.isEmpty || !budget.isHalfSpent }
 
     /// The text of a large batch, which takes room until ``finishWrite(of:)``; nil if the stream may not write it yet.
     /// - Parameter wasCalled: the stream has come to the head of the line.
     func beginWrite(
         of batch: WatchBatch, as text: inout WatchText, by stream: WatchStream, wasCalled: Bool
     ) -> ByteBuffer? {
-        guard hasRoom, turnBytes < Self.turnBytesMax, wasCalled || line.isEmpty else { return nil }
+        guard hasCapacity, turnBytes < Self.turnBytesMax, wasCalled || line.isEmpty else { return nil }
         let (bytes, isNew) = largeText.encode(batch, as: &text)
         writes[ObjectIdentifier(stream)] = Write(stream: stream, bytes: bytes.capacity, begun: sweeps)
         budget.change(by: bytes.capacity)
@@ -155,14 +155,14 @@ final class WatchOutput {
         while turnSmallWrites < Self.turnWritesMax, let write = postponed.popFirst() { run(write) }
         if called.count == 0 || loop.now >= called.until { callStreams() }
         guard !line.isEmpty || called.count > 0 else { return largeText = SharedText() }
-        scheduleTurn(in: hasRoom ? Self.turnPause : Self.roomPause)
+        scheduleTurn(in: hasCapacity ? Self.turnPause : Self.capacityPause)
     }
 
     /// Calls as many streams from the line as can write in one turn.
     private func callStreams() {
         called = (0, loop.now + Self.callTimeMax)
         var bytes = 0
-        while hasRoom, bytes < Self.turnBytesMax, let first = line.popFirst() {
+        while hasCapacity, bytes < Self.turnBytesMax, let first = line.popFirst() {
             guard first.stream.resume() else { continue }
             called.count += 1
             bytes += Self.cost(ofBytes: first.bytes)

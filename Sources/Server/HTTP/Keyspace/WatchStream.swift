@@ -61,7 +61,7 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
         string: "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nCache-Control: no-store\r\n"
             + "X-Content-Type-Options: nosniff\r\nX-Accel-Buffering: no\r\nConnection: close\r\n\r\n")
     private static let stopping: HTTPProblem = HTTPProblem(
-        status: .serviceUnavailable, sentence: "the node stops; use another")
+        status: .serviceUnavailable, message: "the node stops; use another")
 
     private let watch: KeyWatch
     private let node: (any NodeStatusService)?

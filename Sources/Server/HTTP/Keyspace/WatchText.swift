@@ -80,7 +80,7 @@ struct WatchText {
         let isDenied: Bool = problem.status == .unauthorized || problem.status == .forbidden
         var data: JSONText = JSONText()
         data.write("code", problem.code ?? (isDenied ? "denied" : "unavailable"))
-        data.write("error", problem.sentence)
+        data.write("error", problem.message)
         if let floor: UInt64 = problem.floor { data.write("floor", floor) }
         var text: ByteBuffer = ByteBuffer()
         write("end", id: nil, data, to: &text)

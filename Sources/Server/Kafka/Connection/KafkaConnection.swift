@@ -92,7 +92,7 @@ extension KafkaConnection {
             isStalled = try startRequests()
         } catch {
             server.refused.record(since: MonotonicClock.now(), .rejected)
-            finish(because: (error as? AccessRefusal)?.sentence ?? "\(error)")
+            finish(because: (error as? AccessRefusal)?.message ?? "\(error)")
         }
         if flow.isInputClosed {
             answers.exclusive?.end.reach()
@@ -108,16 +108,16 @@ extension KafkaConnection {
     /// Starts the requests that have arrived. Returns whether one is left that must wait.
     private func startRequests() throws -> Bool {
         while flow.stage == .open, let length: Int = try nextLength() {
-            let hasRoom: Bool =
+            let hasCapacity: Bool =
                 answers.allowsRequest(isPipelined: true) && (isAnswered || !server.isShortOfMemory)
-            if length > KafkaLimits.strangerRequestBytesMax {
+            if length > KafkaLimits.unauthenticatedRequestBytesMax {
                 // The rest of a large request is read only when it can start, and only from a client that may send it.
-                guard hasRoom else { return true }
+                guard hasCapacity else { return true }
                 _ = try session.identify()
             }
             let first: Int = input.readerIndex + KafkaFrame.lengthBytes
             guard let frame: ByteBuffer = input.getSlice(at: first, length: length) else { break }
-            guard hasRoom, flow.isWritable, try start(frame) else { return true }
+            guard hasCapacity, flow.isWritable, try start(frame) else { return true }
             guard flow.stage == .open else { break }
             input.moveReaderIndex(to: first + length)
             if input.readableBytes == 0 { input = ByteBuffer() }

@@ -55,9 +55,9 @@ struct KafkaThrottle {
         var terms = Terms(countsBytes: api.key == .produce || api.key == .fetch || bytes > Self.smallRequestBytesMax)
         let isVital = api.key.isVital && !terms.countsBytes
         if isVital, api.key == .heartbeat { return .start(terms) }
-        let hasRoom = caller.admitIfRoom(bytes: terms.countsBytes ? bytes : nil, isUrgent: api.isUrgent)
+        let hasCapacity = caller.admitIfWithinRates(bytes: terms.countsBytes ? bytes : nil, isUrgent: api.isUrgent)
         terms.pauseNanoseconds = caller.pauseNanoseconds(withBytes: terms.countsBytes)
-        if !hasRoom {
+        if !hasCapacity {
             terms.pauseNanoseconds = max(terms.pauseNanoseconds, 1_000_000)
             // A producer that gets no answers would not send a declined batch again.
             let mustWait = api.key == .produce && ProduceRequest.peekAcks(in: body) == 0

@@ -54,7 +54,7 @@ enum SessionHandlers {
         if context.session.exchange != .inRequest {
             (response.errorCode, response.errorMessage) = (.illegalSaslState, "send SaslHandshake first")
         } else if let refusal: AccessRefusal = await context.session.signIn(request.authBytes) {
-            (response.errorCode, response.errorMessage) = (.saslAuthenticationFailed, refusal.sentence)
+            (response.errorCode, response.errorMessage) = (.saslAuthenticationFailed, refusal.message)
             // Clients give up after this code. After a closed connection they try again.
             isFinal = refusal.reason == .unauthenticated
         }
@@ -68,7 +68,7 @@ enum SessionHandlers {
     /// Checks the credentials that follow version 0 of the handshake. The answer is an empty frame, or none.
     static func authenticate(bare message: [UInt8], _ session: KafkaSession) async -> KafkaAnswer {
         if let refusal: AccessRefusal = await session.signIn(message) {
-            return KafkaAnswer(closesBecause: refusal.sentence)
+            return KafkaAnswer(closesBecause: refusal.message)
         }
         return KafkaAnswer(frame: ByteBuffer(integer: Int32(0)))
     }

@@ -1,6 +1,6 @@
 // The receiving side of the gRPC peer transport: admits peers by their identity and posts their messages to the host. A
-// stranger gets a refusal that names no member, and its messages never reach the host; the log has the reason. Each
-// call checks its connection's certificate here, because no interceptor guards this service.
+// unauthenticated connection gets a refusal that names no member, and its messages never reach the host; the log has
+// the reason. Each call checks its connection's certificate here, because no interceptor guards this service.
 import Base
 package import Cluster
 package import FrontEndKit
@@ -45,7 +45,8 @@ package struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
         }
         if let refusal, let accepted { connections.recordRefusal(of: accepted, why: refusal.why) }
         if refusal == nil {
-            // A removed node may ask to join again, but it keeps a stranger's limits until it is added.
+            // A removed node may ask to join again, but it keeps an unauthenticated connection's limits until it is
+            // added.
             if directory.trust(in: accepted).refusal(asAnswerFor: nil, in: directory.cluster) == nil {
                 accepted?.markAuthenticated()
             }
@@ -92,7 +93,7 @@ package struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
             logger.warning("refused a peer's certificate", metadata: ["from": "\(host)", "why": "\(why)"])
         }
         if let connection { connections.recordRefusal(of: connection, why: why) }
-        return RPCError(code: .unauthenticated, message: PeerTrust.strangerSentence)
+        return RPCError(code: .unauthenticated, message: PeerTrust.refusalMessage)
     }
 
     private func receive(
@@ -100,7 +101,7 @@ package struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
     ) async throws -> Strata_V1_PeerSummary {
         let accepted = context.connection
         let trust = directory.trust(in: accepted)
-        if case .stranger(let why) = trust { throw refuseCertificate(of: accepted, why) }
+        if case .unauthenticated(let why) = trust { throw refuseCertificate(of: accepted, why) }
         var iterator = batches.makeAsyncIterator()
         guard let first = try await iterator.next(), first.hasIdentity else {
             throw RPCError(code: .invalidArgument, message: "the first message of a peer stream says who opened it")

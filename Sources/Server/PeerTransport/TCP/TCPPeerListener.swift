@@ -1,7 +1,7 @@
 // The receiving side of the TCP transport. The handshake advertises its port, which the kernel chooses unless it is
-// configured. A connection's first frame identifies the caller, whom `PeerDirectory` must admit; a stranger is
-// disconnected and logged. The listener sends no frames. Where TLS is required, it reads no frame from a caller without
-// a node certificate.
+// configured. A connection's first frame identifies the caller, whom `PeerDirectory` must admit; an unauthenticated
+// connection is disconnected and logged. The listener sends no frames. Where TLS is required, it reads no frame from a
+// caller without a node certificate.
 import Base
 package import Cluster
 package import FrontEndKit
@@ -113,7 +113,7 @@ final class PeerFrameReceiver: ChannelInboundHandler {
         var bytes = unwrapInboundIn(data)
         var events: [HostEvent] = []
         do {
-            if connection == nil, case .stranger(let why) = directory.trust(in: accepted) {
+            if connection == nil, case .unauthenticated(let why) = directory.trust(in: accepted) {
                 throw Refusal(description: why)
             }
             while !hasLeft, let frame = try cutter.next(&bytes) {

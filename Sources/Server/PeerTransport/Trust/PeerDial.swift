@@ -36,7 +36,7 @@ package final class PeerDial: Sendable {
     /// What is proved about the sender of an answer that came on one of the connections.
     var trust: PeerTrust {
         guard isEncrypted else { return .unverified }
-        return state.withLock { $0.name }.map { .node($0) } ?? .stranger(why: "it has shown no certificate")
+        return state.withLock { $0.name }.map { .node($0) } ?? .unauthenticated(why: "it has shown no certificate")
     }
 
     /// Why one side has refused the other's certificate, if one has. gRPC reports only that a connection failed.

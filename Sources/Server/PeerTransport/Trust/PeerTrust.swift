@@ -13,23 +13,23 @@ enum PeerTrust: Hashable, Sendable {
     /// The other end has the certificate of the node of this name.
     case node(String)
     /// The other end is no peer, whatever it says.
-    case stranger(why: String)
+    case unauthenticated(why: String)
 
     /// The sentence that `PeerService` answers when it refuses a certificate, whatever the reason.
-    static let strangerSentence = "peers need TLS and a node certificate for their own name"
+    static let refusalMessage = "peers need TLS and a node certificate for their own name"
 
     /// - Parameter mode: of this node; nil without TLS.
     init(mode: TLSMode?, isEncrypted: Bool, certificate: CertificateIdentity?) {
         guard isEncrypted else {
             let why = "it does not use TLS; start it with --tls-mode prefer or require"
-            self = mode == .require ? .stranger(why: why) : .unverified
+            self = mode == .require ? .unauthenticated(why: why) : .unverified
             return
         }
         switch certificate {
         case .node(let name): self = .node(name)
         case .user(let name):
-            self = .stranger(why: "it has the certificate of the user \(name); a node's has OU=strata-node")
-        case nil: self = .stranger(why: "it shows no certificate with a name")
+            self = .unauthenticated(why: "it has the certificate of the user \(name); a node's has OU=strata-node")
+        case nil: self = .unauthenticated(why: "it shows no certificate with a name")
         }
     }
 
@@ -37,7 +37,7 @@ enum PeerTrust: Hashable, Sendable {
     func refusal(ofClaim claim: Member, in cluster: FormedCluster?) -> String? {
         switch self {
         case .unverified: return nil
-        case .stranger(let why): return why
+        case .unauthenticated(let why): return why
         case .node(let name):
             guard name == claim.name else {
                 return "it has the certificate of \(name) and calls itself otherwise; the CN must equal its --id"
@@ -61,7 +61,7 @@ enum PeerTrust: Hashable, Sendable {
     func refusal(asAnswerFor expected: String?, in cluster: FormedCluster?) -> String? {
         switch self {
         case .unverified: return nil
-        case .stranger(let why): return why
+        case .unauthenticated(let why): return why
         case .node(let name):
             if let expected, name != expected { return "it has the certificate of \(name), not that of \(expected)" }
             guard let membership = cluster?.membership, membership.member(named: name) == nil,
@@ -75,7 +75,7 @@ enum PeerTrust: Hashable, Sendable {
     func mayDismiss(from cluster: FormedCluster?) -> Bool {
         switch self {
         case .unverified: true
-        case .stranger: false
+        case .unauthenticated: false
         case .node(let name): cluster.map { $0.membership.member(named: name) != nil } ?? true
         }
     }

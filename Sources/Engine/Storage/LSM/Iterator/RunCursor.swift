@@ -159,11 +159,11 @@ struct RunCursor: ~Copyable {
     }
 
     private mutating func copyPrefix(_ view: BlockView) {
-        ensureKeyRoom(view.prefix.count)
+        ensureKeyCapacity(view.prefix.count)
         keyMemory.copyMemory(from: view.prefix)
     }
 
-    private mutating func ensureKeyRoom(_ count: Int) {
+    private mutating func ensureKeyCapacity(_ count: Int) {
         guard count > keyMemory.count else { return }
         let larger = UnsafeMutableRawBufferPointer.allocate(byteCount: count * 2, alignment: 16)
         larger.copyMemory(from: UnsafeRawBufferPointer(keyMemory))
@@ -176,7 +176,7 @@ struct RunCursor: ~Copyable {
         let suffix = view.suffix(row)
         let prefix = view.prefix.count
         keyCount = prefix &+ suffix.count
-        ensureKeyRoom(keyCount)
+        ensureKeyCapacity(keyCount)
         let start = keyMemory.baseAddress.unsafelyUnwrapped  // never empty
         if let source = suffix.baseAddress, suffix.count > 0 {
             (start + prefix).copyMemory(from: source, byteCount: suffix.count)

@@ -49,9 +49,9 @@ struct BlockView {
         valueEnds = BlockEnds(base + valueEndStart, width: valueWidth)
         prefix = UnsafeRawBufferPointer(start: base + prefixStart, count: prefixLength)
         suffixes = base + prefixStart + prefixLength
-        let room = size - prefixStart - prefixLength
-        guard let suffixBytes = keyEnds.last(rows: count, isKnown: isKnown), suffixBytes <= room,
-            let valueBytes = valueEnds.last(rows: count, isKnown: isKnown), suffixBytes + valueBytes == room
+        let capacity = size - prefixStart - prefixLength
+        guard let suffixBytes = keyEnds.last(rows: count, isKnown: isKnown), suffixBytes <= capacity,
+            let valueBytes = valueEnds.last(rows: count, isKnown: isKnown), suffixBytes + valueBytes == capacity
         else { return nil }
         values = suffixes + suffixBytes
     }

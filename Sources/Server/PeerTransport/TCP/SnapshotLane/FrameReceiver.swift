@@ -17,8 +17,8 @@ final class FrameReceiver: Sendable {
     ) {
         self.socket = socket
         _ = WorkerThread(name: name, niceness: WorkerThread.bulkNiceness) { [self] in
-            var source = FrameSource(rest: rest) { room throws(FrameSocket.Failure) in
-                try self.socket.read(into: room)
+            var source = FrameSource(rest: rest) { capacity throws(FrameSocket.Failure) in
+                try self.socket.read(into: capacity)
             }
             var failure: FrameSocket.Failure?
             do throws(FrameSocket.Failure) {

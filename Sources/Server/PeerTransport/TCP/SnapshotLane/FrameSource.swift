@@ -54,8 +54,8 @@ struct FrameSource {
     private mutating func batch(_ head: [UInt8], _ count: Int) -> [UInt8]? {
         var frame = head
         while frame.count < count {
-            let room = max(frame.count, PeerLimits.frameReservedBytes)
-            guard let part = bytes(min(count - frame.count, room)) else { return nil }
+            let capacity = max(frame.count, PeerLimits.frameReservedBytes)
+            guard let part = bytes(min(count - frame.count, capacity)) else { return nil }
             frame += part
         }
         return frame
@@ -70,14 +70,14 @@ struct FrameSource {
         return isWhole ? bytes : nil
     }
 
-    private mutating func fill(_ room: UnsafeMutableRawBufferPointer) -> Bool {
-        let known = min(room.count, rest.readableBytes)
+    private mutating func fill(_ capacity: UnsafeMutableRawBufferPointer) -> Bool {
+        let known = min(capacity.count, rest.readableBytes)
         rest.readWithUnsafeReadableBytes { bytes in
-            room.copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes[..<known]))
+            capacity.copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes[..<known]))
             return known
         }
         do throws(FrameSocket.Failure) {
-            return try read(UnsafeMutableRawBufferPointer(rebasing: room[known...]))
+            return try read(UnsafeMutableRawBufferPointer(rebasing: capacity[known...]))
         } catch {
             failure = error
             return false

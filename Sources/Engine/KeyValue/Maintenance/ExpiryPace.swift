@@ -19,12 +19,14 @@ struct ExpiryPace {
 
     /// The most keys for the next round.
     func keys(now: UInt64) -> Int {
-        now < busyUntil ? Self.busyKeys + Int(min(owed, UInt64(Upkeep.keysMax - Self.busyKeys))) : Upkeep.keysMax
+        now < busyUntil
+            ? Self.busyKeys + Int(min(owed, UInt64(KeyMaintenance.keysMax - Self.busyKeys))) : KeyMaintenance.keysMax
     }
 
     /// The time to leave to clients after a round.
     func rest(afterRoundOf length: UInt64, now: UInt64) -> UInt64 {
-        now < busyUntil && owed < Upkeep.keysMax ? min(min(length, Self.restMax) * Self.restFactor, Self.restMax) : 0
+        now < busyUntil && owed < KeyMaintenance.keysMax
+            ? min(min(length, Self.restMax) * Self.restFactor, Self.restMax) : 0
     }
 
     /// Takes the counters of clients' writes and of the deadlines among them.

@@ -31,7 +31,7 @@ extension SegmentedLog {
         guard options.reservesSegments, needed > writer.fileEnd else { return }
         let end = max(needed, min(options.segmentBytes, segmentBytesMax))
         let from = writer.fileEnd
-        try makingRoom { () throws(FileIOError) in try start.file.reserve(at: from, count: end - from) }
+        try makingSpace { () throws(FileIOError) in try start.file.reserve(at: from, count: end - from) }
         writer.fileEnd = end
     }
 
@@ -61,12 +61,12 @@ extension SegmentedLog {
         let count = UInt64(batch.byteCount)
         guard let first = batch.headers.first, let last = batch.headers.last else { return }
         // The index keeps offsets in 32 bits, and a single gap frame can use them all.
-        let hasRoom = state.withLock { state in
+        let hasCapacity = state.withLock { state in
             last.baseOffset - first.baseOffset <= UInt64(UInt32.max)
                 && state.segments[state.segments.count - 1].index.holds(last)
                 && state.endPosition + count + UInt64(FrameHeader.byteCount) <= limit
         }
-        if hasRoom { return }
+        if hasCapacity { return }
         let (active, file) = state.withLock { ($0.active, $0.activeFile) }
         guard last.baseOffset - first.baseOffset <= UInt64(UInt32.max) else {
             throw SegmentedLogError(
@@ -167,7 +167,7 @@ extension SegmentedLog {
         let reserved = options.reservesSegments ? min(options.segmentBytes, segmentBytesMax) : 0
         let file: any File
         do throws(SegmentedLogError) {
-            file = try makingRoom { () throws(FileIOError) in
+            file = try makingSpace { () throws(FileIOError) in
                 let file = try fileSystem.open(stem + ".log", .create)
                 if reserved > 0 { try file.reserve(at: 0, count: reserved) }
                 try file.write(bytes: marker, at: 0)

@@ -18,7 +18,7 @@ extension KeyValueCommand {
         case .write(let batch): batch.grows
         case .increment, .expiringWrite, .conditionalPut: true
         case .request(let request): request.grows
-        case .openSession, .openOwnedSession, .closeSession, .deleteCounting, .upkeep: false
+        case .openSession, .openOwnedSession, .closeSession, .deleteCounting, .maintenance: false
         }
     }
 }

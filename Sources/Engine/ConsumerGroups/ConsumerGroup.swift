@@ -12,7 +12,7 @@ public enum GroupType: UInt8, Hashable, Sendable {
     case classic
 }
 
-struct Group: Hashable, Sendable {
+struct ConsumerGroup: Hashable, Sendable {
     let name: String
     private(set) var type = GroupType.simple
     private(set) var consumer = ConsumerMembership()
@@ -130,7 +130,7 @@ struct Group: Hashable, Sendable {
     mutating func removeOffsets(_ partitions: [TopicPartition]) -> [TopicPartition] { offsets.remove(partitions) }
 }
 
-extension Group {
+extension ConsumerGroup {
     /// The group's stored record. Offsets have their own records.
     var record: [UInt8] {
         var writer = ByteWriter()

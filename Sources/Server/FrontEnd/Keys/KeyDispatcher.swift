@@ -10,7 +10,7 @@ package import KeyValue
 import NIOCore
 
 /// The request layer of one event loop. Each request gets exactly one answer, unless its client is gone.
-package final class KeyRequests {
+package final class KeyDispatcher {
     let loop: any EventLoop
     let findStore: RequestLayer.Store
     private let open: OpenRequests
@@ -52,7 +52,7 @@ package final class KeyRequests {
     }
 
     /// Submits any operation.
-    package func submit(_ operation: KeyOperation, _ request: KeyRequest) {
+    package func submit(_ operation: KeyOperation, _ request: KeyTicket) {
         if case .get(let key, let consistency) = operation {
             // The key is copied if it is needed after the call.
             return key.withUnsafeBytes { get($0, consistency, request) }
@@ -62,8 +62,9 @@ package final class KeyRequests {
         users.enqueue(opened, bytes: operation.byteCount) { [self] in start(operation, opened) }
     }
 
-    /// Submits a put. It is answered by a number or by a ``KeyspaceAnswer``; always by the latter if it has a condition.
-    package func submit(_ put: BorrowedPut, _ request: KeyRequest) {
+    /// Submits a put. It is answered by a number or by a ``KeyspaceAnswer``; always by the latter if it has a
+    /// condition.
+    package func submit(_ put: BorrowedPut, _ request: KeyTicket) {
         let order = busyOrders > 0 || put.isConditional ? request.client.writeOrder : nil
         // A put that must wait needs bytes of its own. Only a transaction has the words for refusing one.
         if mustWaitForUsers(request.caller) || order?.mustWait == true || put.isConditional && !put.isWithinLimits {
@@ -82,7 +83,7 @@ package final class KeyRequests {
     }
 
     /// Submits a read. The buffer is read only during the call.
-    package func get(_ key: UnsafeRawBufferPointer, _ consistency: ReadConsistency, _ request: KeyRequest) {
+    package func get(_ key: UnsafeRawBufferPointer, _ consistency: ReadConsistency, _ request: KeyTicket) {
         guard var read = open.begin(request, isWrite: false) else { return }
         if request.caller.isChecked {
             guard admit(.get(key: Array(key), consistency), bytes: key.count, read) != nil else { return }

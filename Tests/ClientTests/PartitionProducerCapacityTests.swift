@@ -4,7 +4,7 @@ import Testing
 
 @testable import StrataClient
 
-@Suite(.exclusive) struct PartitionProducerRoomTests {
+@Suite(.exclusive) struct PartitionProducerCapacityTests {
     /// Sends one batch. The task's value says whether the producer took it.
     private func sender(_ producer: PartitionProducer, id: UInt64) -> SteppedTask<Bool> {
         SteppedTask { (try? await producer.send([1], id: id)) != nil }

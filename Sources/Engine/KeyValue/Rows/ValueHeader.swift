@@ -3,7 +3,7 @@
 import Storage
 
 /// What a record has besides its key and its value. Nothing here allocates.
-package struct RecordHeader: Hashable, Sendable {
+package struct ValueHeader: Hashable, Sendable {
     var modRevision: UInt64
     /// 0 if it is unknown, and then so is `version`.
     var createRevision: UInt64 = 0
@@ -22,7 +22,7 @@ package struct RecordHeader: Hashable, Sendable {
 
     /// Splits a stored value. Returns nil if it has no header, or if `marker` is 0.
     package static func parse(_ stored: UnsafeRawBufferPointer, marker: UInt64) -> (
-        header: RecordHeader, valueStart: Int
+        header: ValueHeader, valueStart: Int
     )? {
         // Every GET passes here, and the reader's generic `read` is not specialised across modules.
         guard marker != 0, stored.count > 8, UInt64(littleEndian: stored.loadUnaligned(as: UInt64.self)) == marker
@@ -30,7 +30,7 @@ package struct RecordHeader: Hashable, Sendable {
         let flags: UInt8 = stored[8]
         var reader: BufferReader = BufferReader(stored, from: 9)
         guard flags <= hasVersion | hasLease | hasDeadline, let revision = reader.readVarint() else { return nil }
-        var header: RecordHeader = RecordHeader(modRevision: revision)
+        var header: ValueHeader = ValueHeader(modRevision: revision)
         if flags & hasVersion != 0 {
             guard let age = reader.readVarint(), let version = reader.readVarint() else { return nil }
             header.createRevision = revision &- age
@@ -78,7 +78,7 @@ package struct RecordHeader: Hashable, Sendable {
     }
 }
 
-extension RecordHeader {
+extension ValueHeader {
     init(_ record: KeyRecord) {
         self.init(
             modRevision: record.modRevision, createRevision: record.createRevision, version: record.version,
@@ -96,7 +96,7 @@ extension RecordHeader {
 extension WriteBatch {
     /// Adds a user's record. The key and the value must be within ``KeyValueLimits``.
     mutating func putRecord(
-        key: UnsafeRawBufferPointer, header: RecordHeader, marker: UInt64, value: UnsafeRawBufferPointer
+        key: UnsafeRawBufferPointer, header: ValueHeader, marker: UInt64, value: UnsafeRawBufferPointer
     ) {
         header.withBytes(marker: marker) { putRow(key: key, head: $0, value: value) }
     }

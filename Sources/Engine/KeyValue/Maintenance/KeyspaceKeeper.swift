@@ -6,7 +6,7 @@ import Raft
 import Storage
 import Synchronization
 
-/// The upkeep of one node's keys with revisions.
+/// The maintenance of one node's keys with revisions.
 package final class KeyspaceKeeper: Sendable {
     /// Nanoseconds between two looks while nothing is due.
     static let idleInterval: UInt64 = 100_000_000
@@ -60,7 +60,7 @@ package final class KeyspaceKeeper: Sendable {
         guard let keyspace = service.status.state else { return Self.idleInterval }
         let time: UInt64 = service.status.clusterTime(term: group.term)
         let (due, isLast): ([DueKey]?, Bool) = dueKeys(in: keyspace, now: now)
-        var round: [Upkeep] = service.status.leaseUpkeep(at: time, limit: Self.leasesMax)
+        var round: [KeyMaintenance] = service.status.leaseMaintenance(at: time, limit: Self.leasesMax)
         if let sweep = service.status.nextSweep, sweep <= time { round.append(.sweepHistory) }
         let mayContinue: Bool = !isLast || !round.isEmpty
         if let due { round.append(.expire(due)) }
@@ -101,9 +101,9 @@ package final class KeyspaceKeeper: Sendable {
     }
 
     /// - Parameter mayContinue: whether more may be due at once.
-    private func propose(_ round: [Upkeep], mayContinue: Bool, now: UInt64) {
+    private func propose(_ round: [KeyMaintenance], mayContinue: Bool, now: UInt64) {
         state.withLock { ($0.roundStart, $0.nextTick) = (now, now + Self.tickInterval) }
-        propose(round.map { .upkeep($0) }) { [self] isApplied in
+        propose(round.map { .maintenance($0) }) { [self] isApplied in
             let end: UInt64 = clock()
             state.withLock { state in
                 let rest: UInt64 = state.pace.rest(afterRoundOf: end - min(end, now), now: end)

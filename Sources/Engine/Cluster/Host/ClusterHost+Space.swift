@@ -147,7 +147,7 @@ extension ClusterHost {
     func refuseForPeers(in group: Group) {
         guard !peers.lackingRoom.isEmpty, group.core.role == .leader, !group.proposals.isEmpty else { return }
         let full = [group.core.configuration.voters, group.core.configuration.outgoing].lazy.compactMap {
-            self.neededWithoutRoom(of: $0)
+            self.neededWithoutSpace(of: $0)
         }.first
         guard let full else { return }
         let names = full.map { member($0)?.name ?? "\($0)" }.joined(separator: ", ")
@@ -159,7 +159,7 @@ extension ClusterHost {
     }
 
     /// Voters with a nearly full disk, when the others are no majority.
-    private func neededWithoutRoom(of voters: [NodeID]) -> [NodeID]? {
+    private func neededWithoutSpace(of voters: [NodeID]) -> [NodeID]? {
         let full = voters.filter(peers.lackingRoom.contains)
         guard !full.isEmpty else { return nil }
         let able = voters.count { voter in

@@ -59,7 +59,7 @@ private final class Client: KeyClient {
     var capacity = Int.max
     var isGone = false
 
-    func room(for tag: UInt64) -> AnswerRoom { isGone ? .gone : answers.count < capacity ? .free : .full }
+    func capacity(for tag: UInt64) -> AnswerCapacity { isGone ? .gone : answers.count < capacity ? .free : .full }
 
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         #expect(answers[tag] == nil, "request \(tag) is answered twice")
@@ -79,16 +79,16 @@ private final class Client: KeyClient {
     func sendAnswers() { sends += 1 }
 }
 
-@Suite(.shared) struct KeyRequestsTests {
+@Suite(.shared) struct KeyDispatcherTests {
     private struct Loop {
         let loop = EmbeddedEventLoop()
         let store = HeldStore()
-        let requests: KeyRequests
+        let requests: KeyDispatcher
 
         init() { requests = RequestLayer { [store] in .success(store) }.requests(on: loop) }
 
         func submit(_ operation: KeyOperation, _ client: Client, _ tag: Int, timeout: UInt64 = 1 << 50) {
-            let request = KeyRequest(
+            let request = KeyTicket(
                 from: client, tag: UInt64(tag), caller: .unchecked, operation: nil, receivedBytes: 0)
             request.sender.timeout = timeout
             requests.submit(operation, request)
@@ -194,7 +194,7 @@ private final class Client: KeyClient {
         for tag in 0..<5 as Range<UInt64> {
             run.requests.submit(
                 .write(.put(key: [1], value: value), session: nil),
-                KeyRequest(from: client, tag: tag, caller: caller, operation: nil, receivedBytes: 0))
+                KeyTicket(from: client, tag: tag, caller: caller, operation: nil, receivedBytes: 0))
         }
         #expect(client.answers == [4: "unavailable"])
         for answer in questions.withLock({ $0 }) { answer(false) }

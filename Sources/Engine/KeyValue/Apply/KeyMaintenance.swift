@@ -3,7 +3,7 @@
 import Base
 
 /// A step of the store's own housekeeping. Each does a bounded amount of work.
-enum Upkeep: Hashable, Sendable {
+enum KeyMaintenance: Hashable, Sendable {
     /// Only brings the leader's clocks into the log.
     case tick
     /// Deletes those of the keys whose deadline has passed, under one revision, and their `due` rows.
@@ -40,7 +40,7 @@ enum Upkeep: Hashable, Sendable {
     }
 
     /// Nil if the bytes are malformed.
-    static func decode(_ bytes: ArraySlice<UInt8>) -> Upkeep? {
+    static func decode(_ bytes: ArraySlice<UInt8>) -> KeyMaintenance? {
         var reader: ByteReader = ByteReader(bytes)
         guard let kind = reader.read(UInt8.self).flatMap(Kind.init(rawValue:)) else { return nil }
         switch kind {

@@ -18,9 +18,9 @@ package enum KeyAnswer {
 }
 
 /// Whether a connection can take a value.
-package enum AnswerRoom {
+package enum AnswerCapacity {
     case free
-    /// The read waits until the connection calls ``KeyRequests/resume(_:)``. It must do so also when it closes.
+    /// The read waits until the connection calls ``KeyDispatcher/resume(_:)``. It must do so also when it closes.
     case full
     /// Nobody waits for the answer.
     case gone
@@ -29,7 +29,7 @@ package enum AnswerRoom {
 /// A connection that sends requests to the layer. All calls run on its event loop.
 package protocol KeyClient: AnyObject {
     /// Asked before a value is read, so that answers can't pile up for a client that does not read them.
-    func room(for tag: UInt64) -> AnswerRoom
+    func capacity(for tag: UInt64) -> AnswerCapacity
 
     /// Encodes an answer, but sends nothing and calls nothing of the layer. It may run inside the call that submits.
     /// - Returns: the bytes to count as sent.
@@ -64,7 +64,7 @@ package final class KeySender {
 }
 
 /// What goes with one operation through the request layer.
-package struct KeyRequest {
+package struct KeyTicket {
     package let sender: KeySender
     let tag: UInt64
     let operation: OperationMetrics?
@@ -99,7 +99,7 @@ package struct KeyRequest {
 }
 
 /// The metrics of one front end's operations on keys.
-package struct KeyOperations: Sendable {
+package struct KeyMetrics: Sendable {
     package let get, put, delete, increment, session: OperationMetrics
     package let range, transaction, lease, history, watch: OperationMetrics
 
