@@ -54,16 +54,16 @@ final class KeyPipelines: Sendable {
     func send<Request: PipelinedRequest>(
         _ request: Request, to address: String, options: CallOptions, sent: SentFlag
     ) async throws -> Request.Response {
-        let ticket: Pipeline.Ticket? = enter(request, address, options, sent)
+        let ticket = enter(request, address, options, sent)
         defer { state.withLock { $0.requests -= 1 } }
         switch try await ticket?.outcome() {
         case nil:
-            var options: CallOptions = options
+            var options = options
             if let ticket { options.timeout = options.timeout.map { max($0 - (.now - ticket.pipeline.begun), .zero) } }
             return try await pool.connection(to: address).once(request, Request.method, options: options, sent: sent)
         case .failure(let failure): throw RPCError(failure)
         case let outcome?:
-            guard let response: Request.Response = Request.response(in: outcome) else { throw Pipeline.noResult }
+            guard let response = Request.response(in: outcome) else { throw Pipeline.noResult }
             return response
         }
     }
@@ -72,7 +72,7 @@ final class KeyPipelines: Sendable {
     private func enter<Request: PipelinedRequest>(
         _ request: Request, _ address: String, _ options: CallOptions, _ sent: SentFlag
     ) -> Pipeline.Ticket? {
-        let mayShare: Bool =
+        let mayShare =
             request.byteCount <= Self.operationBytesMax
             && options.maxResponseMessageBytes ?? .max >= Self.responseBytesMin
         let (ticket, isNew): (Pipeline.Ticket?, Bool) = state.withLock { state in
@@ -82,7 +82,7 @@ final class KeyPipelines: Sendable {
             }
             let member: Pipeline.Member = Pipeline.Member(operation: request.operation, sent: sent)
             for (server, pipeline) in state.filling where server == address && pipeline.isRead == Request.isRead {
-                if let ticket: Pipeline.Ticket = pipeline.add(member, timeout: options.timeout) {
+                if let ticket = pipeline.add(member, timeout: options.timeout) {
                     return (ticket, false)
                 }
             }
@@ -91,7 +91,7 @@ final class KeyPipelines: Sendable {
             return (pipeline.add(member, timeout: options.timeout), true)
         }
         // The task runs after those that are ready now, and they join meanwhile.
-        if isNew, let pipeline: Pipeline = ticket?.pipeline {
+        if isNew, let pipeline = ticket?.pipeline {
             pipeline.adopt(Task { await self.run(pipeline, at: address) })
         }
         return ticket
@@ -100,11 +100,11 @@ final class KeyPipelines: Sendable {
     private func run(_ pipeline: Pipeline, at address: String) async {
         await linger()
         state.withLock { $0.filling.removeAll { $0.pipeline === pipeline } }
-        let (count, options): (Int, CallOptions) = pipeline.plan
+        let (count, options) = pipeline.plan
         guard count > 1 else { return pipeline.dissolve() }
         state.withLock { $0.departed += count }
         defer {
-            let timers: [Task<Void, Never>] = state.withLock { state in
+            let timers = state.withLock { state in
                 state.departed -= count
                 return exchange(&state.timers, with: [])
             }
@@ -194,7 +194,7 @@ extension Strata_V1_IncrementRequest: PipelinedRequest {
 
 extension RPCError {
     fileprivate init(_ failure: Strata_V1_PipelineFailure) {
-        let code: Code? = Status.Code(rawValue: Int(failure.status)).flatMap { Code($0) }
+        let code = Status.Code(rawValue: Int(failure.status)).flatMap { Code($0) }
         self.init(code: code ?? .unknown, message: failure.message)
         for (key, value) in failure.metadata { metadata.addString(value, forKey: key) }
     }

@@ -111,7 +111,7 @@ final class Pipeline: Sendable {
     private func depart() -> Strata_V1_PipelineRequest {
         state.withLock { state in
             state.sent = state.seats.indices.filter { state.seats[$0].end == nil }
-            var request: Strata_V1_PipelineRequest = Strata_V1_PipelineRequest()
+            var request = Strata_V1_PipelineRequest()
             request.operations = state.sent.map { place in
                 state.seats[place].member.sent.set()
                 return .with { $0.request = state.seats[place].member.operation }
@@ -121,7 +121,7 @@ final class Pipeline: Sendable {
     }
 
     private func wait(at place: Int, _ waiter: CheckedContinuation<Outcome?, any Error>) {
-        let end: End? = state.withLock { state in
+        let end = state.withLock { state in
             if state.seats[place].end == nil { state.seats[place].waiter = waiter }
             return state.seats[place].end
         }

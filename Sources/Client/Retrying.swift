@@ -73,7 +73,7 @@ extension StrataClient {
         var isInDoubt = false
         func last(_ error: ClientError) -> ClientError {
             // A server that lacks the call knows nothing of the first attempt's answer.
-            let isFirstAnswer: Bool = effect == .sessionWrite && error.code == .invalid && error.reason != .unsupported
+            let isFirstAnswer = effect == .sessionWrite && error.code == .invalid && error.reason != .unsupported
             return isInDoubt && !isFirstAnswer ? error.afterDoubt : error
         }
         while true {

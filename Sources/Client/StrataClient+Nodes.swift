@@ -64,7 +64,7 @@ extension StrataClient {
 
     /// Asks one node for the id of its cluster, once.
     package func clusterID(at address: String, within timeout: Duration) async throws -> String {
-        let client: Strata_V1_LogBroker.Client<CallTransport> = try broker(address)
+        let client = try broker(address)
         do {
             return try await clock.throwingCall(within: timeout, streamOptions) {
                 try await client.fetchMetadata(.init(), options: $0).clusterID

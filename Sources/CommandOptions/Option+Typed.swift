@@ -7,7 +7,7 @@ extension Option {
         wrappedValue: Value, name: NameSpecification = .long, parsing: SingleValueParsingStrategy = .next,
         help: ArgumentHelp, typed: @escaping @Sendable (String) throws -> Value
     ) {
-        var help: ArgumentHelp = help
+        var help = help
         help.abstract += " (default: \(wrappedValue))"
         self.init(wrappedValue: wrappedValue, name: name, parsing: parsing, help: help, transform: typed)
     }

@@ -13,10 +13,10 @@ package enum SingleDash {
     package static func normalise(_ arguments: [String], for root: any ParsableCommand.Type) -> [String] {
         guard arguments.contains(where: { $0.hasPrefix("-") && !$0.hasPrefix("--") }) else { return arguments }
         var command = DeclaredCommand(root)
-        var options: Set<String> = command.optionNames
-        var flags: Set<String> = command.flagNames
+        var options = command.optionNames
+        var flags = command.flagNames
         var result: [String] = []
-        var rest: ArraySlice<String> = arguments[...]
+        var rest = arguments[...]
         while let argument = rest.popFirst() {
             if argument == "--" { return result + [argument] + rest }
             guard argument.hasPrefix("-"), argument.count > 2 else {

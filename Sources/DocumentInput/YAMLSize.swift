@@ -33,17 +33,17 @@ package struct YAMLSize {
     }
 
     private static func excess(in parser: UnsafeMutablePointer<yaml_parser_t>) -> JSONFailure? {
-        var total: YAMLSize = YAMLSize()
+        var total = YAMLSize()
         var anchors: [String: YAMLSize] = [:]
         var parents: [(anchor: String?, before: YAMLSize)] = []
-        var event: yaml_event_t = yaml_event_t()
+        var event = yaml_event_t()
         while yaml_parser_parse(parser, &event) == 1 {
             defer { yaml_event_delete(&event) }
             switch event.type {
             case YAML_STREAM_END_EVENT, YAML_NO_EVENT: return nil
             case YAML_SCALAR_EVENT:
-                let size: YAMLSize = YAMLSize(values: 1, bytes: event.data.scalar.length + tagBytes(of: event))
-                if let anchor: String = name(event.data.scalar.anchor) { anchors[anchor] = size }
+                let size = YAMLSize(values: 1, bytes: event.data.scalar.length + tagBytes(of: event))
+                if let anchor = name(event.data.scalar.anchor) { anchors[anchor] = size }
                 total.add(size)
             case YAML_ALIAS_EVENT: total.add(anchors[name(event.data.alias.anchor) ?? ""] ?? YAMLSize(values: 1))
             case YAML_SEQUENCE_START_EVENT:
@@ -53,11 +53,11 @@ package struct YAMLSize {
                 parents.append((name(event.data.mapping_start.anchor), total))
                 total.add(YAMLSize(values: 1, bytes: tagBytes(of: event)))
             case YAML_SEQUENCE_END_EVENT, YAML_MAPPING_END_EVENT:
-                guard let (label, before) = parents.popLast(), let anchor: String = label else { break }
+                guard let (label, before) = parents.popLast(), let anchor = label else { break }
                 anchors[anchor] = YAMLSize(values: total.values - before.values, bytes: total.bytes - before.bytes)
             default: break
             }
-            if let what: String = total.problem(atDepth: parents.count) {
+            if let what = total.problem(atDepth: parents.count) {
                 return JSONFailure(what: what, line: event.start_mark.line + 1, column: event.start_mark.column + 1)
             }
         }

@@ -78,14 +78,14 @@ package struct KafkaCoder {
     ) {
         guard has(first, last) else { return }
         guard mode == .read else {
-            let text: String? = value ?? (version < nullableFrom ? "" : nil)
-            let count: Int? = text?.utf8.count
+            let text = value ?? (version < nullableFrom ? "" : nil)
+            let count = text?.utf8.count
             guard count ?? 0 <= Self.stringBytesMax else { return fail(.invalidLength) }
             writeLength(count, isShort: true)
             if mode == .measure { size += count ?? 0 } else if let text { buffer.writeString(text) }
             return
         }
-        guard let count: Int = readLength(isShort: true) else { return value = nil }
+        guard let count = readLength(isShort: true) else { return value = nil }
         guard count <= Self.stringBytesMax else { return fail(.invalidLength) }
         // A repaired name would be another name.
         // Unsafe: the bytes are copied during the call.
@@ -158,10 +158,10 @@ package struct KafkaCoder {
     mutating func taggedFields() {
         guard isFlexible, error == nil else { return }
         guard mode == .read else { return writeVarint(0) }
-        var count: Int = readVarint()
+        var count = readVarint()
         while count > 0, error == nil, spend(elements: 1) {
             _ = readVarint()
-            let length: Int = readVarint()
+            let length = readVarint()
             guard length <= buffer.readableBytes else { return fail(.truncated) }
             buffer.moveReaderIndex(forwardBy: length)
             count -= 1
@@ -185,8 +185,8 @@ package struct KafkaCoder {
             for var element in value ?? [] { code(&self, &element) }
             return
         }
-        guard let count: Int = readLength(isShort: false), spend(elements: count) else { return value = nil }
-        var elements: [Element] = Array(repeating: empty, count: count)
+        guard let count = readLength(isShort: false), spend(elements: count) else { return value = nil }
+        var elements = Array(repeating: empty, count: count)
         for index in 0..<count where error == nil { code(&self, &elements[index]) }
         value = elements
     }
@@ -230,7 +230,7 @@ package struct KafkaCoder {
     }
 
     private mutating func writeLength(_ length: Int?, isShort: Bool) {
-        let length: Int = length ?? -1
+        let length = length ?? -1
         guard length < Int(Int32.max) else { return fail(.invalidLength) }
         if isFlexible { return writeVarint(length + 1) }
         if isShort { write(Int16(length)) } else { write(Int32(length)) }
@@ -238,7 +238,7 @@ package struct KafkaCoder {
 
     /// An unsigned number of at most five bytes; 0 after an error.
     private mutating func readVarint() -> Int {
-        var value: Int = 0
+        var value = 0
         for shift in stride(from: 0, to: 35, by: 7) {
             guard let byte: UInt8 = buffer.readInteger() else {
                 fail(.truncated)
@@ -252,7 +252,7 @@ package struct KafkaCoder {
     }
 
     private mutating func writeVarint(_ value: Int) {
-        var rest: Int = value
+        var rest = value
         while rest >= 0x80 {
             write(UInt8(truncatingIfNeeded: rest) | 0x80)
             rest >>= 7

@@ -47,7 +47,7 @@ package enum KafkaFrame {
     package static func request<Request: KafkaRequest>(
         _ request: Request, version: Int16, correlationID: Int32, clientID: String
     ) throws(KafkaCodingError) -> ByteBuffer {
-        guard let length: Int16 = Int16(exactly: clientID.utf8.count) else { throw .invalidLength }
+        guard let length = Int16(exactly: clientID.utf8.count) else { throw .invalidLength }
         return try write(request, Request.self, version, hasHeaderTags: true, headerBytes: 10 + Int(length)) {
             $0.writeMultipleIntegers(Request.key.rawValue, version, correlationID, length)
             $0.writeString(clientID)
@@ -67,13 +67,13 @@ package enum KafkaFrame {
         _: Request.Type, _ version: Int16, _ rest: ByteBuffer, hasHeaderTags: Bool, elementsMax: Int
     ) throws(KafkaCodingError) -> Body {
         guard Request.versions.contains(version) else { throw .unsupportedVersion }
-        var coder: KafkaCoder = KafkaCoder(
+        var coder = KafkaCoder(
             .read, rest, version: version, isFlexible: version >= Request.firstFlexibleVersion, elementsMax: elementsMax
         )
-        var body: Body = Body()
+        var body = Body()
         if hasHeaderTags { coder.taggedFields() }
         coder.structure(&body)
-        if let error: KafkaCodingError = coder.error { throw error }
+        if let error = coder.error { throw error }
         return body
     }
 
@@ -83,18 +83,18 @@ package enum KafkaFrame {
         header: (inout ByteBuffer) -> Void
     ) throws(KafkaCodingError) -> ByteBuffer {
         guard Request.versions.contains(version) else { throw .unsupportedVersion }
-        var body: Body = body
+        var body = body
         func pass(_ mode: KafkaCoder.Mode, _ buffer: consuming ByteBuffer) -> KafkaCoder {
-            var coder: KafkaCoder = KafkaCoder(
+            var coder = KafkaCoder(
                 mode, buffer, version: version, isFlexible: version >= Request.firstFlexibleVersion)
             if hasHeaderTags { coder.taggedFields() }
             coder.structure(&body)
             return coder
         }
-        let measured: KafkaCoder = pass(.measure, ByteBuffer())
-        if let error: KafkaCodingError = measured.error { throw error }
-        guard let length: Int32 = Int32(exactly: headerBytes + measured.size) else { throw .invalidLength }
-        var buffer: ByteBuffer = ByteBufferAllocator().buffer(capacity: lengthBytes + Int(length))
+        let measured = pass(.measure, ByteBuffer())
+        if let error = measured.error { throw error }
+        guard let length = Int32(exactly: headerBytes + measured.size) else { throw .invalidLength }
+        var buffer = ByteBufferAllocator().buffer(capacity: lengthBytes + Int(length))
         buffer.writeInteger(length)
         header(&buffer)
         return pass(.write, consume buffer).buffer

@@ -35,8 +35,8 @@ package enum ProgramName {
     /// The names that go with the path by which `program` was called. A name that a shell would not take as it is, is
     /// ignored.
     package static func pair(of program: Program, calledAs path: String) -> Pair {
-        let name: String = String(path.split(separator: "/").last ?? "")
-        let isPlain: Bool = name.allSatisfy { $0.isLetter || $0.isNumber || "-_.+".contains($0) }
+        let name = String(path.split(separator: "/").last ?? "")
+        let isPlain = name.allSatisfy { $0.isLetter || $0.isNumber || "-_.+".contains($0) }
         guard isPlain, !name.isEmpty else { return .built }
         var pair: Pair = name.hasPrefix(Pair.installed.server) ? .installed : .built
         switch program {

@@ -16,8 +16,8 @@ struct Quantity {
     /// Splits a text into its terms: `1m30s` has two.
     /// - Parameter expected: what the text should be, with examples, for the error.
     static func terms(of text: String, expected: String) throws(InputError) -> [Quantity] {
-        let quoted: String = TypedValue.quoted(text)
-        let unknown: InputError = InputError("\(quoted) is not \(expected)")
+        let quoted = TypedValue.quoted(text)
+        let unknown = InputError("\(quoted) is not \(expected)")
         var rest: Substring = TypedValue.trimmed(text).lowercased()[...]
         guard !rest.isEmpty, rest.utf8.count <= textBytesMax else { throw unknown }
         if rest.hasPrefix("-") { throw InputError("\(quoted) is negative") }
@@ -27,8 +27,8 @@ struct Quantity {
         if rest.hasPrefix("+") { rest.removeFirst() }
         var terms: [Quantity] = []
         repeat {
-            let integer: String = digits(from: &rest)
-            var fraction: String = ""
+            let integer = digits(from: &rest)
+            var fraction = ""
             if rest.hasPrefix(".") {
                 rest.removeFirst()
                 fraction = digits(from: &rest)
@@ -46,14 +46,14 @@ struct Quantity {
     func times(_ factor: UInt128) -> (value: UInt128, isExact: Bool)? {
         // Long multiplication, from the last digit of the fraction.
         var carry: UInt128 = 0
-        var isExact: Bool = true
-        guard factor <= UInt128.max / 10, let whole: UInt128 = UInt128("0" + integer) else { return nil }
+        var isExact = true
+        guard factor <= UInt128.max / 10, let whole = UInt128("0" + integer) else { return nil }
         for digit in fraction.utf8.reversed() {
-            let sum: UInt128 = UInt128(digit - UInt8(ascii: "0")) * factor + carry
+            let sum = UInt128(digit - UInt8(ascii: "0")) * factor + carry
             isExact = isExact && sum % 10 == 0
             carry = sum / 10
         }
-        let product: (partialValue: UInt128, overflow: Bool) = whole.multipliedReportingOverflow(by: factor)
+        let product = whole.multipliedReportingOverflow(by: factor)
         guard !product.overflow, carry <= UInt128.max - product.partialValue else { return nil }
         return (product.partialValue + carry, isExact)
     }
@@ -61,7 +61,7 @@ struct Quantity {
     /// Removes the leading digits from `rest` and returns them. An underscore may stand between two digits.
     private static func digits(from rest: inout Substring) -> String {
         func isDigit(_ character: Character?) -> Bool { character?.isASCII == true && character?.isNumber == true }
-        var digits: String = ""
+        var digits = ""
         while isDigit(rest.first) {
             digits.append(rest.removeFirst())
             if rest.first == "_", isDigit(rest.dropFirst().first) { rest.removeFirst() }

@@ -8,9 +8,9 @@ package enum TextFile {
 
     /// Returns the text as UTF-8 without a byte order mark. UTF-16 is converted; all other bytes stay as they are.
     package static func decode(_ bytes: [UInt8]) throws(InputError) -> [UInt8] {
-        var stream: TextStream = TextStream()
-        var text: [UInt8] = try stream.append(bytes)
-        let rest: [UInt8] = try stream.finish()
+        var stream = TextStream()
+        var text = try stream.append(bytes)
+        let rest = try stream.finish()
         if !rest.isEmpty { text += rest }
         return text
     }
@@ -29,7 +29,7 @@ package enum TextFile {
     package static func firstLine(_ path: String, bytesMax: Int) throws(InputError) -> [UInt8] {
         var line: [UInt8] = []
         try scan(path, bytesMax: .max) { (chunk: [UInt8]) -> Bool in
-            let part: ArraySlice<UInt8> = chunk.prefix { $0 != 0x0a && $0 != 0x0d }
+            let part = chunk.prefix { $0 != 0x0a && $0 != 0x0d }
             line += part
             return part.count == chunk.count && line.count <= bytesMax
         }
@@ -41,14 +41,14 @@ package enum TextFile {
 
     /// Passes the decoded chunks of a file to `consume`, until it returns false or the file ends.
     private static func scan(_ path: String, bytesMax: Int, _ consume: ([UInt8]) -> Bool) throws(InputError) {
-        let descriptor: Int32 = open(try TypedValue.path(path), O_RDONLY | O_CLOEXEC)
+        let descriptor = open(try TypedValue.path(path), O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw unreadable(path, code: errno) }
         defer { close(descriptor) }
-        var stream: TextStream = TextStream()
-        var buffer: [UInt8] = [UInt8](repeating: 0, count: chunkBytes)
-        var bytesLeft: Int = bytesMax
+        var stream = TextStream()
+        var buffer = [UInt8](repeating: 0, count: chunkBytes)
+        var bytesLeft = bytesMax
         while true {
-            let count: Int = Glibc.read(descriptor, &buffer, chunkBytes)
+            let count = Glibc.read(descriptor, &buffer, chunkBytes)
             if count < 0, errno == EINTR { continue }
             guard count >= 0 else { throw unreadable(path, code: errno) }
             guard count <= bytesLeft else {

@@ -35,7 +35,7 @@ package struct TextStream: Sendable {
 
     /// Ends the input, and returns the rest of the text.
     package mutating func finish() throws(InputError) -> [UInt8] {
-        let text: [UInt8] = try drain(isAtEnd: true)
+        let text = try drain(isAtEnd: true)
         guard pending.isEmpty else {
             throw InputError("the text is UTF-16 and ends in the middle of a character; save it as UTF-8")
         }
@@ -64,7 +64,7 @@ package struct TextStream: Sendable {
             }
             if !isAtEnd, mark.bytes.starts(with: pending) { return }
         }
-        let sample: ArraySlice<UInt8> = pending.prefix(Self.sampleBytes)
+        let sample = pending.prefix(Self.sampleBytes)
         for isBigEndian in [false, true] where Self.isLatinUTF16(sample, isBigEndian: isBigEndian) {
             if sample.count < Self.sampleBytes, !isAtEnd { return }
             guard sample.count >= 4, sample.count % 2 == 0 else { break }
@@ -82,23 +82,23 @@ package struct TextStream: Sendable {
     }
 
     private mutating func drainUTF16(isBigEndian: Bool) throws(InputError) -> [UInt8] {
-        let bytes: [UInt8] = pending
+        let bytes = pending
         func unit(at index: Int) -> UInt32 {
-            let (first, second): (UInt32, UInt32) = (UInt32(bytes[index]), UInt32(bytes[index + 1]))
+            let (first, second) = (UInt32(bytes[index]), UInt32(bytes[index + 1]))
             return isBigEndian ? first << 8 | second : second << 8 | first
         }
         var text: [UInt8] = []
         text.reserveCapacity(bytes.count / 2)
-        var position: Int = 0
+        var position = 0
         while position + 2 <= bytes.count {
-            var code: UInt32 = unit(at: position)
+            var code = unit(at: position)
             if (0xd800..<0xdc00).contains(code) {
                 guard position + 4 <= bytes.count else { break }
                 position += 2
-                let low: UInt32 = unit(at: position)
+                let low = unit(at: position)
                 if (0xdc00..<0xe000).contains(low) { code = 0x10000 + (code - 0xd800) << 10 + (low - 0xdc00) }
             }
-            guard let scalar: Unicode.Scalar = Unicode.Scalar(code) else {
+            guard let scalar = Unicode.Scalar(code) else {
                 throw InputError("the text is UTF-16 with half of a surrogate pair; save it as UTF-8")
             }
             UTF8.encode(scalar) { text.append($0) }

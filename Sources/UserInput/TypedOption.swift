@@ -16,7 +16,7 @@ package enum TypedOption {
     /// Parses `1024` or `1GiB` as a number of MiB.
     package static func mebibytes(_ text: String) throws -> Int {
         if let number = Int(TypedValue.word(text)) { return number }
-        let bytes: UInt64 = try TypedValue.bytes(text)
+        let bytes = try TypedValue.bytes(text)
         guard bytes.isMultiple(of: 1 << 20) else {
             throw InputError("\(TypedValue.quoted(text)) is not a whole number of MiB; write 256, 256MiB or 1GiB")
         }
@@ -29,7 +29,7 @@ package enum TypedOption {
         if word.hasSuffix("/s") { word.removeLast(2) }
         // `10.000` may mean ten thousand. `125.125` stays a fraction, because programs pass such shares of a rate.
         if word.wholeMatch(of: /[1-9][0-9]{0,2}\.[0-9]{2}0/) != nil { throw TypedValue.ambiguousPoint(in: text) }
-        let scale: Double = word.hasSuffix("k") ? 1e3 : word.hasSuffix("m") ? 1e6 : 1
+        let scale = word.hasSuffix("k") ? 1e3 : word.hasSuffix("m") ? 1e6 : 1
         if let number = Double(word.dropLast(scale > 1 ? 1 : 0)) { return number * scale }
         return try Double(TypedValue.count(word))
     }

@@ -31,13 +31,13 @@ extension TypedValue {
     private static func amount(
         _ text: String, units: [String: UInt128], roundsDown: Bool, expected: String
     ) throws(InputError) -> UInt64 {
-        let terms: [Quantity] = try Quantity.terms(of: text, expected: expected)
-        let number: Quantity = terms[0]
-        guard let factor: UInt128 = terms.count == 1 ? units[number.unit] : powerOfTen(in: terms) else {
+        let terms = try Quantity.terms(of: text, expected: expected)
+        let number = terms[0]
+        guard let factor = terms.count == 1 ? units[number.unit] : powerOfTen(in: terms) else {
             throw InputError("\(quoted(text)) is not \(expected)")
         }
         if number.isAmbiguous { throw ambiguousPoint(in: text) }
-        guard let product: (value: UInt128, isExact: Bool) = number.times(factor),
+        guard let product = number.times(factor),
             let value: UInt64 = UInt64(exactly: product.value)
         else { throw InputError("\(quoted(text)) is too large") }
         guard product.isExact || roundsDown && factor > 1 else {

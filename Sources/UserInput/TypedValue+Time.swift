@@ -19,7 +19,7 @@ extension TypedValue {
     /// - Parameter unit: the unit of a bare number.
     package static func duration(_ text: String, bare unit: Duration) throws(InputError) -> Duration {
         let total: UInt128
-        if let number: Double = Double(trimmed(text)), number.isFinite, number >= 0, text.contains(where: \.isLetter) {
+        if let number = Double(trimmed(text)), number.isFinite, number >= 0, text.contains(where: \.isLetter) {
             // A bare number with an exponent.
             total = UInt128(exactly: (number * Double(attoseconds(of: unit))).rounded()) ?? UInt128.max
         } else {
@@ -31,23 +31,23 @@ extension TypedValue {
 
     /// Parses a duration into a whole number of `unit`, which is also the unit of a bare number.
     package static func whole(_ text: String, of unit: Duration) throws(InputError) -> UInt64 {
-        if let number: UInt64 = UInt64(trimmed(text)) { return number }
-        let total: UInt128 = try attoseconds(in: text, bare: unit)
+        if let number = UInt64(trimmed(text)) { return number }
+        let total = try attoseconds(in: text, bare: unit)
         if try Quantity.terms(of: text, expected: "a duration").contains(where: { $0.unit.isEmpty && $0.isAmbiguous }) {
             throw ambiguousPoint(in: text)
         }
-        let size: UInt128 = max(1, attoseconds(of: unit))
+        let size = max(1, attoseconds(of: unit))
         guard total % size == 0 else {
-            let name: String = timeUnits.first { $0.attoseconds == size }?.names.last ?? "\(unit)"
+            let name = timeUnits.first { $0.attoseconds == size }?.names.last ?? "\(unit)"
             throw InputError("\(quoted(text)) is not a whole number of \(name)")
         }
-        guard let number: UInt64 = UInt64(exactly: total / size) else { throw tooLong(text) }
+        guard let number = UInt64(exactly: total / size) else { throw tooLong(text) }
         return number
     }
 
     /// Parses a duration into seconds, which are also the unit of a bare number.
     package static func seconds(_ text: String) throws(InputError) -> Double {
-        let parsed: Duration = try duration(text, bare: .seconds(1))
+        let parsed = try duration(text, bare: .seconds(1))
         // Through decimal text, so that `300ms` is exactly the Double that `0.3` is.
         return Double(trimmed(text)) ?? Double("\(attoseconds(of: parsed))e-18") ?? 0
     }
@@ -55,19 +55,19 @@ extension TypedValue {
     /// Parses a point in time into milliseconds since 1970: a bare number of them, or an ISO 8601 date with an optional
     /// time. The time is UTC unless it has an offset.
     package static func timestamp(_ text: String) throws(InputError) -> Int64 {
-        let typed: String = trimmed(text)
-        let early: InputError = InputError("\(quoted(text)) is before 1970")
-        if let milliseconds: Int64 = Int64(typed) {
+        let typed = trimmed(text)
+        let early = InputError("\(quoted(text)) is before 1970")
+        if let milliseconds = Int64(typed) {
             guard milliseconds >= 0 else { throw early }
             return milliseconds
         }
-        let advice: String = "write 2026-01-31, 2026-01-31T12:00:00Z or milliseconds since 1970"
+        let advice = "write 2026-01-31, 2026-01-31T12:00:00Z or milliseconds since 1970"
         // No date is longer, and the patterns need not see a huge text.
-        let short: String = typed.utf8.count <= 64 ? typed.uppercased() : ""
+        let short = typed.utf8.count <= 64 ? typed.uppercased() : ""
         if short.prefixMatch(of: #/[0-9]{1,2}[-./][0-9]{1,2}[-./][0-9]{2}/#) != nil {
             throw InputError("\(quoted(text)) is ambiguous: the day or the month may come first; \(advice)")
         }
-        guard let milliseconds: Int64 = milliseconds(ofDate: short) else {
+        guard let milliseconds = milliseconds(ofDate: short) else {
             throw InputError("\(quoted(text)) is not a point in time; \(advice)")
         }
         guard milliseconds >= 0 else { throw early }
@@ -75,15 +75,15 @@ extension TypedValue {
     }
 
     private static func attoseconds(in text: String, bare unit: Duration) throws(InputError) -> UInt128 {
-        let expected: String = "a duration such as 300ms, 1.5s, 5m, 2h or 7d"
-        let terms: [Quantity] = try Quantity.terms(of: text, expected: expected)
+        let expected = "a duration such as 300ms, 1.5s, 5m, 2h or 7d"
+        let terms = try Quantity.terms(of: text, expected: expected)
         var total: UInt128 = 0
         for term in terms {
-            let factor: UInt128? =
+            let factor =
                 term.unit.isEmpty && terms.count == 1
                 ? attoseconds(of: unit) : timeUnits.first { $0.names.contains(term.unit) }?.attoseconds
             guard let factor else { throw InputError("\(quoted(text)) is not \(expected)") }
-            guard let part: UInt128 = term.times(factor)?.value, part <= UInt128.max - total else {
+            guard let part = term.times(factor)?.value, part <= UInt128.max - total else {
                 throw tooLong(text)
             }
             total += part
@@ -97,20 +97,20 @@ extension TypedValue {
 
     /// Returns nil unless `text` is a date that exists, with an optional time.
     private static func milliseconds(ofDate text: String) -> Int64? {
-        let pattern: Regex<(Substring, Substring, Substring, Substring, Substring?)> =
+        let pattern =
             #/([0-9]{4})-([0-9]{2})-([0-9]{2})(?:[T ](.+))?/#
         guard let (_, yearText, monthText, dayText, timeText) = text.wholeMatch(of: pattern)?.output,
-            let year: Int64 = Int64(yearText), let month: Int = Int(monthText), let day: Int64 = Int64(dayText),
+            let year: Int64 = Int64(yearText), let month = Int(monthText), let day = Int64(dayText),
             let time: Int64 = milliseconds(ofTime: timeText ?? "00:00")
         else { return nil }
-        let isLeap: Bool = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
+        let isLeap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
         let lengths: [Int64] = [31, isLeap ? 29 : 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31]
         guard (1...12).contains(month), (1...lengths[month - 1]).contains(day) else { return nil }
         func leapDays(before year: Int64) -> Int64 {
-            let last: Int64 = year - 1
+            let last = year - 1
             return last / 4 - last / 100 + last / 400
         }
-        let newYear: Int64 = (year - 1970) * 365 + leapDays(before: year) - leapDays(before: 1970)
+        let newYear = (year - 1970) * 365 + leapDays(before: year) - leapDays(before: 1970)
         let days: Int64 = lengths[..<(month - 1)].reduce(newYear, +) + day - 1
         return days * 86_400_000 + time
     }
@@ -127,9 +127,9 @@ extension TypedValue {
             let (_, hour, minute, second, fraction, sign, zoneHour, zoneMinute) = text.wholeMatch(of: pattern)?.output
         else { return nil }
         func number(_ digits: Substring?) -> Int64 { digits.flatMap { Int64($0) } ?? 0 }
-        let offset: Int64 = number(zoneHour) * 60 + number(zoneMinute)
-        let minutes: Int64 = number(hour) * 60 + number(minute) + (sign == "-" ? offset : -offset)
-        let thousandths: Int64 = number((String(fraction ?? "") + "000").prefix(3))
+        let offset = number(zoneHour) * 60 + number(zoneMinute)
+        let minutes = number(hour) * 60 + number(minute) + (sign == "-" ? offset : -offset)
+        let thousandths = number((String(fraction ?? "") + "000").prefix(3))
         return (minutes * 60 + number(second)) * 1000 + thousandths
     }
 }

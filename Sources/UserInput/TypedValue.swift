@@ -21,7 +21,7 @@ package enum TypedValue {
 
     /// Parses a truth value: `true`, `yes`, `on` or `1`; `false`, `no`, `off` or `0`.
     package static func flag(_ text: String) throws(InputError) -> Bool {
-        let typed: String = word(text)
+        let typed = word(text)
         if trueWords.contains(typed) { return true }
         if falseWords.contains(typed) { return false }
         throw InputError("\(quoted(text)) is neither true nor false")
@@ -42,9 +42,9 @@ package enum TypedValue {
     /// Returns the one of `names` that `text` means.
     package static func choice(_ text: String, among names: [String]) -> String? {
         if names.contains(text) { return text }
-        let typed: String = word(text)
-        let others: [String] = synonyms.first { $0.contains(typed) } ?? []
-        let letters: String = typed.filter { $0 != "-" }
+        let typed = word(text)
+        let others = synonyms.first { $0.contains(typed) } ?? []
+        let letters = typed.filter { $0 != "-" }
         return names.first { word($0) == typed } ?? names.first { others.contains(word($0)) }
             ?? names.first { !typed.hasPrefix("-") && word($0).filter { $0 != "-" } == letters }
     }
@@ -58,8 +58,8 @@ package enum TypedValue {
     /// - Returns: the address, and whether its scheme asks for TLS; nil without a scheme.
     package static func endpoint(_ text: String) -> (address: String, isTLS: Bool?) {
         var address: Substring = trimmed(text)[...]
-        let start: String = address.prefix(16).lowercased()
-        let scheme: (prefix: String, isTLS: Bool)? = schemes.first { start.hasPrefix($0.prefix) }
+        let start = address.prefix(16).lowercased()
+        let scheme = schemes.first { start.hasPrefix($0.prefix) }
         address = address.dropFirst(scheme?.prefix.count ?? 0)
         if address.hasSuffix("/") { address = address.dropLast() }
         return (String(address), scheme?.isTLS)
@@ -70,7 +70,7 @@ package enum TypedValue {
     /// A path that exists exactly as typed keeps its meaning, so that nobody loses the data in a folder called `~`.
     package static func path(_ text: String) throws(InputError) -> String {
         guard !text.utf8.contains(0) else { throw InputError("the path \(quoted(text)) holds a zero byte") }
-        let path: String = trimmed(text)
+        let path = trimmed(text)
         if path == text, !path.hasPrefix("~") { return path }
         if access(text, F_OK) == 0 { return text.hasPrefix("~") ? "./" + text : text }
         guard path == "~" || path.hasPrefix("~/") else {
@@ -79,7 +79,7 @@ package enum TypedValue {
             }
             return path
         }
-        let home: String = ProcessInfo.processInfo.environment["HOME"] ?? ""
+        let home = ProcessInfo.processInfo.environment["HOME"] ?? ""
         guard home.hasPrefix("/") else {
             throw InputError("\(quoted(text)) begins with ~, but HOME names no folder; write the whole path")
         }
@@ -88,7 +88,7 @@ package enum TypedValue {
 
     /// Quotes a text for a message. Invisible characters are escaped, and a long text is cut after 64 characters.
     package static func quoted(_ text: String) -> String {
-        var result: String = "'"
+        var result = "'"
         for (index, scalar) in text.unicodeScalars.enumerated() {
             if index == quotedCharactersMax { return result + "…'" }
             switch scalar.properties.generalCategory {
@@ -101,7 +101,7 @@ package enum TypedValue {
 
     /// Removes spaces, tabs and line ends from both ends of a text.
     package static func trimmed(_ text: String) -> String {
-        var rest: Substring.UnicodeScalarView = text[...].unicodeScalars
+        var rest = text[...].unicodeScalars
         while rest.first?.properties.isWhitespace == true { rest = rest.dropFirst() }
         while rest.last?.properties.isWhitespace == true { rest = rest.dropLast() }
         return String(rest)

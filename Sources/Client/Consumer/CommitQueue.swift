@@ -88,7 +88,7 @@ final class CommitQueue: Sendable {
     private func next(_ address: String) -> [Item]? {
         lanes.withLock { lanes in
             guard var lane = lanes.removeValue(forKey: address) else { return nil }
-            var offsets: Int = 0
+            var offsets = 0
             let items = Array(
                 lane.waiting.prefix(Self.commitsMax).prefix { item in
                     defer { offsets += item.request.offsets.count }

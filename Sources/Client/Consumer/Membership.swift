@@ -154,7 +154,7 @@ final class Membership: Sendable {
         return try await client.retrying(first: client.coordinators.leader(group, 0), until: clock.now + timeout) {
             (address, options) async -> Attempt<Answer> in
             let sent = client.clock.now
-            let result: Attempt<Strata_V1_GroupHeartbeatResponse> = await client.attempt(at: address) {
+            let result = await client.attempt(at: address) {
                 try await $0.heartbeat(request, options: options)
             } error: {
                 $0.hasError ? $0.error : nil

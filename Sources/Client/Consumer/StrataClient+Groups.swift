@@ -91,7 +91,7 @@ extension StrataClient {
         var answered: Set<UInt32> = []
         var next: [String] = []
         while true {
-            let response: Strata_V1_ListGroupsResponse = try await retrying(
+            let response = try await retrying(
                 first: next.popLast(), until: deadline
             ) { (address, options) async -> Attempt<Strata_V1_ListGroupsResponse> in
                 await self.attempt(at: address) {

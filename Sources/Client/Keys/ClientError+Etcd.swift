@@ -5,12 +5,12 @@ internal import GRPCCore
 extension ClientError {
     /// Converts a failure that no retry mends. Returns nil for those that all of Strata's calls share.
     init?(etcd error: RPCError, from address: String) {
-        let hasCode: Bool = error.metadata[stringValues: StrataClient.errorKey].contains { _ in true }
+        let hasCode = error.metadata[stringValues: StrataClient.errorKey].contains { _ in true }
         if error.code == .unimplemented {
             // With a code, the node knows the call, and says why the cluster can't serve it yet.
-            let text: String = "\(address) has no transactions, ranges, leases or watches over gRPC; upgrade it"
+            let text = "\(address) has no transactions, ranges, leases or watches over gRPC; upgrade it"
             self.init(.invalid, hasCode ? error.message : text, reason: .unsupported)
-        } else if error.code != .unavailable, let known: ClientError = ClientError(etcdText: error.message) {
+        } else if error.code != .unavailable, let known = ClientError(etcdText: error.message) {
             self = known
         } else if hasCode {
             return nil
@@ -54,7 +54,7 @@ extension ClientError {
         .invalid, "the lease does not exist or has ended; grant a new one", reason: .leaseEnded)
 
     static func compacted(oldestRevision: UInt64?) -> ClientError {
-        var error: ClientError = ClientError(
+        var error = ClientError(
             .invalid, "the revision is no longer kept; read the keys again and continue from there", reason: .compacted)
         error.oldestRevision = oldestRevision
         return error

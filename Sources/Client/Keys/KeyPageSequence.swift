@@ -40,14 +40,14 @@ public struct KeyPageSequence: AsyncSequence, Sendable {
         /// The next page; nil after the last.
         /// - Throws: ``ClientError/Reason/compacted`` if the revision of the first page is no longer kept.
         public mutating func next() async throws -> KeyPage? {
-            guard let keys: KeySelection = rest else { return nil }
+            guard let keys = rest else { return nil }
             while true {
                 do {
-                    let page: KeyPage = try await client.page(of: keys, options: options)
+                    let page = try await client.page(of: keys, options: options)
                     advance(past: page)
                     return page
                 } catch let error as ClientError where error.isTooLarge {
-                    guard let records: Int = options.limit, records > 1 else { throw error }
+                    guard let records = options.limit, records > 1 else { throw error }
                     options.limit = Swift.max(records / 8, 1)
                 } catch let error as ClientError where error.reason == .historyOff && choosesRevision {
                     (options.revision, choosesRevision) = (nil, false)
@@ -59,7 +59,7 @@ public struct KeyPageSequence: AsyncSequence, Sendable {
             rest = page.rest
             // A store with history knows all versions. One without knows those of some older keys.
             if choosesRevision, page.records.contains(where: { $0.version != nil }) { options.revision = page.revision }
-            let bytes: Int = page.records.reduce(1) { $0 + $1.key.count + $1.value.count }
+            let bytes = page.records.reduce(1) { $0 + $1.key.count + $1.value.count }
             options.limit = Swift.min(Swift.max(page.records.count * KeyPageSequence.bytesGoal / bytes, 1), limit)
         }
     }

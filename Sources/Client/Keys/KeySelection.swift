@@ -39,14 +39,14 @@ public struct KeySelection: Hashable, Sendable, ExpressibleByStringInterpolation
 
     /// The keys that begin with `prefix`.
     public static func prefix(_ prefix: some KeyValueBytes) -> KeySelection {
-        let bytes: [UInt8] = prefix.storedBytes
-        guard let last: Int = bytes.lastIndex(where: { $0 != 0xFF }) else { return .range(from: bytes) }
+        let bytes = prefix.storedBytes
+        guard let last = bytes.lastIndex(where: { $0 != 0xFF }) else { return .range(from: bytes) }
         return .range(from: bytes, to: Array(bytes[..<last]) + [bytes[last] + 1])
     }
 
     /// The keys from `start` on.
     public static func range(from start: some KeyValueBytes) -> KeySelection {
-        let bytes: [UInt8] = start.storedBytes
+        let bytes = start.storedBytes
         return KeySelection(start: bytes.isEmpty ? [0] : bytes, end: [0])
     }
 
@@ -60,7 +60,7 @@ public struct KeySelection: Hashable, Sendable, ExpressibleByStringInterpolation
 
     /// The part of a range that follows `key`.
     func after(_ key: [UInt8]) -> KeySelection {
-        var rest: KeySelection = self
+        var rest = self
         rest.start = Data(key + [0])
         return rest
     }

@@ -22,7 +22,7 @@ public struct KeyStep: Hashable, Sendable {
     public static func put(
         _ key: some KeyValueBytes, _ value: some KeyValueBytes, lease: Int64? = nil, returnsPrevious: Bool = false
     ) -> KeyStep {
-        var request: Etcdserverpb_PutRequest = Etcdserverpb_PutRequest()
+        var request = Etcdserverpb_PutRequest()
         request.key = Data(key.storedBytes)
         request.value = Data(value.storedBytes)
         request.lease = lease ?? 0
@@ -32,7 +32,7 @@ public struct KeyStep: Hashable, Sendable {
 
     /// Deletes a key or a range.
     public static func delete(_ keys: KeySelection, returnsPrevious: Bool = false) -> KeyStep {
-        var request: Etcdserverpb_DeleteRangeRequest = Etcdserverpb_DeleteRangeRequest()
+        var request = Etcdserverpb_DeleteRangeRequest()
         request.key = keys.start
         request.rangeEnd = keys.end
         request.prevKv = returnsPrevious
@@ -55,7 +55,7 @@ public struct KeyStep: Hashable, Sendable {
     }
 
     fileprivate var message: Etcdserverpb_RequestOp {
-        var message: Etcdserverpb_RequestOp = Etcdserverpb_RequestOp()
+        var message = Etcdserverpb_RequestOp()
         switch kind {
         case .get(let keys, let options): message.requestRange = options.request(for: keys)
         case .put(let request): message.requestPut = request
@@ -122,7 +122,7 @@ struct TransactionPlan: Hashable, Sendable {
     var canWrite: Bool { success.contains(where: \.canWrite) || failure.contains(where: \.canWrite) }
 
     var message: Etcdserverpb_TxnRequest {
-        var message: Etcdserverpb_TxnRequest = Etcdserverpb_TxnRequest()
+        var message = Etcdserverpb_TxnRequest()
         message.compare = conditions.map(\.message)
         message.success = success.map(\.message)
         message.failure = failure.map(\.message)
@@ -131,8 +131,8 @@ struct TransactionPlan: Hashable, Sendable {
 
     /// Nil if the responses don't match the steps.
     func result(_ response: Etcdserverpb_TxnResponse, revision: UInt64) -> KeyTransactionResult? {
-        let steps: [KeyStep] = response.succeeded ? success : failure
-        let results: [KeyStepResult] = zip(steps, response.responses).compactMap { $0.result($1, revision: revision) }
+        let steps = response.succeeded ? success : failure
+        let results = zip(steps, response.responses).compactMap { $0.result($1, revision: revision) }
         guard results.count == steps.count else { return nil }
         return KeyTransactionResult(succeeded: response.succeeded, revision: revision, results: results)
     }

@@ -29,7 +29,7 @@ final class LeaseTerm: Sendable {
             if state.loss == nil, clock.now >= state.end {
                 state.loss = .lost("the lease may have ended, because no renewal was confirmed in time")
             }
-            if let loss: ClientError = state.loss { throw loss }
+            if let loss = state.loss { throw loss }
             return state.end
         }
     }
@@ -74,27 +74,27 @@ extension StrataClient {
     func withTerm<Value: Sendable>(
         timeToLive: Duration, _ body: @escaping @Sendable (LeaseTerm) async throws -> Value
     ) async throws -> Value {
-        var sent: ClientClock.Instant = clock.now
-        let lease: KeyLease = try await grantLease(timeToLive: timeToLive)
+        var sent = clock.now
+        let lease = try await grantLease(timeToLive: timeToLive)
         // A grant that waited for an election has used up much of its term.
         if clock.now > sent + lease.renewalPeriod {
             sent = clock.now
             try await renewLease(lease.id)
         }
-        let term: LeaseTerm = LeaseTerm(lease, sent: sent, clock: clock)
+        let term = LeaseTerm(lease, sent: sent, clock: clock)
         // These tasks are unstructured, so that they outlast the caller's cancellation.
         let timer: Task<Void, any Error> = Task { while true { try await clock.sleep(until: term.check()) } }
         let renewals: Task<Void, Never> = Task { [sent] in
             await renew(term, grantedAt: sent)
             timer.cancel()
         }
-        let outcome: Result<Value, any Error> = await run(
+        let outcome = await run(
             {
                 try term.check()
                 return try await body(term)
             }, cancelledAfter: timer)
         renewals.cancel()
-        let verdict: Result<ClientClock.Instant, any Error> = Result { try term.check() }
+        let verdict = Result { try term.check() }
         let isLost: Bool = (try? verdict.get()) == nil
         await release(lease, within: min(options.requestTimeout, isLost ? Self.closeTimeout : lease.timeToLive))
         _ = try verdict.get()
@@ -124,10 +124,10 @@ extension StrataClient {
 
     /// Renews the lease until the task is cancelled, or until it ends the term because no renewal can succeed.
     private func renew(_ term: LeaseTerm, grantedAt granted: ClientClock.Instant) async {
-        let period: Duration = term.lease.renewalPeriod
-        var due: ClientClock.Instant = granted + period
+        let period = term.lease.renewalPeriod
+        var due = granted + period
         while (try? await clock.sleep(until: due)) != nil {
-            let sent: ClientClock.Instant = clock.now
+            let sent = clock.now
             do {
                 // One silent server must not use up the whole term.
                 try await renewLease(term.lease.id, until: sent + min(period, options.requestTimeout))

@@ -19,17 +19,17 @@ struct LockQueue: Sendable {
 
     /// Joins the queue and waits until the new key is the oldest. The end of the lease leaves the queue.
     func acquire(with lease: KeyLease, value: [UInt8], until deadline: ClientClock.Instant?) async throws -> StoredKey {
-        let key: [UInt8] = prefix + String(lease.id, radix: 16).utf8
-        let entry: TransactionPlan = TransactionPlan(
+        let key = prefix + String(lease.id, radix: 16).utf8
+        let entry = TransactionPlan(
             conditions: [.isAbsent(.key(key))], success: [.put(key, value, lease: lease.id)], failure: [])
         _ = try await client.run(entry, isIdempotent: true)
         while true {
             try Task.checkCancellation()
-            let isLate: Bool = deadline.map { client.clock.now >= $0 } ?? false
+            let isLate = deadline.map { client.clock.now >= $0 } ?? false
             do {
                 // One read shows that no older key is left, and that the own key did not go with them.
-                let (queue, revision): ([StoredKey], UInt64) = try await contenders(keysOnly: true)
-                guard let place: Int = queue.firstIndex(where: { $0.key == key }) else { throw keyLoss }
+                let (queue, revision) = try await contenders(keysOnly: true)
+                guard let place = queue.firstIndex(where: { $0.key == key }) else { throw keyLoss }
                 if place == 0 { return queue[0] }
                 if let deadline, client.clock.now >= deadline { break }
                 try await waitForChange(of: queue[place - 1].key, after: revision, until: deadline)
@@ -46,7 +46,7 @@ struct LockQueue: Sendable {
     func loss(of own: StoredKey) async throws -> ClientError {
         while true {
             try await client.clock.sleep(for: Self.guardDelay)
-            guard let page: KeyPage = try? await client.page(of: .key(own.key), options: KeyReadOptions(keysOnly: true))
+            guard let page = try? await client.page(of: .key(own.key), options: KeyReadOptions(keysOnly: true))
             else { continue }
             guard page.records.first?.modRevision == own.modRevision else { return keyLoss }
             if (try? await waitForChange(of: own.key, after: page.revision, until: nil)) != nil { return keyLoss }
@@ -54,7 +54,7 @@ struct LockQueue: Sendable {
     }
 
     func leader() async throws -> (leader: ElectedLeader?, revision: UInt64) {
-        let (queue, revision): ([StoredKey], UInt64) = try await contenders(keysOnly: false)
+        let (queue, revision) = try await contenders(keysOnly: false)
         return (queue.first.map { ElectedLeader(value: $0.value, fencingToken: $0.arrival) }, revision)
     }
 
@@ -68,7 +68,7 @@ struct LockQueue: Sendable {
             return revision
         }
         while true {
-            let revision: UInt64 = try await look()
+            let revision = try await look()
             do {
                 try await ResumingWatch(client, .prefix(prefix), from: revision + 1).run { batch in
                     // A look that fails ends the watch, and is repeated above.
@@ -84,8 +84,8 @@ struct LockQueue: Sendable {
 
     /// The contenders' keys, oldest first. Keys without a lease and those of locks with longer names are no contenders.
     private func contenders(keysOnly: Bool) async throws -> ([StoredKey], revision: UInt64) {
-        let page: KeyPage = try await client.page(of: .prefix(prefix), options: KeyReadOptions(keysOnly: keysOnly))
-        let queue: [StoredKey] = page.records.filter {
+        let page = try await client.page(of: .prefix(prefix), options: KeyReadOptions(keysOnly: keysOnly))
+        let queue = page.records.filter {
             $0.lease != nil && !$0.key.dropFirst(prefix.count).contains(UInt8(ascii: "/"))
         }
         return (queue.sorted { $0.arrival < $1.arrival }, page.revision)

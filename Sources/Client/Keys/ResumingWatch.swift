@@ -24,16 +24,16 @@ final class ResumingWatch: Sendable {
 
     /// Watches until `receive` returns false.
     func run(_ receive: @escaping Receiver) async throws {
-        var address: String = client.servers.next()
-        var deadline: ClientClock.Instant = client.newDeadline
+        var address = client.servers.next()
+        var deadline = client.newDeadline
         // A refusal that another member may not share, and the members that were asked since.
         var refusal: ClientError?
         var asked: Set<String> = []
         while true {
             let (begun, before): (ClientClock.Instant, UInt64?) = (client.clock.now, position.withLock { $0.next })
-            guard let failure: ClientError = await attempt(at: address, until: deadline, receive) else { return }
+            guard let failure = await attempt(at: address, until: deadline, receive) else { return }
             try Task.checkCancellation()
-            let reached: WatchPosition = position.withLock { $0 }
+            let reached = position.withLock { $0 }
             if reached.next != before { (refusal, asked) = (nil, []) }
             if reached.isAccepted { deadline = client.newDeadline }
             // Without history, a member that has restarted lacks changes that the others have.
@@ -44,7 +44,7 @@ final class ResumingWatch: Sendable {
             }
             if let refusal {
                 asked.insert(address)
-                guard let other: String = client.endpoints.first(where: { !asked.contains($0) }) else { throw refusal }
+                guard let other = client.endpoints.first(where: { !asked.contains($0) }) else { throw refusal }
                 address = other
                 continue
             }
@@ -60,7 +60,7 @@ final class ResumingWatch: Sendable {
         at address: String, until deadline: ClientClock.Instant, _ receive: @escaping Receiver
     ) async -> ClientError? {
         position.withLock { $0.beginStream() }
-        let timeout: Duration = client.attemptTime(until: deadline, isRepeatable: true)
+        let timeout = client.attemptTime(until: deadline, isRepeatable: true)
         do {
             try await withThrowingTaskGroup(of: Bool.self) { group in
                 group.addTask {
@@ -87,12 +87,12 @@ final class ResumingWatch: Sendable {
     }
 
     private func stream(from address: String, _ receive: @escaping Receiver) async throws {
-        var metadata: Metadata = StrataClient.etcdMetadata
+        var metadata = StrataClient.etcdMetadata
         // A member that is cut off ends the stream, instead of reporting nothing.
         metadata.addString("true", forKey: "hasleader")
         let requests = StreamingClientRequest<Etcdserverpb_WatchRequest>(metadata: metadata) { writer in
             try await writer.write(self.creation)
-            var progress: Etcdserverpb_WatchRequest = Etcdserverpb_WatchRequest()
+            var progress = Etcdserverpb_WatchRequest()
             progress.progressRequest = Etcdserverpb_WatchProgressRequest()
             while (try? await self.client.clock.sleep(for: Self.progressPeriod)) != nil {
                 try await writer.write(progress)
@@ -101,7 +101,7 @@ final class ResumingWatch: Sendable {
         let service = Etcdserverpb_Watch.Client(wrapping: try client.pool.connection(to: address))
         try await service.watch(request: requests, options: client.streamOptions) { responses in
             for try await response in responses.messages {
-                let batch: KeyChanges? = try self.position.withLock { try $0.receive(response) }
+                let batch = try self.position.withLock { try $0.receive(response) }
                 if let batch, await !receive(batch) { return }
             }
             throw ClientError(.unavailable, "\(address) ended the watch")
@@ -109,7 +109,7 @@ final class ResumingWatch: Sendable {
     }
 
     private var creation: Etcdserverpb_WatchRequest {
-        var request: Etcdserverpb_WatchRequest = Etcdserverpb_WatchRequest()
+        var request = Etcdserverpb_WatchRequest()
         request.createRequest.key = keys.start
         request.createRequest.rangeEnd = keys.end
         request.createRequest.startRevision = Int64(clamping: position.withLock { $0.next } ?? 0)

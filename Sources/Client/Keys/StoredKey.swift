@@ -54,7 +54,7 @@ public struct KeyReadOptions: Hashable, Sendable {
     }
 
     func request(for keys: KeySelection) -> Etcdserverpb_RangeRequest {
-        var request: Etcdserverpb_RangeRequest = Etcdserverpb_RangeRequest()
+        var request = Etcdserverpb_RangeRequest()
         request.key = keys.start
         request.rangeEnd = keys.end
         request.limit = Int64(max(limit ?? 0, 0))

@@ -42,16 +42,16 @@ extension StrataClient {
         _ method: MethodDescriptor, _ request: Request, at address: String, _ options: CallOptions,
         session: Strata_V1_SessionSequence?, sent: SentFlag
     ) async throws -> Response {
-        var metadata: Metadata = Self.etcdMetadata
+        var metadata = Self.etcdMetadata
         if let session {
-            let numbers: String = "\(session.client),\(session.sequence),\(session.acknowledged)"
+            let numbers = "\(session.client),\(session.sequence),\(session.acknowledged)"
             metadata.addString(numbers, forKey: "strata-session")
         }
         do {
             return try await pool.connection(to: address)
                 .once(request, method, metadata: metadata, options: options, sent: sent)
         } catch let error as RPCError {
-            if let refusal: ClientError = ClientError(etcd: error, from: address) { throw refusal }
+            if let refusal = ClientError(etcd: error, from: address) { throw refusal }
             throw error
         }
     }

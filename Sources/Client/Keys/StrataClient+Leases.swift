@@ -29,7 +29,7 @@ extension StrataClient {
         guard timeToLive > .zero, timeToLive <= .seconds(9_000_000_000) else {
             throw ClientError(.invalid, "a lease's time to live must be above 0 and at most 9,000,000,000 seconds")
         }
-        var request: Etcdserverpb_LeaseGrantRequest = Etcdserverpb_LeaseGrantRequest()
+        var request = Etcdserverpb_LeaseGrantRequest()
         request.ttl = timeToLive.components.seconds + (timeToLive.components.attoseconds > 0 ? 1 : 0)
         let response: Etcdserverpb_LeaseGrantResponse = try await write(
             Etcdserverpb_Lease.Method.LeaseGrant.descriptor, request)
@@ -44,7 +44,7 @@ extension StrataClient {
 
     /// Ends a lease and deletes its keys. It succeeds if the lease has ended already.
     public func revokeLease(_ id: Int64) async throws {
-        var request: Etcdserverpb_LeaseRevokeRequest = Etcdserverpb_LeaseRevokeRequest()
+        var request = Etcdserverpb_LeaseRevokeRequest()
         request.id = id
         do {
             let _: Etcdserverpb_LeaseRevokeResponse = try await write(
@@ -54,7 +54,7 @@ extension StrataClient {
 
     /// Describes a lease; nil if it does not exist or has ended.
     public func describeLease(_ id: Int64, withKeys: Bool = false) async throws -> KeyLeaseDetails? {
-        var request: Etcdserverpb_LeaseTimeToLiveRequest = Etcdserverpb_LeaseTimeToLiveRequest()
+        var request = Etcdserverpb_LeaseTimeToLiveRequest()
         request.id = id
         request.keys = withKeys
         let response: Etcdserverpb_LeaseTimeToLiveResponse = try await ask(
@@ -66,7 +66,7 @@ extension StrataClient {
     }
 
     func renewLease(_ id: Int64, until deadline: ClientClock.Instant) async throws {
-        var request: Etcdserverpb_LeaseKeepAliveRequest = Etcdserverpb_LeaseKeepAliveRequest()
+        var request = Etcdserverpb_LeaseKeepAliveRequest()
         request.id = id
         let response: Etcdserverpb_LeaseKeepAliveResponse = try await ask(
             Etcdserverpb_Lease.Method.LeaseKeepAlive.descriptor, request, until: deadline)

@@ -61,17 +61,17 @@ extension StrataClient {
         of name: String, as value: some KeyValueBytes, timeToLive: Duration = .seconds(15),
         waitingAtMost: Duration? = nil, _ body: @escaping @Sendable (HeldLock) async throws -> Value
     ) async throws -> Value {
-        let queue: LockQueue = try LockQueue(self, name: name)
-        let bytes: [UInt8] = value.storedBytes
+        let queue = try LockQueue(self, name: name)
+        let bytes = value.storedBytes
         // A longer wait would overflow the clock.
-        let deadline: ClientClock.Instant? = waitingAtMost.map { clock.now + min(max($0, .zero), .seconds(1 << 32)) }
-        let hasBegun: Mutex<Bool> = Mutex(false)
+        let deadline = waitingAtMost.map { clock.now + min(max($0, .zero), .seconds(1 << 32)) }
+        let hasBegun = Mutex(false)
         do {
             return try await withTerm(timeToLive: timeToLive) { term in
-                let own: StoredKey = try await queue.acquire(with: term.lease, value: bytes, until: deadline)
+                let own = try await queue.acquire(with: term.lease, value: bytes, until: deadline)
                 try term.check()
                 hasBegun.withLock { $0 = true }
-                let lock: HeldLock = HeldLock(name: name, key: own.key, fencingToken: own.arrival, lease: term.lease)
+                let lock = HeldLock(name: name, key: own.key, fencingToken: own.arrival, lease: term.lease)
                 let guardian: Task<Void, any Error> = Task { term.end(try await queue.loss(of: own)) }
                 return try await self.run({ try await body(lock) }, cancelledAfter: guardian).get()
             }

@@ -32,7 +32,7 @@ extension StrataClient {
     public func put(
         _ key: some KeyValueBytes, _ value: some KeyValueBytes, if conditions: [KeyPredicate], lease: Int64? = nil
     ) async throws -> UInt64? {
-        let result: KeyTransactionResult = try await transaction(if: conditions, then: [.put(key, value, lease: lease)])
+        let result = try await transaction(if: conditions, then: [.put(key, value, lease: lease)])
         return result.succeeded ? result.revision : nil
     }
 
@@ -45,7 +45,7 @@ extension StrataClient {
     }
 
     func run(_ plan: TransactionPlan, isIdempotent: Bool = false) async throws -> KeyTransactionResult {
-        let method: MethodDescriptor = Etcdserverpb_KV.Method.Txn.descriptor
+        let method = Etcdserverpb_KV.Method.Txn.descriptor
         let response: Etcdserverpb_TxnResponse
         if plan.canWrite {
             response = try await write(method, plan.message, isIdempotent: isIdempotent)

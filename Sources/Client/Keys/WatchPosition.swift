@@ -30,13 +30,13 @@ struct WatchPosition: Sendable {
             // The changes from a given revision up to the header's are still to come.
             guard next == nil else { return nil }
         }
-        let first: UInt64 = next ?? 0
+        let first = next ?? 0
         fragments += response.events.map(KeyChange.init).filter { $0.record.modRevision >= first }
         guard !response.fragment else { return nil }
         defer { fragments = [] }
         // Only a response without events promises that nothing up to its header's revision is missing.
-        let progress: UInt64? = response.events.isEmpty ? UInt64(clamping: response.header.revision) : nil
-        guard let revision: UInt64 = fragments.last?.record.modRevision ?? progress, revision >= first else {
+        let progress = response.events.isEmpty ? UInt64(clamping: response.header.revision) : nil
+        guard let revision = fragments.last?.record.modRevision ?? progress, revision >= first else {
             return nil
         }
         next = revision + 1

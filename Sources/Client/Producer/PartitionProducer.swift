@@ -234,8 +234,8 @@ public final class PartitionProducer: Sendable {
     /// Completes waiting batches whose time is up.
     private func expire() {
         let now = clock.now
-        let silent: String? = state.withLock { $0.silentAddress }
-        let hint: String = silent.map { "; its leader advertises \($0), and no answer came from there" } ?? ""
+        let silent = state.withLock { $0.silentAddress }
+        let hint = silent.map { "; its leader advertises \($0), and no answer came from there" } ?? ""
         drop({ [topic, partition] item in
             let text =
                 item.refusal.map {
@@ -304,8 +304,8 @@ extension PartitionProducer {
 
     /// - Returns: false when the stream broke.
     private func exchange(_ address: String) async -> Bool {
-        let isShared: Bool = state.withLock { !$0.isNextLarge }
-        let seat: ProduceStream.Seat =
+        let isShared = state.withLock { !$0.isNextLarge }
+        let seat =
             isShared
             ? client.produceStreams.join(self, of: topic, at: address, client)
             : ProduceStream.open(to: address, for: self, of: client).seat
@@ -317,7 +317,7 @@ extension PartitionProducer {
             (state.seat, state.isAnnounced, state.isStreamShared) = (seat, false, isShared)
             return state.takeAnnouncement()
         }?.announce()
-        var events: AsyncStream<ProduceStream.Event>.Iterator = seat.events.makeAsyncIterator()
+        var events = seat.events.makeAsyncIterator()
         while !state.withLock({ $0.isDoneWithStream }) {
             switch await events.next() {
             case .answer(let message): answer(message)
@@ -352,7 +352,7 @@ extension PartitionProducer {
 
     /// Puts the batches for one write under way. The stream calls it after an announcement at `seat`.
     func beginMessages(at seat: ProduceStream.Seat) -> [Strata_V1_ProduceRequest] {
-        var (hasMore, mustLeave): (Bool, Bool) = (false, false)
+        var (hasMore, mustLeave) = (false, false)
         let items: [Item] = state.withLock { state in
             guard state.seat === seat, !state.isStreamEnding else { return [] }
             mustLeave = state.isStreamShared && state.isNextLarge

@@ -74,8 +74,8 @@ final class ProduceStream: Sendable {
     static func open(to address: String, for producer: PartitionProducer, of client: StrataClient) -> (
         stream: ProduceStream, seat: Seat
     ) {
-        let stream: ProduceStream = ProduceStream()
-        let seat: Seat = stream.state.withLock { state in
+        let stream = ProduceStream()
+        let seat = stream.state.withLock { state in
             state.task = Task { await stream.call(address, client) }
             return stream.seat(producer, &state)
         }
@@ -91,7 +91,7 @@ final class ProduceStream: Sendable {
     }
 
     private func seat(_ producer: PartitionProducer, _ state: inout State) -> Seat {
-        let seat: Seat = Seat(producer, on: self)
+        let seat = Seat(producer, on: self)
         state.seats[ObjectIdentifier(seat)] = seat
         state.batches += producer.batchesMax
         return seat
@@ -132,11 +132,11 @@ extension ProduceStream {
     private func call(_ address: String, _ client: StrataClient) async {
         let outgoing = StreamingClientRequest<Strata_V1_ProduceRequest> { writer in
             self.state.withLock { $0.hasWriter = true }
-            while let messages: [Strata_V1_ProduceRequest] = await self.nextMessages() {
+            while let messages = await self.nextMessages() {
                 if !messages.isEmpty { try await writer.write(contentsOf: messages) }
             }
         }
-        let (accepted, answered): (SentFlag, SentFlag) = (SentFlag(), SentFlag())
+        let (accepted, answered) = (SentFlag(), SentFlag())
         var failure: Failure?
         do {
             try await client.broker(address).produceStream(request: outgoing, options: client.streamOptions) {
@@ -150,18 +150,18 @@ extension ProduceStream {
         } catch {
             failure = Failure(error: error, wasAccepted: accepted.isSet, wasAnswered: answered.isSet)
         }
-        let seats: [ObjectIdentifier: Seat] = state.withLock { exchange(&$0, with: State(isRetired: true)).seats }
+        let seats = state.withLock { exchange(&$0, with: State(isRetired: true)).seats }
         for seat in seats.values { seat.signal.yield(.ended(failure)) }
     }
 
     /// Waits for the next write. Nil when there will be no more.
     private func nextMessages() async -> [Strata_V1_ProduceRequest]? {
         await waitForBatches()
-        let ready: [Seat]? = state.withLock { $0.seats.isEmpty ? nil : exchange(&$0.ready, with: []) }
+        let ready = state.withLock { $0.seats.isEmpty ? nil : exchange(&$0.ready, with: []) }
         guard let ready, !Task.isCancelled else { return nil }
         var messages: [Strata_V1_ProduceRequest] = []
         for seat in ready {
-            let start: Int = messages.count
+            let start = messages.count
             messages += seat.producer.beginMessages(at: seat)
             state.withLock { state in
                 for place in start..<messages.count {
@@ -177,7 +177,7 @@ extension ProduceStream {
     private func waitForBatches() async {
         await withTaskCancellationHandler {
             await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-                let goesOn: Bool = state.withLock { state in
+                let goesOn = state.withLock { state in
                     if !state.ready.isEmpty || state.seats.isEmpty || Task.isCancelled { return true }
                     state.writer = continuation
                     return false
@@ -190,7 +190,7 @@ extension ProduceStream {
     }
 
     private func deliver(_ message: consuming Strata_V1_ProduceResponse) {
-        let id: UInt64 = message.requestID
+        let id = message.requestID
         guard let request = state.withLock({ $0.open.removeValue(forKey: id) }) else { return }
         message.requestID = request.id
         request.seat.signal.yield(.answer(message))
@@ -209,10 +209,10 @@ final class ProduceStreams: Sendable {
     func join(
         _ producer: PartitionProducer, of topic: String, at address: String, _ client: StrataClient
     ) -> ProduceStream.Seat {
-        let destination: Destination = Destination(address: address, topic: Array(topic.utf8))
+        let destination = Destination(address: address, topic: Array(topic.utf8))
         return streams.withLock { streams in
             for stream in streams[destination] ?? [] {
-                if let seat: ProduceStream.Seat = stream.join(producer) { return seat }
+                if let seat = stream.join(producer) { return seat }
             }
             streams = streams.mapValues { $0.filter { !$0.isRetired } }.filter { !$0.value.isEmpty }
             let (stream, seat) = ProduceStream.open(to: address, for: producer, of: client)

@@ -134,7 +134,7 @@ public final class Producer: Sendable {
     private func byteCount(of record: OutgoingRecord) throws(ClientError) -> Int {
         // The broker would refuse the other records of its batch too.
         guard record.headers.count <= RecordLimits.headersPerRecordMax else {
-            let most: Int = RecordLimits.headersPerRecordMax
+            let most = RecordLimits.headersPerRecordMax
             throw ClientError(.invalid, "the record has \(record.headers.count) headers; at most \(most) are allowed")
         }
         var bytes = RecordBatch.recordOverheadBytes + (record.key?.count ?? 0) + (record.value?.count ?? 0)

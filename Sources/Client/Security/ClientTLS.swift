@@ -31,7 +31,7 @@ public struct ClientTLS: Hashable, Sendable {
         if let authorityFile { configuration.trustRoots = .certificates(try Self.certificates(in: authorityFile)) }
         if let certificateFile, let keyFile {
             configuration.certificateChain = try Self.certificates(in: certificateFile).map { .certificate($0) }
-            guard let text: [UInt8] = Self.text(of: keyFile), let key = try? NIOSSLPrivateKey(bytes: text, format: .pem)
+            guard let text = Self.text(of: keyFile), let key = try? NIOSSLPrivateKey(bytes: text, format: .pem)
             else {
                 throw ClientError(.invalid, "no private key can be read from \(keyFile); give an unencrypted PEM file")
             }
@@ -56,12 +56,12 @@ public struct ClientTLS: Hashable, Sendable {
 
     /// The text of a PEM file; nil if it is empty or can't be read.
     private static func text(of file: String) -> [UInt8]? {
-        guard let text: [UInt8] = try? TextFile.read(file, bytesMax: fileBytesMax), !text.isEmpty else { return nil }
+        guard let text = try? TextFile.read(file, bytesMax: fileBytesMax), !text.isEmpty else { return nil }
         return text
     }
 
     private static func certificates(in file: String) throws(ClientError) -> [NIOSSLCertificate] {
-        guard let text: [UInt8] = Self.text(of: file), let certificates = try? NIOSSLCertificate.fromPEMBytes(text),
+        guard let text = Self.text(of: file), let certificates = try? NIOSSLCertificate.fromPEMBytes(text),
             !certificates.isEmpty
         else {
             throw ClientError(.invalid, "no certificate can be read from \(file); give a PEM file")

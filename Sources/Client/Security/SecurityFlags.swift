@@ -23,7 +23,7 @@ extension SecurityFlags {
     package func readOptions(
         environment: [String: String] = ProcessInfo.processInfo.environment
     ) throws(ClientError) -> ClientOptions {
-        let given: SecuritySettings = try SecuritySettings(self, environment: environment)
+        let given = try SecuritySettings(self, environment: environment)
         var options = ClientOptions()
         if given.tls || given.caFile != nil || given.certFile != nil || given.keyFile != nil {
             options.tls = try ClientTLS(
@@ -82,9 +82,9 @@ package struct SecuritySettings: SecurityFlags {
         func variable(_ name: String) -> String? {
             environment[name].flatMap { TypedValue.trimmed($0).isEmpty ? nil : $0 }
         }
-        let hasPassword: Bool = flags.user != nil || flags.passwordFile != nil
-        let hasCertificate: Bool = flags.certFile != nil || flags.keyFile != nil
-        let isOpen: Bool = !hasPassword && !hasCertificate && flags.tokenFile == nil
+        let hasPassword = flags.user != nil || flags.passwordFile != nil
+        let hasCertificate = flags.certFile != nil || flags.keyFile != nil
+        let isOpen = !hasPassword && !hasCertificate && flags.tokenFile == nil
         let isAsked: Bool
         do throws(InputError) {
             isAsked = try TypedValue.flag(flags.tls ? "true" : variable("STRATA_TLS") ?? "false")

@@ -60,7 +60,7 @@ public struct Grants: Hashable, Sendable {
     package func allows(_ action: Action, keysFrom from: [UInt8], to: [UInt8]?) -> Bool {
         if isAdministrator { return true }
         // No key is empty.
-        var next: [UInt8] = from.isEmpty ? [0] : from
+        var next = from.isEmpty ? [0] : from
         while true {
             var covering: Permission?
             for permission in lists.joined() where permission.action == action && permission.kind == .key {
@@ -74,7 +74,7 @@ public struct Grants: Hashable, Sendable {
             }
             guard let covering else { return false }
             if covering.isPrefix {
-                guard let last: Int = covering.pattern.lastIndex(where: { $0 != 0xFF }) else { return true }
+                guard let last = covering.pattern.lastIndex(where: { $0 != 0xFF }) else { return true }
                 next = Array(covering.pattern[...last])
                 next[last] += 1
             } else {

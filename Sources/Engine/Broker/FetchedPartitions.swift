@@ -57,8 +57,8 @@ package struct FetchedPartitions: Sendable {
             case .failure(let error): parts.append(Part(term: nil, batches: .failure(error)))
             case .success(let local):
                 marks.append((local, local.committedBytes))
-                let batches: Result<FetchedBatches, RequestError> = Result { () throws(RequestError) in
-                    let found: FetchedBatches = try read(local, at: position, budget: maxBytes, window, damaged)
+                let batches = Result { () throws(RequestError) in
+                    let found = try read(local, at: position, budget: maxBytes, window, damaged)
                     guard confirmed.contains(local.group), local.isBeyondLog(position.offset) else { return found }
                     throw local.outside(position.offset, found)
                 }
@@ -90,11 +90,11 @@ package struct FetchedPartitions: Sendable {
         _ local: Partition, at position: FetchPosition, budget: Int?, _ window: ReadWindow?,
         _ damaged: (GroupID, SegmentedLogError) -> Void
     ) throws(RequestError) -> FetchedBatches {
-        let offset: UInt64 = position.offset
-        var found: FetchedBatches = try local.emptyBatches(at: offset)
+        let offset = position.offset
+        var found = try local.emptyBatches(at: offset)
         guard offset < found.highWatermark else { return found }
         if let budget, byteCount == 0 || byteCount < budget && missCount < Self.missesMax {
-            let limit: Int = max(min(budget - byteCount, position.maxBytes), 0)
+            let limit = max(min(budget - byteCount, position.maxBytes), 0)
             found = try local.read(from: offset, maxBytes: limit, mayExceed: byteCount == 0, window: window) {
                 damaged(local.group, $0)
             }
@@ -130,7 +130,7 @@ package final class RecordWait: Sendable {
         partitions = marks.map(\.partition)
         state = Mutex((max(bytes, 1), ready))
         for (partition, seen) in marks {
-            if let announced: Int = partition.add(self) { note(bytes: announced - seen) }
+            if let announced = partition.add(self) { note(bytes: announced - seen) }
         }
     }
 

@@ -36,7 +36,7 @@ package protocol LeaderService: Sendable {
 
 extension ReplicatedBroker: LeaderService {
     package func leadership(topic: String, partition: UInt32) -> Leadership? {
-        guard let group: GroupID = topics.record(topic)?.group(of: partition),
+        guard let group = topics.record(topic)?.group(of: partition),
             let local: Partition = try? readable(group, topic, partition, from: .leader)
         else { return nil }
         return Leadership(term: local.appliedTerm, logStartOffset: local.logStartOffset)
@@ -46,16 +46,16 @@ extension ReplicatedBroker: LeaderService {
         _ positions: [FetchPosition], maxBytes: Int, completion: @escaping @Sendable (FetchedPartitions) -> Void
     ) {
         // Two answers need a majority's word: that a partition does not exist, and that an offset is beyond the end.
-        let sources: [Result<Partition, RequestError>] = positions.map { source(of: $0) }
+        let sources = positions.map { source(of: $0) }
         var doubted: Set<GroupID> = []
         for (position, source) in zip(positions, sources) {
-            if let group: GroupID = Self.doubt(source, at: position.offset) { doubted.insert(group) }
+            if let group = Self.doubt(source, at: position.offset) { doubted.insert(group) }
         }
         guard !doubted.isEmpty else { return read(sources, positions, maxBytes, confirmed: [], completion) }
         inbox.confirm(doubted.sorted(), timeout: Self.confirmationTimeout) { [self] confirmed in
-            let settled: [Result<Partition, RequestError>] = positions.map { position in
-                let found: Result<Partition, RequestError> = source(of: position)
-                guard let group: GroupID = Self.doubt(found, at: position.offset), !confirmed.contains(group) else {
+            let settled = positions.map { position in
+                let found = source(of: position)
+                guard let group = Self.doubt(found, at: position.offset), !confirmed.contains(group) else {
                     return found
                 }
                 return .failure(.unavailable("no majority has confirmed this node's view of the partition; try again"))
@@ -66,10 +66,10 @@ extension ReplicatedBroker: LeaderService {
 
     private func source(of position: FetchPosition) -> Result<Partition, RequestError> {
         let (topic, number): (String, UInt32) = (position.topic, position.partition)
-        if let error: RequestError = BrokerLimits.check(lengthOf: topic) ?? BrokerLimits.check(access: topic) {
+        if let error = BrokerLimits.check(lengthOf: topic) ?? BrokerLimits.check(access: topic) {
             return .failure(error)
         }
-        guard let group: GroupID = topics.record(topic)?.group(of: number) else {
+        guard let group = topics.record(topic)?.group(of: number) else {
             return .failure(.invalid(.unknownTopic, "there is no partition \(number) of a topic \(topic.excerpt)"))
         }
         return Result { () throws(RequestError) in try readable(group, topic, number, from: .leader) }
@@ -88,19 +88,19 @@ extension ReplicatedBroker: LeaderService {
         _ sources: [Result<Partition, RequestError>], _ positions: [FetchPosition], _ maxBytes: Int,
         confirmed: Set<GroupID>, _ completion: @escaping @Sendable (FetchedPartitions) -> Void
     ) {
-        let inbox: HostInbox = inbox
+        let inbox = inbox
         let collect: @Sendable (_ maxBytes: Int?) -> FetchedPartitions = { maxBytes in
             FetchedPartitions(reading: sources, at: positions, maxBytes: maxBytes, confirmed: confirmed) {
                 group, damage in
                 inbox.post(.run { $0.noteDamage(of: group, "\(damage)") }, lane: .control)
             }
         }
-        let hasRecords: Bool = zip(sources, positions).contains { source, position in
+        let hasRecords = zip(sources, positions).contains { source, position in
             guard case .success(let local) = source else { return false }
             return position.offset < local.highWatermark
         }
         guard hasRecords else { return completion(collect(nil)) }
-        let isTaken: Bool = blocking.offer { completion(collect(min(maxBytes, BrokerLimits.fetchBytesMax))) }
+        let isTaken = blocking.offer { completion(collect(min(maxBytes, BrokerLimits.fetchBytesMax))) }
         if !isTaken { completion(FetchedPartitions(failing: positions.count, with: .tooManyReads)) }
     }
 
@@ -110,9 +110,9 @@ extension ReplicatedBroker: LeaderService {
     ) {
         locate(topic, partition, timeout: Self.confirmationTimeout, completion) { [self] group in
             do throws(RequestError) {
-                let local: Partition = try readable(group, topic, partition, from: .leader)
+                let local = try readable(group, topic, partition, from: .leader)
                 confirmEnd(of: local, from: .leader, completion) { [self] confirmed in
-                    let isTaken: Bool = blocking.offer { completion(confirmed.end(ofTerm: term)) }
+                    let isTaken = blocking.offer { completion(confirmed.end(ofTerm: term)) }
                     if !isTaken { completion(.failure(.tooManyReads)) }
                 }
             } catch {
@@ -129,20 +129,20 @@ extension Partition {
 
     /// See ``LeaderService/end(ofTerm:topic:partition:completion:)``. Blocks on the disk.
     fileprivate func end(ofTerm term: UInt64) -> Result<TermEnd?, RequestError> {
-        let current: UInt64 = appliedTerm
+        let current = appliedTerm
         guard term < current else {
             return .success(term == current ? TermEnd(term: term, offset: max(highWatermark, log.nextOffset)) : nil)
         }
         // Terms never fall along a log, so bisection finds the first entry of a later one.
         var (low, high): (UInt64, UInt64) = (log.firstIndex, log.lastIndex + 1)
         while low < high {
-            let middle: UInt64 = low + (high - low) / 2
+            let middle = low + (high - low) / 2
             if log.term(at: middle) ?? 0 > term { high = middle } else { low = middle + 1 }
         }
         do throws(SegmentedLogError) {
             // The log has no such entry if all its records were removed.
-            let offset: UInt64 = try log.header(at: low)?.baseOffset ?? highWatermark
-            let before: UInt64 = log.term(at: low - 1) ?? 0
+            let offset = try log.header(at: low)?.baseOffset ?? highWatermark
+            let before = log.term(at: low - 1) ?? 0
             return .success(TermEnd(term: before == 0 ? term : min(before, term), offset: max(offset, logStartOffset)))
         } catch {
             return .failure(.storage("\(error)"))

@@ -90,7 +90,7 @@ public final class Partition: Sendable {
     public func read(
         from offset: UInt64, maxBytes: Int, damaged: (SegmentedLogError) -> Void = { _ in }
     ) throws(RequestError) -> FetchedBatches {
-        let found: FetchedBatches = try read(from: offset, maxBytes: maxBytes, mayExceed: true, damaged: damaged)
+        let found = try read(from: offset, maxBytes: maxBytes, mayExceed: true, damaged: damaged)
         counters.countConsumed(records: found.nextOffset - offset, bytes: found.bytes.count)
         return found
     }
@@ -101,8 +101,8 @@ public final class Partition: Sendable {
         from offset: UInt64, maxBytes: Int, mayExceed: Bool, window: ReadWindow? = nil,
         damaged: (SegmentedLogError) -> Void
     ) throws(RequestError) -> FetchedBatches {
-        var found: FetchedBatches = try emptyBatches(at: offset)
-        let highWatermark: UInt64 = found.highWatermark
+        var found = try emptyBatches(at: offset)
+        let highWatermark = found.highWatermark
         guard offset <= highWatermark else { throw outside(offset, found) }
         guard offset < highWatermark else { return found }
         let frames: FrameBatch
@@ -125,7 +125,7 @@ public final class Partition: Sendable {
 
     /// The partition's offsets as the result of a read. Throws if `offset` was removed.
     func emptyBatches(at offset: UInt64) throws(RequestError) -> FetchedBatches {
-        var found: FetchedBatches = FetchedBatches(
+        var found = FetchedBatches(
             bytes: [], nextOffset: offset, highWatermark: highWatermark, logStartOffset: logStartOffset)
         found.partitionID = group.rawValue
         guard offset >= found.logStartOffset else { throw removed(offset) }
@@ -247,7 +247,7 @@ public final class Partition: Sendable {
     }
 
     func wake() {
-        let (waiters, waits, bytes): ([Waiter], [ObjectIdentifier: RecordWait], Int) = state.withLock { state in
+        let (waiters, waits, bytes) = state.withLock { state in
             let waiters = state.waiters
             state.waiters = []
             noteWaiters(state.waiters)

@@ -165,7 +165,7 @@ extension ReplicatedBroker: TopicAdministration {
 
 extension ReplicatedBroker: TopicValidation {
     package func validate(_ topic: NewTopic, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
-        if let error: RequestError = check(topic) { return completion(.failure(error)) }
+        if let error = check(topic) { return completion(.failure(error)) }
         catchUp(timeout: Self.confirmationTimeout) { [self] result in
             if case .failure = result { return completion(result) }
             dryRun(topic.command, completion)
@@ -191,8 +191,8 @@ extension ReplicatedBroker: TopicValidation {
     private func dryRun(
         _ command: ControllerCommand, _ completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
-        let isTaken: Bool = blocking.offer { [self] in
-            var state: ControllerState = controller.current
+        let isTaken = blocking.offer { [self] in
+            var state = controller.current
             if let error = ControllerMachine.checkBudget(command, in: state, partitionsMax: nil) {
                 return completion(.failure(error))
             }
@@ -209,7 +209,7 @@ extension NewTopic {
     }
 
     fileprivate var command: ControllerCommand {
-        let factor: UInt32 = replicationFactor == 0 ? BrokerLimits.replicationFactorDefault : replicationFactor
+        let factor = replicationFactor == 0 ? BrokerLimits.replicationFactorDefault : replicationFactor
         return .topics(
             .create(name: name, partitions: partitions, replicationFactor: factor, settings: initialSettings))
     }

@@ -310,9 +310,9 @@ public final class ReplicatedBroker: BrokerService {
                 settings: record.settingsInForce,
                 partitions: (0..<record.partitionCount).map { describe($0, of: record, isConfirmed) })
         }
-        let all: [Member] = members.current.members.map(\.member)
-        let silent: [NodeID] = inbox.counters.missingReplicas.withLock { $0.silent }
-        var cluster: ClusterDescription = ClusterDescription(
+        let all = members.current.members.map(\.member)
+        let silent = inbox.counters.missingReplicas.withLock { $0.silent }
+        var cluster = ClusterDescription(
             clusterID: clusterID, members: all.map(\.memberAddress), controller: leader(of: .controller), topics: topics
         )
         cluster.away = all.filter { silent.contains($0.id) }.map(\.name)
@@ -330,7 +330,7 @@ public final class ReplicatedBroker: BrokerService {
             && (local?.appliedTerm != status?.term || !isConfirmed(record.group))
         let all = members.current
         let replicas = topic.isEverywhere ? all.members.map(\.member.id) : record.replicas
-        let led: (leader: NodeID, term: Term)? = statuses.leadership(of: record.group)
+        let led = statuses.leadership(of: record.group)
         func name(_ node: NodeID) -> String { all.member(node)?.member.name ?? "\(node)" }
         var description = PartitionDescription(
             partition: number, leader: isDoubtful ? nil : members.address(of: led?.leader),
@@ -340,8 +340,8 @@ public final class ReplicatedBroker: BrokerService {
         description.offsets = local?.offsets(given: status)
         description.isLedHere = status?.role == .leader && description.leader != nil
         description.isLeaderLost = statuses.isLeaderLost(of: record.group)
-        let missing: MissingReplicas = inbox.counters.missingReplicas.withLock { $0 }
-        let isAway: Bool = statuses.outage(of: record.group) != nil
+        let missing = inbox.counters.missingReplicas.withLock { $0 }
+        let isAway = statuses.outage(of: record.group) != nil
         description.inSync = replicas.filter { node in
             node == led?.leader || !missing.contains(node, of: record.group) && !(isAway && node == member.id)
         }.map(name)

@@ -17,8 +17,8 @@ extension String {
     /// A message of bounded size. A long one keeps its start, which names the cause, and its end, which has the advice.
     var withoutLongMiddle: String {
         guard utf8.count > Self.wholeMessageBytesMax else { return self }
-        let start: String = String(decoding: utf8.prefix(160), as: UTF8.self).printable
-        let end: String = String(decoding: utf8.suffix(160), as: UTF8.self).printable
+        let start = String(decoding: utf8.prefix(160), as: UTF8.self).printable
+        let end = String(decoding: utf8.suffix(160), as: UTF8.self).printable
         return "\(start)... (\(utf8.count - 320) more bytes) ...\(end)"
     }
 }

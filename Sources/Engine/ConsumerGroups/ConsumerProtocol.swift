@@ -20,17 +20,17 @@ package enum ConsumerProtocol {
 
     /// The topics of a subscription; empty if the bytes are none.
     package static func topics(inSubscription bytes: [UInt8]) -> [String] {
-        var reader: ByteReader = ByteReader(bytes[...])
+        var reader = ByteReader(bytes[...])
         guard reader.read(Int16.self) != nil else { return [] }
         return reader.array(max: topicsMax) { $0.name() } ?? []
     }
 
     /// The partitions of an assignment; empty if the bytes are none.
     package static func partitions(inAssignment bytes: [UInt8]) -> [Partitions] {
-        var reader: ByteReader = ByteReader(bytes[...])
+        var reader = ByteReader(bytes[...])
         guard reader.read(Int16.self) != nil else { return [] }
-        let topics: [Partitions]? = reader.array { (reader: inout ByteReader) -> Partitions? in
-            guard let topic: String = reader.name(),
+        let topics = reader.array { (reader: inout ByteReader) -> Partitions? in
+            guard let topic = reader.name(),
                 let numbers: [UInt32] = reader.array({ $0.read(UInt32.self)?.byteSwapped })
             else { return nil }
             return Partitions(topic: topic, numbers: numbers)
@@ -53,7 +53,7 @@ package enum ConsumerProtocol {
     }
 
     private static func encoded<Topic>(_ topics: [Topic], _ write: (inout ByteWriter, Topic) -> Void) -> [UInt8] {
-        var writer: ByteWriter = ByteWriter()
+        var writer = ByteWriter()
         writer.write(Int16(0))
         writer.write(UInt32(clamping: topics.count).byteSwapped)
         for topic in topics { write(&writer, topic) }
@@ -67,8 +67,8 @@ extension ClassicJoin {
     /// refuse are not read.
     package var subscribedTopics: [String] {
         guard protocolType == ConsumerProtocol.type else { return [] }
-        let limits: GroupLimits = GroupLimits()
-        let offers: [ClassicProtocol] = protocols.prefix(limits.classicProtocolsMax).filter {
+        let limits = GroupLimits()
+        let offers = protocols.prefix(limits.classicProtocolsMax).filter {
             $0.metadata.count <= limits.classicMetadataBytesMax
         }
         return Set(offers.flatMap { ConsumerProtocol.topics(inSubscription: $0.metadata) }).sorted()
@@ -80,10 +80,10 @@ extension ByteReader {
     fileprivate mutating func array<Element>(
         max limit: UInt32 = .max, _ element: (inout ByteReader) -> Element?
     ) -> [Element]? {
-        guard let count: UInt32 = read(UInt32.self)?.byteSwapped else { return nil }
+        guard let count = read(UInt32.self)?.byteSwapped else { return nil }
         var elements: [Element] = []
         for _ in 0..<Swift.min(count, limit) {
-            guard let next: Element = element(&self) else { return nil }
+            guard let next = element(&self) else { return nil }
             elements.append(next)
         }
         return elements
@@ -91,9 +91,9 @@ extension ByteReader {
 
     /// No topic's name is empty, or has more than 255 bytes.
     fileprivate mutating func name() -> String? {
-        guard let length: UInt16 = read(UInt16.self)?.byteSwapped, (1...255).contains(length), rest.count >= length
+        guard let length = read(UInt16.self)?.byteSwapped, (1...255).contains(length), rest.count >= length
         else { return nil }
-        let bytes: ArraySlice<UInt8> = rest.prefix(Int(length))
+        let bytes = rest.prefix(Int(length))
         self = ByteReader(rest.dropFirst(Int(length)))
         return String(validating: bytes, as: UTF8.self)
     }
@@ -101,7 +101,7 @@ extension ByteReader {
 
 extension ByteWriter {
     fileprivate mutating func write(name: String) {
-        let length: UInt16 = UInt16(clamping: name.utf8.count)
+        let length = UInt16(clamping: name.utf8.count)
         write(length.byteSwapped)
         for byte in name.utf8.prefix(Int(length)) { write(byte) }
     }

@@ -272,11 +272,11 @@ extension GroupDescription {
     /// - Parameter layout: describes the topic with a name; nil if there is none.
     package func resolvingAssignments(by layout: (String) -> TopicLayout?) -> GroupDescription {
         guard type == .classic, protocolType == ConsumerProtocol.type else { return self }
-        var resolved: [GroupMemberDescription] = members
+        var resolved = members
         for place in resolved.indices {
             var partitions: [TopicPartition] = []
             for part in ConsumerProtocol.partitions(inAssignment: resolved[place].classicAssignment) {
-                guard let topic: TopicLayout = layout(part.topic) else { continue }
+                guard let topic = layout(part.topic) else { continue }
                 for number in part.numbers where number < topic.partitions {
                     partitions.append(TopicPartition(topic: topic.id, partition: number))
                 }
@@ -317,8 +317,8 @@ extension ClassicMembership {
     fileprivate func descriptions(_ limits: GroupLimits) -> [GroupMemberDescription] {
         members.values.map { member in
             // Before the first generation, no protocol is chosen.
-            let offer: ClassicProtocol? = member.protocols.first { $0.name == protocolName } ?? member.protocols.first
-            let topics: [String] =
+            let offer = member.protocols.first { $0.name == protocolName } ?? member.protocols.first
+            let topics =
                 protocolType == ConsumerProtocol.type
                 ? ConsumerProtocol.topics(inSubscription: offer?.metadata ?? []) : []
             return GroupMemberDescription(

@@ -30,7 +30,7 @@ extension ReplicatedGroups: ClassicGroupService {
             if let refusal = RequestError.refusal({ () throws(GroupError) in try groups.limits.check(join) }) {
                 return .failure(refusal)
             }
-            let name: GroupMemberName = GroupMemberName(group: join.group, member: join.memberID)
+            let name = GroupMemberName(group: join.group, member: join.memberID)
             leadership.reserve(name, sessionTimeoutMs: join.sessionTimeoutMs)
             return .success(())
         } then: { _, _, _ in

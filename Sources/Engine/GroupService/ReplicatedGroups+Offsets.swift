@@ -59,7 +59,7 @@ extension ReplicatedGroups {
             }
             return .success((leadership.time, fenced))
         } then: { [inbox] decision, coordinator, _ in
-            let (time, fenced): (UInt64, [Int: RequestError]) = decision
+            let (time, fenced) = decision
             for (place, refusal) in fenced { answers.set(place, .failure(refusal)) }
             guard fenced.count < commits.count else { return }
             let proposals = (fenced.isEmpty ? commits : commits.filter { fenced[$0.place] == nil }).map { placed in

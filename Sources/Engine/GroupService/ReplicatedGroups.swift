@@ -291,12 +291,12 @@ public final class ReplicatedGroups: ConsumerGroupService {
         of group: String, completion: @escaping @Sendable (Result<[CommittedOffset], RequestError>) -> Void
     ) {
         look(at: group, completion) { [directory] groups in
-            let offsets: [CommittedOffset] = groups.committedOffsets(of: group)
+            let offsets = groups.committedOffsets(of: group)
             if Set(offsets.map(\.value.partition.topic)).allSatisfy({ directory.name(of: $0) != nil }) {
                 return .success(offsets)
             }
             // Offsets outlive their topic by a moment. A client that goes by names would apply them to its successor.
-            let (known, newest): (Set<UInt64>, UInt64) = directory.topicIDs
+            let (known, newest) = directory.topicIDs
             return .success(
                 offsets.filter { $0.value.partition.topic > newest || known.contains($0.value.partition.topic) })
         }
@@ -307,7 +307,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
         _ group: String, completion: @escaping @Sendable (Result<GroupDescription, RequestError>) -> Void
     ) {
         look(at: group, completion) { [directory] groups in
-            guard let found: GroupDescription = groups.group(group) else { return .failure(.groupNotFound(group)) }
+            guard let found = groups.group(group) else { return .failure(.groupNotFound(group)) }
             return .success(found.resolvingAssignments(by: directory.layout(of:)))
         }
     }
@@ -326,11 +326,11 @@ public final class ReplicatedGroups: ConsumerGroupService {
 
     package func listCoordinated(completion: @escaping @Sendable (Result<[GroupDescription], RequestError>) -> Void) {
         let electing: RequestError = .unavailable("a coordinator has no leader yet; try again in a moment")
-        let serving: [Coordinator] = all.filter { statuses.outage(of: $0.group) == nil }
+        let serving = all.filter { statuses.outage(of: $0.group) == nil }
         guard serving.allSatisfy({ statuses.leader(of: $0.group) != nil }) else {
             return completion(.failure(electing))
         }
-        let led: [Coordinator] = serving.filter { ledTerm(of: $0.group) != nil }
+        let led = serving.filter { ledTerm(of: $0.group) != nil }
         list(led) { result in
             completion(result.flatMap { $0.coordinators.count == led.count ? .success($0.groups) : .failure(electing) })
         }

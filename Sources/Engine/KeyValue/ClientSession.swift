@@ -126,7 +126,7 @@ struct ClientSession: Hashable {
         answers.insert(answer, at: place)
         var rows: [UInt64] = []
         while answers.count > max || answer.outcome == .inRow && rowBytes > Self.answerBytesMax {
-            let oldest: KeptAnswer = answers.removeFirst()
+            let oldest = answers.removeFirst()
             floor = oldest.sequence
             if oldest.outcome == .inRow { rows.append(oldest.sequence) }
         }

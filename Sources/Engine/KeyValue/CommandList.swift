@@ -128,7 +128,7 @@ enum CommandList {
     }
 
     static func encode(_ commands: [KeyValueCommand]) -> [UInt8] {
-        let isSecond: Bool = commands.contains { $0.requiredLevel >= FeatureLevel.keyspace }
+        let isSecond = commands.contains { $0.requiredLevel >= FeatureLevel.keyspace }
         var bytes = header(isSecond ? .second : .first, count: commands.count)
         for command in commands { append(command, to: &bytes) }
         return bytes
@@ -251,7 +251,7 @@ enum CommandList {
         let (short, long): (Int, Int) = (Tag.first.headerBytes, Tag.second.headerBytes)
         switch tag(of: payload) {
         case nil:
-            var list: [UInt8] = header(.second, count: 1, reserving: long + 5 + payload.count)
+            var list = header(.second, count: 1, reserving: long + 5 + payload.count)
             list.append(littleEndian: UInt32(clamping: payload.count + 1))
             list.append(Kind.write.rawValue)
             list.append(contentsOf: payload)
@@ -289,7 +289,7 @@ enum CommandList {
         guard readHeader(&reader) != nil else { return false }
         while let body = reader.readCounted() {
             guard let first = body.first, let kind = Kind(rawValue: first & kindMask) else { continue }
-            let hasSession: Bool = first & sessionFlag != 0
+            let hasSession = first & sessionFlag != 0
             let rest = body.dropFirst((hasSession ? 25 : 1) + (first & chainFlag != 0 ? ChainID.byteCount : 0))
             let reads: Bool =
                 switch kind {

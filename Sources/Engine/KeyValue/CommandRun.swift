@@ -45,7 +45,7 @@ struct CommandRun {
     mutating func perform(_ command: KeyValueCommand) throws(KeyspaceError) {
         if let chain = command.chain, !admit(chain) { return deferCommand(command) }
         if let session = command.session { return try performOnce(command, session) }
-        let executed: Executed = try execute(command)
+        let executed = try execute(command)
         answer(executed, to: command)
         guard case .number(let first) = executed else { return }
         for place in 1..<UInt64(command.answerCount) { answers.append(.success(first.value + place)) }
@@ -123,7 +123,7 @@ struct CommandRun {
             touch(slot, session)
             return try repeatAnswer(kept, slot: slot, to: command)
         }
-        let executed: Executed = try execute(command)
+        let executed = try execute(command)
         touch(slot, session)
         answer(executed, to: command)
         // The command may have closed the session.
@@ -156,8 +156,8 @@ struct CommandRun {
         guard kept.value <= UInt64(answerCapacity) else {
             return deferCommand(command, as: CommandAnswer.answerCrowdedOut)
         }
-        let row: [UInt8] = try rows.row(SessionTable.answerKey(slot, sequence: kept.sequence)) ?? []
-        var reader: ByteReader = ByteReader(row[...])
+        let row = try rows.row(SessionTable.answerKey(slot, sequence: kept.sequence)) ?? []
+        var reader = ByteReader(row[...])
         guard let revision = reader.read(UInt64.self) else { throw .storage(.damagedRow("a session's answer")) }
         answer(revision, bytes: Array(reader.rest))
     }
@@ -262,7 +262,7 @@ struct CommandRun {
 
     /// Writes to a store that keeps no revisions, where an operation's sequence stands for its revision.
     private func append(_ writes: WriteBatch) -> UInt64 {
-        let first: UInt64 = rows.nextSequence
+        let first = rows.nextSequence
         rows.batch.append(contentsOf: writes)
         return first
     }

@@ -63,9 +63,9 @@ public final class KeyValueMachine: StateMachine {
         diagnostics: Diagnostics = Diagnostics(), clock: @escaping @Sendable () -> UInt64,
         wallClock: @escaping @Sendable () -> Int64, seed: UInt64, ringBytes: Int = WatchLimits.ringBytes
     ) throws(StorageError) {
-        let sessions: SessionTable = try SessionTable(limits: limits, store: store)
-        let stored: KeyspaceStatus.Stored = try KeyspaceStatus.Stored(store)
-        let rows: EntryRows = EntryRows(store)
+        let sessions = try SessionTable(limits: limits, store: store)
+        let stored = try KeyspaceStatus.Stored(store)
+        let rows = EntryRows(store)
         chains = try ChainTable(store: store)
         self.store = store
         self.diagnostics = diagnostics
@@ -75,7 +75,7 @@ public final class KeyValueMachine: StateMachine {
         self.rows = rows
         writer = CommandWriter(rows: rows)
         changes = ChangeRing(bytesMax: ringBytes)
-        var random: SeededRandom = SeededRandom(seed: seed)
+        var random = SeededRandom(seed: seed)
         marker = max(random.next(), 1)
         snapshotStore = snapshots
         applied = stored.index
@@ -145,9 +145,9 @@ public final class KeyValueMachine: StateMachine {
     /// Writes the leader's clocks into a command list. A plain write batch has no time, so with history, whose age is
     /// bounded, it becomes a list.
     public func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: UInt64) {
-        let known: UInt64? = status.marker
+        let known = status.marker
         guard CommandList.isList(payload) || known != nil && status.state?.hasHistory == true else { return }
-        let time: UInt64 = status.clusterTime(term: term)
+        let time = status.clusterTime(term: term)
         guard known != nil || CommandList.usesKeyspace(payload) else { return CommandList.stamp(&payload, time: time) }
         CommandList.stamp(
             &payload, time: time,
@@ -178,7 +178,7 @@ public final class KeyValueMachine: StateMachine {
         guard CommandList.isList(entry.payload) else {
             return state == nil || WriteBatch.hasOnlyPuts(encoded: entry.payload)
         }
-        let keepsRevisions: Bool = state != nil || CommandList.usesKeyspace(entry.payload)
+        let keepsRevisions = state != nil || CommandList.usesKeyspace(entry.payload)
         return !mustReadSessions && !CommandList.readsStore(entry.payload, deletesRead: keepsRevisions)
     }
 
@@ -187,14 +187,14 @@ public final class KeyValueMachine: StateMachine {
     public func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
         if !answers.isEmpty { (answers, answerBytes) = ([], []) }
         let position = LogPosition(index: entry.index, term: entry.term)
-        var writtenBytes: Int = entry.payload.count
+        var writtenBytes = entry.payload.count
         defer { owedNanoseconds += store.writeDelayNanoseconds(bytes: writtenBytes) }
         do throws(StorageError) {
             if store.applied.index != applied {
                 mustReadSessions = true
                 adopt(try KeyspaceStatus.Stored(store))
             }
-            let isList: Bool = CommandList.isList(entry.payload)
+            let isList = CommandList.isList(entry.payload)
             if !isList, state == nil {
                 let first = try BorrowedBatch.validating(entry.payload) { (batch) throws(StorageError) in
                     try store.apply(borrowed: batch, at: position)
@@ -230,7 +230,7 @@ public final class KeyValueMachine: StateMachine {
     /// Applies a write batch to a store that keeps revisions. Returns the first revision; nil if it is unreadable.
     private func applyPlain(_ entry: CommittedEntry, at position: LogPosition) throws(StorageError) -> UInt64? {
         guard let state else { return nil }
-        var keys: KeyspaceEntry = begin(entry, from: state, stamp: CommandList.Stamp(time: state.clusterTime))
+        var keys = begin(entry, from: state, stamp: CommandList.Stamp(time: state.clusterTime))
         do throws(KeyspaceError) {
             let first = try BorrowedBatch.validating(entry.payload) { (batch) throws(KeyspaceError) in
                 try keys.write(batch, deadline: nil)
@@ -255,7 +255,7 @@ public final class KeyValueMachine: StateMachine {
         }
         status.saw(time: stamp.time)
         // Revisions begin with the first list of the second form.
-        let before: KeyspaceState? =
+        let before =
             state ?? stamp.keyspace.map { KeyspaceState(marker: max($0.marker, 1), base: store.lastSequence) }
         var run = CommandRun(
             machine: self, keys: before.map { begin(entry, from: $0, stamp: stamp) }, index: entry.index,
@@ -266,7 +266,7 @@ public final class KeyValueMachine: StateMachine {
             if case .storage(let failure) = error { throw failure }
             return nil
         }
-        var keys: KeyspaceEntry? = run.finish()
+        var keys = run.finish()
         (answers, answerBytes) = (run.answers, run.answerBytes)
         guard let before, var keys = keys.take() else {
             let first = try store.apply(rows.batch, at: position)

@@ -45,7 +45,7 @@ extension ReplicatedKeyValue {
             return nil
         }
         // The rows are read one by one. They are of one moment if no entry was applied meanwhile.
-        let sequence: UInt64 = store.lastSequence
+        let sequence = store.lastSequence
         guard let keys = try? StoredKeyspace(rows: RowsInMemory(store: store)),
             let answer = try? evaluate(request, on: keys), store.lastSequence == sequence
         else { return nil }
@@ -83,7 +83,7 @@ extension ReplicatedKeyValue {
         let countsNet = allowsChains
         var list = CommandList.Builder()
         for request in requests { list.append(KeyValueCommand(request, session: session, countsNet: countsNet)) }
-        let proposal: Proposal = WriteRun(list).proposal(each: { [self] result in
+        let proposal = WriteRun(list).proposal(each: { [self] result in
             switch result {
             case .success(let answers):
                 let deferred = answers.indices.filter { answers[$0].deferral != nil }
@@ -104,7 +104,7 @@ extension ReplicatedKeyValue {
     private func beginRevisions<Value>(
         orFail fail: @escaping @Sendable (Result<Value, RequestError>) -> Void, _ body: @escaping @Sendable () -> Void
     ) {
-        let proposal: Proposal = WriteRun(KeyValueCommand(action: .maintenance(.tick))).proposal {
+        let proposal = WriteRun(KeyValueCommand(action: .maintenance(.tick))).proposal {
             [self] (result: Result<UInt64, RequestError>) in
             if case .failure(let error) = result { return fail(.failure(error.ofRead)) }
             afterConfirming(.linearizable, orFail: fail, body)
@@ -119,7 +119,7 @@ extension ReplicatedKeyValue {
         let isAccepted: Bool = (Self.mayTakeLong(request) ? scanning : blocking).offer { [self] in
             guard !isAbandoned() else { return completion(.failure(Self.abandoned)) }
             store.prefetch(request.accesses.read.compactMap { if case .key(let key) = $0 { key } else { nil } })
-            let rows: AbandonableRows = AbandonableRows(StoreRows(store), unless: isAbandoned)
+            let rows = AbandonableRows(StoreRows(store), unless: isAbandoned)
             do throws(KeyspaceError) {
                 guard var keys = try StoredKeyspace(rows: rows) else {
                     return completion(.failure(.unavailable("this node's store is being replaced; try again")))
@@ -151,7 +151,7 @@ extension ReplicatedKeyValue {
     private func evaluate(
         _ request: KeyspaceRequest, on keys: StoredKeyspace<some RowSource>
     ) throws(KeyspaceError) -> KeyspaceAnswer? {
-        let now: Int64 = wallClock()
+        let now = wallClock()
         let outcome: KeyspaceAnswer.Outcome
         do throws(KeyspaceError) {
             switch request {
@@ -182,7 +182,7 @@ private struct RowsInMemory: RowSource {
     func row(_ key: [UInt8]) throws(KeyspaceError) -> [UInt8]? {
         var (row, isSmall): ([UInt8]?, Bool) = (nil, true)
         // Both buffers are only read during the calls.
-        let isKnown: Bool = key.withUnsafeBytes { key in
+        let isKnown = key.withUnsafeBytes { key in
             store.withValueInMemory(of: key) { value in
                 isSmall = (value?.count ?? 0) <= Self.rowBytesMax
                 if isSmall, let value { row = Array(value) }

@@ -135,7 +135,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
     ) {
         inbox.deliver(
             runs.indices.map { place in
-                let proposal: Proposal =
+                let proposal =
                     runs[place].isAnsweredEach
                     ? runs[place].proposal(each: { completion(place, $0.map(RunAnswer.each)) })
                     : runs[place].proposal { completion(place, $0.map(RunAnswer.first)) }
@@ -168,8 +168,8 @@ extension ReplicatedKeyValue: KeyValueBatchService {
     }
 
     package func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        var isLive: Bool = true
-        let isKnown: Bool? = store?.withValueInMemory(of: key) { stored in
+        var isLive = true
+        let isKnown = store?.withValueInMemory(of: key) { stored in
             guard let stored else { return body(nil) }
             guard let start = valueStart(in: stored) else { return isLive = false }
             #if KEYSPACE_MUTANTS
@@ -194,13 +194,13 @@ extension ReplicatedKeyValue: KeyValueBatchService {
             var bytes = 0
             store.prefetch(keys)
             for key in keys where results.isEmpty || bytes < bytesMax {
-                let result: Result<[UInt8]?, RequestError>? = value(of: key, in: store, counting: &bytes)
+                let result = value(of: key, in: store, counting: &bytes)
                 if result == nil { expired.append(results.count) }
                 results.append(result ?? .success(nil))
             }
             guard !expired.isEmpty else { return completion(results) }
             readThroughLog(expired.map { keys[$0] }) { [results, expired] found in
-                var results: [Result<[UInt8]?, RequestError>] = results
+                var results = results
                 for (place, result) in zip(expired, found) { results[place] = result }
                 completion(results)
             }

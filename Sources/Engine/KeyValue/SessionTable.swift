@@ -121,7 +121,7 @@ struct SessionTable {
 
     /// The row with the bytes of a kept answer.
     static func answerKey(_ slot: Int, sequence: UInt64) -> [UInt8] {
-        var key: [UInt8] = answerPrefix
+        var key = answerPrefix
         key.append(littleEndian: UInt32(truncatingIfNeeded: slot).byteSwapped)
         key.append(littleEndian: sequence.byteSwapped)
         return key

@@ -6,17 +6,17 @@ internal import CJemalloc
 package enum MallocPurging {
     /// Whether the thread runs.
     package static var isRunning: Bool {
-        var isOn: Bool = false
-        var size: Int = MemoryLayout<Bool>.size
+        var isOn = false
+        var size = MemoryLayout<Bool>.size
         return mallctl("background_thread", &isOn, &size, nil, 0) == 0 && isOn
     }
 
     /// Starts one thread for all arenas. Does nothing if it runs already, or if jemalloc was built without it.
     package static func start() {
         guard !isRunning else { return }
-        var threads: Int = 1
+        var threads = 1
         _ = mallctl("max_background_threads", nil, nil, &threads, MemoryLayout<Int>.size)
-        var isOn: Bool = true
+        var isOn = true
         _ = mallctl("background_thread", nil, nil, &isOn, MemoryLayout<Bool>.size)
     }
 }

@@ -24,9 +24,9 @@ extension GroupOpener {
         on host: ClusterHost, initial: GroupMembership, blocking: any BlockingExecutor,
         clock: @escaping @Sendable () -> UInt64
     ) throws(NodeError) -> ReplicatedKeyValue {
-        let started: (store: any KeyValueStore, machine: KeyValueMachine)? = try startGroup(
+        let started = try startGroup(
             on: host, initial: initial, clock: clock)
-        let watches: WatchHub? = started.map {
+        let watches = started.map {
             WatchHub(ring: $0.machine.changes, store: $0.store, blocking: blocking, matching: options.watchMatching)
         }
         return ReplicatedKeyValue(

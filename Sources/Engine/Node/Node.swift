@@ -133,7 +133,7 @@ public final class Node {
         var watches: WatchHub?
         Self.connect(host, topics, statuses, inbox, keeper) { watches?.stop() }
         opened.group.start(.controller, on: host, machine: controller, durability: options.durability)
-        let keyValue: ReplicatedKeyValue = try opener.startKeyValue(
+        let keyValue = try opener.startKeyValue(
             on: host, initial: founding, blocking: blocking, clock: clock)
         (self.keyValue, store) = (keyValue, keyValue.store)
         watches = keyValue.watches

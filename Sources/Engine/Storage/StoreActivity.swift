@@ -30,7 +30,7 @@ extension HashLogStore {
 
 extension HashLogStore.State {
     var activity: StoreActivity {
-        var activity: StoreActivity = StoreActivity()
+        var activity = StoreActivity()
         for file in files.values {
             activity.fileBytes += file.bytes
             if file.isSealed { activity.compactionDebtBytes += file.bytes - min(file.bytes, file.liveBytes) }

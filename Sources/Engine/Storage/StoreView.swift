@@ -67,9 +67,9 @@ private struct ScanningView: StoreView {
     func forEach(
         from: [UInt8], to: [UInt8]?, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Bool
     ) throws(StorageError) {
-        var start: [UInt8] = from
+        var start = from
         while true {
-            let rows: [KeyValue] = try store.scan(from: start, to: to, limit: Self.rowsPerScan)
+            let rows = try store.scan(from: start, to: to, limit: Self.rowsPerScan)
             for row in rows {
                 guard row.key.withUnsafeBytes({ key in row.value.withUnsafeBytes { body(key, $0) } }) else { return }
             }

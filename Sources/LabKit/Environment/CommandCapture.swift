@@ -64,7 +64,7 @@ public enum CommandCapture {
         posix_spawn_file_actions_adddup2(&actions, ends[1], 1)
         posix_spawn_file_actions_addopen(&actions, 2, "/dev/null", O_WRONLY, 0)
         var pid: pid_t = 0
-        var argv: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) }
+        var argv = arguments.map { strdup($0) }
         argv.append(nil)
         let code = posix_spawnp(&pid, arguments[0], &actions, nil, argv, environ)
         for argument in argv { free(argument) }

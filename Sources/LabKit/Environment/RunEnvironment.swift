@@ -39,7 +39,7 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
     /// Twelve digits of the commit that this program was built from, with `+` if it may have later changes; nil if
     /// unknown.
     public static var builtCommit: String? {
-        let commit: String = String(cString: strata_build_commit())
+        let commit = String(cString: strata_build_commit())
         return commit.isEmpty ? nil : commit
     }
 

@@ -109,7 +109,7 @@ public enum Page {
 
     /// A figure with its caption below it, and its title above.
     public static func figure(_ drawing: Drawing, _ caption: String, title: String? = nil) -> String {
-        let heading: String = title.map { "<h3>\(escaped($0))</h3>" } ?? ""
+        let heading = title.map { "<h3>\(escaped($0))</h3>" } ?? ""
         return "<figure>\(heading)\(drawing.inline)<figcaption>\(escaped(caption))</figcaption></figure>\n"
     }
 

@@ -67,7 +67,7 @@ public enum IndexPage {
     }
 
     private static func table(_ entries: [HistoryEntry]) -> String {
-        let columns: [Page.Column] = [
+        let columns = [
             Page.Column("started", isText: true), Page.Column("suite", isText: true),
             Page.Column("verdict", isText: true), Page.Column("commit", isText: true, isExtra: true),
             Page.Column("configuration", isText: true, isExtra: true), Page.Column("ingest/s"),

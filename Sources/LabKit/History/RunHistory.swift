@@ -97,7 +97,7 @@ public enum RunHistory {
         } else {
             try? file.seek(toOffset: 0)
         }
-        let bytes: [UInt8] = Array((try? file.read(upToCount: bytesMax)) ?? Data())
+        let bytes = Array((try? file.read(upToCount: bytesMax)) ?? Data())
         let lines: [ArraySlice<UInt8>] = ((try? TextFile.decode(bytes)) ?? bytes).split(separator: UInt8(ascii: "\n"))
         let entries: [HistoryEntry] = lines.suffix(entriesMax).compactMap { line in
             guard let entry = try? JSONDecoder().decode(HistoryEntry.self, from: Data(line)) else { return nil }

@@ -26,7 +26,7 @@ struct KeyTimelines {
             for value in call.writes.compactMap(\.value) { writers[value] = place }
             if case .done(let revision) = call.outcome, !call.writes.isEmpty { commits[place] = revision }
         }
-        let initial: Set<KeyspaceHistory.Record> = Set(history.initial)
+        let initial = Set(history.initial)
         for record in Self.records(in: history) where !initial.contains(record) {
             attribute(record, to: writers[record.value], history, &verdict)
         }
@@ -39,7 +39,7 @@ struct KeyTimelines {
                 verdict.note(.inconsistentRevision, "two transactions have revision \(revision)")
             }
             for write in history.calls[place].writes {
-                let change: Change = Change(
+                let change = Change(
                     revision: revision, value: write.value, call: place, lifetime: write.lifetime)
                 add(change, write.key, &verdict)
             }
@@ -53,7 +53,7 @@ struct KeyTimelines {
 
     /// The place of the key's last change at or before a revision.
     func place(of key: String, at revision: UInt64) -> Int? {
-        let count: Int = changes[key]?.countWhile { $0.revision <= revision } ?? 0
+        let count = changes[key]?.countWhile { $0.revision <= revision } ?? 0
         return count > 0 ? count - 1 : nil
     }
 
@@ -78,7 +78,7 @@ struct KeyTimelines {
         guard let writer, commits[writer] != nil || history.calls[writer].outcome == .unknown,
             history.calls[writer].writes.contains(where: { $0.key == record.key && $0.value == record.value })
         else { return verdict.note(.unexplained, "\(record.key) is \(record.value) at \(record.revision)") }
-        let revision: UInt64 = commits[writer] ?? record.revision
+        let revision = commits[writer] ?? record.revision
         commits[writer] = revision
         guard revision != record.revision else { return }
         verdict.note(
@@ -86,7 +86,7 @@ struct KeyTimelines {
     }
 
     private mutating func add(_ change: Change, _ key: String, _ verdict: inout KeyspaceVerdict) {
-        var known: Change = unsorted[key]?[change.revision] ?? change
+        var known = unsorted[key]?[change.revision] ?? change
         if known.value != change.value {
             verdict.note(.inconsistentRevision, "\(key) changed in two ways at \(change.revision)")
         }
@@ -98,9 +98,9 @@ struct KeyTimelines {
 extension Array {
     /// The length of the prefix whose elements satisfy `predicate`, by bisection. No later element may satisfy it.
     func countWhile(_ predicate: (Element) -> Bool) -> Int {
-        var (low, high): (Int, Int) = (0, count)
+        var (low, high) = (0, count)
         while low < high {
-            let middle: Int = low + (high - low) / 2
+            let middle = low + (high - low) / 2
             if predicate(self[middle]) { low = middle + 1 } else { high = middle }
         }
         return low

@@ -39,7 +39,7 @@ package struct KeyspaceChecker {
     private var verdict: KeyspaceVerdict
 
     package static func check(_ history: KeyspaceHistory) -> KeyspaceVerdict {
-        var checker: KeyspaceChecker = KeyspaceChecker(history)
+        var checker = KeyspaceChecker(history)
         checker.checkWatchers()
         checker.checkRealTime()
         checker.checkLeases()
@@ -50,11 +50,11 @@ package struct KeyspaceChecker {
     }
 
     private init(_ history: KeyspaceHistory) {
-        var verdict: KeyspaceVerdict = KeyspaceVerdict()
+        var verdict = KeyspaceVerdict()
         timelines = KeyTimelines(history, &verdict)
         self.history = history
         self.verdict = verdict
-        let spans: [Range<UInt64>] = history.watchers.flatMap(\.spans).map(\.revisions)
+        let spans = history.watchers.flatMap(\.spans).map(\.revisions)
         for span in spans.sorted(by: { $0.lowerBound < $1.lowerBound }) {
             if let last = watched.last, span.lowerBound <= last.upperBound {
                 watched[watched.count - 1] = last.lowerBound..<max(last.upperBound, span.upperBound)
@@ -73,7 +73,7 @@ package struct KeyspaceChecker {
         for (number, watcher) in history.watchers.enumerated() {
             for span in watcher.spans {
                 var told: [String: Set<UInt64>] = [:]
-                var newest: UInt64 = span.revisions.lowerBound
+                var newest = span.revisions.lowerBound
                 for event in span.events {
                     if !told[event.key, default: []].insert(event.revision).inserted || event.revision < newest {
                         verdict.note(.disorder, "watcher \(number) got \(event.key) at \(event.revision) again or late")
@@ -82,7 +82,7 @@ package struct KeyspaceChecker {
                 }
                 verdict.events += UInt64(span.events.count)
                 for (key, changes) in timelines.changes.sorted(by: { $0.key < $1.key }) {
-                    let first: Int = changes.countWhile { $0.revision < span.revisions.lowerBound }
+                    let first = changes.countWhile { $0.revision < span.revisions.lowerBound }
                     for change in changes[first...].prefix(while: { span.revisions.contains($0.revision) })
                     where told[key]?.contains(change.revision) != true {
                         verdict.note(.droppedEvent, "watcher \(number) missed \(key) at \(change.revision)")
@@ -155,7 +155,7 @@ package struct KeyspaceChecker {
 
     /// A commit shows that its comparisons held just before it; any other answer shows the keys that it read.
     private mutating func checkCall(_ place: Int) {
-        let call: Call = history.calls[place]
+        let call = history.calls[place]
         if let revision = timelines.commits[place] {
             verdict.commits += 1
             for write in call.writes {
@@ -187,13 +187,13 @@ package struct KeyspaceChecker {
             if seen > 0 { verdict.note(.inconsistentRevision, "\(key) had revision \(seen) at \(revision)") }
             return
         }
-        let version: Version = Version(key: key, place: place)
+        let version = Version(key: key, place: place)
         guard seen > 0 else {
             if change.value != nil { noteAbsence(of: version, change, at: revision, by: call, isComparison) }
             return
         }
         guard seen == change.revision else {
-            let hadEnded: Bool = change.value == nil && change.call == nil
+            let hadEnded = change.value == nil && change.call == nil
             return verdict.note(
                 isComparison ? .staleCompare : hadEnded ? .returned : .staleRead,
                 "\(key) counted as of \(seen) at \(revision), but it had changed at \(change.revision)")
@@ -207,7 +207,7 @@ package struct KeyspaceChecker {
     private mutating func noteAbsence(
         of version: Version, _ change: KeyTimelines.Change, at revision: UInt64, by call: Call, _ isComparison: Bool
     ) {
-        var revision: UInt64 = revision
+        var revision = revision
         if isComparison, case .milliseconds = change.lifetime {
             // The transaction itself may have deleted the expired key, under its own revision.
             revision += 1
@@ -217,8 +217,8 @@ package struct KeyspaceChecker {
                 "\(version.key) of \(change.revision) counted as missing at \(revision), but no event deleted it")
         }
         // A commit whose answer was lost may be later than the end of its call.
-        let time: UInt64 = call.outcome == .unknown ? .max - Self.slackNanoseconds : call.end
-        let first: Absence = absences[version] ?? Absence(revision: revision, time: time)
+        let time = call.outcome == .unknown ? .max - Self.slackNanoseconds : call.end
+        let first = absences[version] ?? Absence(revision: revision, time: time)
         absences[version] = Absence(revision: min(first.revision, revision), time: min(first.time, time))
     }
 
@@ -238,8 +238,8 @@ package struct KeyspaceChecker {
     private mutating func checkEnds() {
         for (key, changes) in timelines.changes.sorted(by: { $0.key < $1.key }) {
             for (place, change) in changes.enumerated() where change.value != nil {
-                let version: Version = Version(key: key, place: place)
-                var absence: Absence? = absences[version]
+                let version = Version(key: key, place: place)
+                var absence = absences[version]
                 if let absence, let last = presences[version], last >= absence.revision {
                     verdict.note(.returned, "\(key) was missing at \(absence.revision), and is back at \(last)")
                 }
@@ -253,8 +253,8 @@ package struct KeyspaceChecker {
     }
 
     private mutating func checkEnd(of change: KeyTimelines.Change, _ key: String, _ absence: Absence) {
-        let isComplete: Bool = isWatched(after: change.revision, through: absence.revision)
-        let isInDoubt: Bool = doubtful[key, default: []].contains { write, start in
+        let isComplete = isWatched(after: change.revision, through: absence.revision)
+        let isInDoubt = doubtful[key, default: []].contains { write, start in
             write.value == nil ? write.expected == change.revision : !isComplete && start < absence.time
         }
         guard !isInDoubt else { return }

@@ -73,12 +73,12 @@ package struct KeyspaceClient: Sendable {
 
     /// Writes or deletes one setting or two.
     private mutating func compareAndSet() -> Request {
-        let first: Int = random.below(settings.count)
+        let first = random.below(settings.count)
         var writes: [Write] = []
         for offset in 0...random.below(2) {
-            let key: String = settings[(first + offset) % settings.count]
-            let expected: UInt64 = seen[key] ?? 0
-            let deletes: Bool = expected > 0 && random.chance(1, in: 5)
+            let key = settings[(first + offset) % settings.count]
+            let expected = seen[key] ?? 0
+            let deletes = expected > 0 && random.chance(1, in: 5)
             writes.append(Write(key, deletes ? nil : newValue(), expected: expected))
         }
         return .transaction(writes)
@@ -108,8 +108,8 @@ package struct KeyspaceClient: Sendable {
         case 3...7: return .renew(lease: id)
         default:
             // A lock that is taken over must outlive its former lease.
-            let key: String = pick(locks)
-            let expected: UInt64 = random.chance(1, in: 4) ? seen[key] ?? 0 : 0
+            let key = pick(locks)
+            let expected = random.chance(1, in: 4) ? seen[key] ?? 0 : 0
             return .transaction([Write(key, newValue(), expected: expected, lifetime: .lease(id))])
         }
     }

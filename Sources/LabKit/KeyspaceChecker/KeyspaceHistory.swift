@@ -94,7 +94,7 @@ package struct KeyspaceHistory: Sendable {
 
     /// The calls and events as tab-separated values, for a person who looks into an anomaly.
     package var table: String {
-        var text: String = "# start, end, request, outcome\n"
+        var text = "# start, end, request, outcome\n"
         for call in calls { text += "\(call.start)\t\(call.end)\t\(call.request)\t\(call.outcome)\n" }
         for (number, watcher) in watchers.enumerated() {
             for span in watcher.spans {

@@ -46,7 +46,7 @@ package struct KeyspaceVerdict: Hashable, Sendable {
 
     /// A one-line summary.
     package var line: String {
-        let seen: [String] = Anomaly.allCases.compactMap { kind in
+        let seen = Anomaly.allCases.compactMap { kind in
             anomalies[kind].map { "\(kind.rawValue) ×\(NumberText.grouped($0))" }
         }
         return "keyspace: \(NumberText.grouped(commits)) commits, \(NumberText.grouped(conflicts)) conflicts, "
@@ -56,14 +56,14 @@ package struct KeyspaceVerdict: Hashable, Sendable {
 
     /// The verdict as a check of the run. It also fails if nothing was written or watched, but not as a data error.
     package var check: Check {
-        let isJudged: Bool = commits > 0 && events > 0
+        let isJudged = commits > 0 && events > 0
         return Check(
             "keyspace_consistent", passed: isClean && isJudged,
             detail: line + (examples.first.map { "; first: \($0)" } ?? ""), isAboutData: isJudged || !isClean)
     }
 
     mutating func note(_ anomaly: Anomaly, _ example: @autoclosure () -> String) {
-        let count: UInt64 = anomalies[anomaly, default: 0]
+        let count = anomalies[anomaly, default: 0]
         anomalies[anomaly] = count + 1
         if count < Self.examplesMax { examples.append("\(anomaly.rawValue): \(example())") }
     }

@@ -39,7 +39,7 @@ package struct KeyspaceWatcher: Sendable {
 
     /// Adds events, with the promise that everything through a revision has been told.
     package mutating func receive(_ events: [Event], through revision: UInt64) {
-        let last: Int = spans.count - 1
+        let last = spans.count - 1
         spans[last].events += events
         guard revision >= next, revision < .max else { return }
         spans[last].revisions = spans[last].revisions.lowerBound..<revision + 1

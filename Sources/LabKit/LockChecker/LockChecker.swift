@@ -16,7 +16,7 @@ package struct LockChecker {
 
     /// - Parameter leaseNanoseconds: the time to live of each holder's lease.
     package static func check(_ holdings: [LockHolding], leaseNanoseconds: UInt64) -> LockVerdict {
-        var checker: LockChecker = LockChecker(leaseNanoseconds: leaseNanoseconds)
+        var checker = LockChecker(leaseNanoseconds: leaseNanoseconds)
         var previous: UInt64?
         for holding in holdings.sorted(by: { $0.token > $1.token }) {
             checker.verdict.holdings += 1
@@ -52,7 +52,7 @@ package struct LockChecker {
     }
 
     private mutating func judge(_ write: LockHolding.Write, of holding: LockHolding) {
-        let isStale: Bool = write.start > successor?.acquired ?? .max
+        let isStale = write.start > successor?.acquired ?? .max
         switch write.outcome {
         case .unknown: break
         case .refused:

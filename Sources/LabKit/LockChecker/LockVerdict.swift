@@ -36,10 +36,10 @@ package struct LockVerdict: Hashable, Sendable {
 
     /// A one-line summary.
     package var line: String {
-        let seen: [String] = Anomaly.allCases.compactMap { kind in
+        let seen = Anomaly.allCases.compactMap { kind in
             anomalies[kind].map { "\(kind.rawValue) ×\(NumberText.grouped($0))" }
         }
-        let clean: String = isConclusive ? "no anomaly" : "inconclusive"
+        let clean = isConclusive ? "no anomaly" : "inconclusive"
         return "locks: \(NumberText.grouped(holdings)) holdings, \(NumberText.grouped(acceptedWrites)) guarded writes, "
             + "\(NumberText.grouped(staleRefusals)) stale holders refused: "
             + (isClean ? clean : seen.joined(separator: ", "))
@@ -53,7 +53,7 @@ package struct LockVerdict: Hashable, Sendable {
     }
 
     mutating func note(_ anomaly: Anomaly, _ example: @autoclosure () -> String) {
-        let count: UInt64 = anomalies[anomaly, default: 0]
+        let count = anomalies[anomaly, default: 0]
         anomalies[anomaly] = count + 1
         if count < Self.examplesMax { examples.append("\(anomaly.rawValue): \(example())") }
     }

@@ -20,7 +20,7 @@ public enum CSVReport {
                 result.clock ?? "", "\(result.clients)",
             ]
             fields += [counts.ok, counts.error, counts.unknown, counts.retries].map { "\($0)" }
-            let numbers: [Double?] = [
+            let numbers = [
                 result.windowSeconds, result.offeredPerSecond, result.operationsPerSecond, result.payloadBytesPerSecond,
                 latency?.value(at: 0.5), latency?.value(at: 0.99), latency?.value(at: 0.999), latency?.maximum,
                 result.cost?.cpuSeconds, result.cost?.deviceBytes, result.cost?.syncs,

@@ -11,7 +11,7 @@ public enum ConsoleReport {
     ///
     /// Headings are capitalised, so that a script that looks for a scenario's row finds only that row.
     public static func summary(_ report: RunReport) -> String {
-        var table: TextTable = TextTable(["", "", "", "target", "", "this machine's floor"], rightAligned: [1])
+        var table = TextTable(["", "", "", "target", "", "this machine's floor"], rightAligned: [1])
         for (subject, figures) in report.headline {
             if figures.isEmpty { table.add([subject, "–", "not measured"]) }
             let lines = figures.compactMap(randomLine) + figures.map(line)

@@ -139,10 +139,10 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
     /// A write goes to the leader, from there to a follower, and to the disk.
     private static func writes(_ report: RunReport) -> HeadlineFigure? {
         guard let result = result("kv_write", report) else { return nil }
-        var figure: HeadlineFigure = HeadlineFigure(.writes, result.operationsPerSecond)
+        var figure = HeadlineFigure(.writes, result.operationsPerSecond)
         figure.p99Seconds = result.service?.value(at: 0.99)
         figure.stallSeconds = result.stallSeconds
-        let parts: [String?] = [
+        let parts = [
             figure.p99Seconds.map { "p99 " + milliseconds($0) },
             figure.stallSeconds.map { "longest stall " + milliseconds($0) }, result.clientsText, result.frontEnd,
         ]
@@ -155,7 +155,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
     /// synced.
     private static func failover(_ report: RunReport) -> HeadlineFigure? {
         guard let result = report.failover, result.fault == "kill", let gap = result.gaps.maximum else { return nil }
-        var figure: HeadlineFigure = HeadlineFigure(.failover, gap)
+        var figure = HeadlineFigure(.failover, gap)
         figure.note = result.trials.count == 1 ? "gap after one kill" : "longest gap of \(result.trials.count) kills"
         if result.isCensored {
             figure.met = false
@@ -176,7 +176,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
 
     private mutating func setFloor(syncs: Int, roundTrips: Int, _ report: RunReport) {
         guard let sync = report.floor?.p50Seconds else { return }
-        let roundTrip: Double? = report.machineFloors?.loopback?.p50Seconds
+        let roundTrip = report.machineFloors?.loopback?.p50Seconds
         (floor, floorUnit) = (Double(syncs) * sync + Double(roundTrips) * (roundTrip ?? 0), .seconds)
         floorNote = NumberText.counted(syncs, "sync")
         if roundTrip != nil { floorNote += " + " + NumberText.counted(roundTrips, "round trip") }
@@ -211,10 +211,10 @@ extension RunReport {
 
     /// The headline figures under their headings. A suite also lists the headings that it has no figure for.
     var headline: [(subject: String, figures: [HeadlineFigure])] {
-        let all: [HeadlineFigure] = HeadlineFigure.all(of: self)
-        let subjects: [String] = HeadlineFigure.Kind.allCases.filter { $0 != .skipListGet }.map(\.subject)
+        let all = HeadlineFigure.all(of: self)
+        let subjects = HeadlineFigure.Kind.allCases.filter { $0 != .skipListGet }.map(\.subject)
         return subjects.compactMap { subject in
-            let figures: [HeadlineFigure] = all.filter { $0.figure.subject == subject }
+            let figures = all.filter { $0.figure.subject == subject }
             return figures.isEmpty && !isSuite ? nil : (subject, figures)
         }
     }

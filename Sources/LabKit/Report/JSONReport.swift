@@ -67,7 +67,7 @@ public enum JSONReport {
     }
 
     private static func name(_ keys: [any CodingKey]) -> String {
-        var path: String = ""
+        var path = ""
         for key in keys {
             path += key.intValue.map { "[\($0)]" } ?? ".\(StoredNumbers.key(of: key.stringValue))"
         }

@@ -27,7 +27,7 @@ public enum RunPage {
 
     static func figures(_ figures: [RunFigure]) -> String {
         guard !figures.isEmpty else { return "" }
-        let all: [String] = figures.map { Page.figure($0.drawing, $0.caption, title: $0.title) }
+        let all = figures.map { Page.figure($0.drawing, $0.caption, title: $0.title) }
         return "<div class=\"figures\">\n" + all.joined() + "</div>\n"
     }
 
@@ -39,8 +39,8 @@ public enum RunPage {
     }
 
     private static func headline(_ report: RunReport) -> String {
-        let cards: [String] = report.headline.map { subject, figures in
-            var text: String = "<section><h2>\(subject)</h2>"
+        let cards = report.headline.map { subject, figures in
+            var text = "<section><h2>\(subject)</h2>"
             guard let first = figures.first else { return text + "<p>not measured</p></section>\n" }
             for figure in figures {
                 let (number, unit) = figure.valueText
@@ -69,15 +69,15 @@ public enum RunPage {
     }
 
     static func verdict(_ report: RunReport) -> String {
-        let verdict: RunVerdict = RunVerdict(report)
-        var text: String = "<div class=\"verdict\(report.valid ? "" : " bad")\"><strong>\(verdict.word)</strong> · "
+        let verdict = RunVerdict(report)
+        var text = "<div class=\"verdict\(report.valid ? "" : " bad")\"><strong>\(verdict.word)</strong> · "
         text += Page.escaped(verdict.reason)
         if let failure = report.failure { text += logs(failure) }
-        let failed: [Check] = report.checks.filter { !$0.passed }
+        let failed = report.checks.filter { !$0.passed }
         guard !failed.isEmpty else { return text + "</div>\n" }
         text += "<details><summary>\(failed.count) of \(report.checks.count) checks did not pass</summary>"
         for check in failed {
-            let effect: String = check.voidsRun ? "voids the run" : "a warning"
+            let effect = check.voidsRun ? "voids the run" : "a warning"
             text += "<p>\(Page.escaped("\(check.check): \(check.detail)")) (\(effect))</p>"
         }
         return text + "</details></div>\n"
@@ -85,7 +85,7 @@ public enum RunPage {
 
     private static func readBack(_ report: RunReport) -> String {
         guard let verification = report.verification else { return "" }
-        let count: String = NumberText.grouped(verification.keysChecked &+ verification.recordsChecked)
+        let count = NumberText.grouped(verification.keysChecked &+ verification.recordsChecked)
         return "<p>\(count) acknowledged writes read back\(verification.afterRestart ? " after a restart" : ""): "
             + "\(verification.lost) lost, \(verification.corrupt) corrupt, "
             + "\(verification.recordsDuplicated) duplicated</p>\n"
@@ -93,7 +93,7 @@ public enum RunPage {
 
     /// The first line of `text` is the error message; the rest is the servers' logs.
     private static func logs(_ text: String) -> String {
-        let name: String = text.contains("\n") ? "Logs" : "Error"
+        let name = text.contains("\n") ? "Logs" : "Error"
         return "<details><summary>\(name)</summary><pre>\(Page.escaped(text))</pre></details>"
     }
 
@@ -107,7 +107,7 @@ public enum RunPage {
     }
 
     private static func scenarios(_ report: RunReport) -> String {
-        let columns: [Page.Column] = [
+        let columns = [
             Page.Column("scenario", isText: true), Page.Column("loop", isText: true, isExtra: true),
             Page.Column("clock", isText: true, isExtra: true), Page.Column("ops/s"),
             Page.Column("MB/s", isExtra: true), Page.Column("p50"), Page.Column("p99"),
@@ -135,7 +135,7 @@ public enum RunPage {
 
     /// The rates of a search or a sweep, in ascending order.
     private static func points(_ curve: RateCurve, isSearch: Bool) -> String {
-        let columns: [Page.Column] = [
+        let columns = [
             Page.Column("offered/s"), Page.Column("done/s"), Page.Column("p50", isExtra: true), Page.Column("p99"),
             Page.Column("p99.9", isExtra: true), Page.Column("max ms", isExtra: true),
             Page.Column("failed", isExtra: true), Page.Column("objective", isText: true),
@@ -167,7 +167,7 @@ public enum RunPage {
             text += figures([RunFigures.gap(report), RunFigures.failover(report)].compactMap(\.self))
         }
         guard let kinds = report.chaos?.unavailability, !kinds.isEmpty else { return text }
-        let columns: [Page.Column] = [
+        let columns = [
             Page.Column("fault", isText: true), Page.Column("of", isText: true), Page.Column("times"),
             Page.Column("p50 s", isExtra: true), Page.Column("max s"), Page.Column("bound s"),
         ]

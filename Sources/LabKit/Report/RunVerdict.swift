@@ -9,9 +9,9 @@ struct RunVerdict {
     var message: String { "\(word): \(reason)" }
 
     init(_ report: RunReport) {
-        let word: String = RunPage.word(report)
+        let word = RunPage.word(report)
         self.word = word.prefix(1).uppercased() + word.dropFirst()
-        let failed: [Check] = report.checks.filter { !$0.passed }
+        let failed = report.checks.filter { !$0.passed }
         if report.dataCheckFailed {
             reason = Self.first(of: failed.filter(\.isAboutData))
         } else if report.state != .complete {
@@ -26,7 +26,7 @@ struct RunVerdict {
 
     private static func first(of checks: [Check]) -> String {
         guard let check = checks.first else { return "" }
-        let more: String = checks.count > 1 ? ", and \(checks.count - 1) more" : ""
+        let more = checks.count > 1 ? ", and \(checks.count - 1) more" : ""
         return "\(check.detail) (check \(check.check)\(more))"
     }
 
@@ -34,10 +34,10 @@ struct RunVerdict {
         var parts: [String] = []
         if let missed = warnings.first(where: \.isFailure) { parts.append("a threshold was missed (\(missed.detail))") }
         if let verification = report.verification {
-            let count: String = NumberText.grouped(verification.keysChecked &+ verification.recordsChecked)
+            let count = NumberText.grouped(verification.keysChecked &+ verification.recordsChecked)
             parts.append("none of \(count) writes read back was lost")
         }
-        let names: [String] = warnings.filter { !$0.isFailure }.map(\.check)
+        let names = warnings.filter { !$0.isFailure }.map(\.check)
         if warnings.isEmpty { parts.append("all \(report.checks.count) checks passed") }
         if !names.isEmpty {
             parts.append("\(NumberText.counted(names.count, "warning")) (\(names.joined(separator: ", ")))")

@@ -18,7 +18,7 @@ enum StoredNumbers {
         case let number as Int: return abs(Double(number)) <= magnitudeMax ? nil : ""
         default: break
         }
-        let mirror: Mirror = Mirror(reflecting: value)
+        let mirror = Mirror(reflecting: value)
         for (index, child) in mirror.children.enumerated() where !unbounded.contains(child.label ?? "") {
             guard let path = firstExcess(in: child.value) else { continue }
             if mirror.displayStyle == .optional { return path }

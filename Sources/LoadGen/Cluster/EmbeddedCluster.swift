@@ -199,14 +199,14 @@ package final class EmbeddedCluster {
     /// The server in the folder of `loadgen`, under its built or its installed name. If there is none, the path at
     /// which it is expected.
     package static func serverPath(beside loadgen: String) -> String {
-        let expected: String = ProgramName.pair(of: .loadGen, calledAs: loadgen).server
-        let names: [String] = [expected, ProgramName.Pair.built.server, ProgramName.Pair.installed.server]
-        let own: URL = URL(fileURLWithPath: loadgen)
-        let paths: [String] = [own, own.resolvingSymlinksInPath()].flatMap { (file: URL) -> [String] in
+        let expected = ProgramName.pair(of: .loadGen, calledAs: loadgen).server
+        let names = [expected, ProgramName.Pair.built.server, ProgramName.Pair.installed.server]
+        let own = URL(fileURLWithPath: loadgen)
+        let paths = [own, own.resolvingSymlinksInPath()].flatMap { (file: URL) -> [String] in
             names.map { file.deletingLastPathComponent().appendingPathComponent($0).path }
         }
         return paths.first { path in
-            var status: stat = stat()
+            var status = stat()
             return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG && access(path, X_OK) == 0
         } ?? paths[0]
     }
@@ -222,7 +222,7 @@ package final class EmbeddedCluster {
         let path = serverPath(beside: own)
         guard access(path, X_OK) == 0 else {
             let configuration = RunEnvironment.isDebugBuild ? "debug" : "release"
-            let remedy: String =
+            let remedy =
                 PackageCheckout.containing(executable: own) == nil
                 ? "put both programs into one folder, or measure a running cluster with --endpoints"
                 : "build it with: swift build -c \(configuration) --product Server"

@@ -162,13 +162,13 @@ package final class Footprint: Sendable {
 
     /// Deletes keys over gRPC, which has no request for several.
     private func delete(tag: UInt32, numbers: some RandomAccessCollection<UInt32> & Sendable) throws(LoadGenError) {
-        let deadline: UInt64 = MonotonicClock.now() + UInt64(Self.removeSeconds * 1e9)
+        let deadline = MonotonicClock.now() + UInt64(Self.removeSeconds * 1e9)
         try Blocking.run { [client] in
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for (index, number) in numbers.enumerated() {
                     if index >= Self.deletesInFlight { try await group.next() }
                     guard MonotonicClock.now() < deadline else { throw LoadGenError.cluster("too many keys") }
-                    var key: [UInt8] = [UInt8](repeating: 0, count: KeyValueCodec.keyBytes)
+                    var key = [UInt8](repeating: 0, count: KeyValueCodec.keyBytes)
                     key.withUnsafeMutableBytes { KeyValueCodec.writeKey(number, tag: tag, into: $0) }
                     group.addTask { [key] in _ = try await client.delete(key, isIdempotent: true) }
                 }

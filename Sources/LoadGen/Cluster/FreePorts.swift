@@ -45,14 +45,14 @@ package enum FreePorts {
     /// in the abstract socket namespace: it needs no file, belongs to the network namespace, and ends with the process.
     /// - Returns: false if the port is reserved already.
     private static func reserve(_ port: UInt16) -> Bool {
-        let socket: Int32 = Glibc.socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        let socket = Glibc.socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         // A sandbox may forbid such sockets. The port is still free.
         guard socket >= 0 else { return true }
-        var name: sockaddr_un = sockaddr_un()
+        var name = sockaddr_un()
         name.sun_family = sa_family_t(AF_UNIX)
         // Unsafe: the name is shorter than `sun_path`, and `bind` takes every address as a `sockaddr`.
         withUnsafeMutableBytes(of: &name.sun_path) { $0.copyBytes(from: "\0strata-loadgen-port-\(port)".utf8) }
-        let code: Int32 = withUnsafePointer(to: &name) {
+        let code = withUnsafePointer(to: &name) {
             $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 bind(socket, $0, socklen_t(MemoryLayout<sockaddr_un>.size)) == 0 ? 0 : errno
             }

@@ -90,8 +90,8 @@ package struct NodeProbe: Sendable {
 
     /// A request with this node's address and access, for a client that keeps its connections.
     package func request(_ method: HTTPMethod, _ path: String) -> HTTPClientRequest {
-        let access: ClusterAccess = access ?? .current
-        var request: HTTPClientRequest = HTTPClientRequest(
+        let access = access ?? .current
+        var request = HTTPClientRequest(
             url: "\(access.tls == nil ? "http" : "https")://\(address)\(path)")
         request.method = method
         request.tlsConfiguration = access.tls?.configuration

@@ -39,7 +39,7 @@ enum LabRun {
         let settings = try prepare(&plans, on: external, options)
         if options.checkOnly { return .success }
         if !options.noWrite, options.sample == nil { warnIfUnwritable(results: options.results) }
-        var estimates: [Double] = plans.map { $0.expectedSeconds(isEmbedded: external == nil) ?? 0 }
+        var estimates = plans.map { $0.expectedSeconds(isEmbedded: external == nil) ?? 0 }
         let export = try LiveExport(options.live)
         var last: RunReport?
         defer { export.finish(results: last.map(PrometheusReport.render) ?? "") }
@@ -47,7 +47,7 @@ enum LabRun {
         var overview = TextTable(["command", "run", "seconds", ""], rightAligned: [2])
         let worst = try runInOrder(plans, isStrict: options.strict) { (plan) throws(LoadGenError) -> RunReport in
             if plans.count > 1, plan.progress != .json, plan.progress != .silent {
-                let left: String = NumberText.roughly(seconds: estimates.reduce(0, +))
+                let left = NumberText.roughly(seconds: estimates.reduce(0, +))
                 StandardError.write("run \(plans.count - estimates.count + 1) of \(plans.count); about \(left) left\n")
             }
             estimates.removeFirst()
@@ -132,7 +132,7 @@ enum LabRun {
 
     /// Says before a run, not after it, that its results can't be written.
     private static func warnIfUnwritable(results: String) {
-        var folder: URL = URL(fileURLWithPath: results)
+        var folder = URL(fileURLWithPath: results)
         while access(folder.path, F_OK) != 0, folder.pathComponents.count > 1 { folder.deleteLastPathComponent() }
         guard access(folder.path, W_OK) != 0 else { return }
         StandardError.write(
@@ -181,7 +181,7 @@ enum LabRun {
         let environment: RunEnvironment =
             plan.isSample ? .captureMachine(dataFolder: folder) : .capture(dataFolder: folder, checkout: checkout)
         let running = external?.running
-        var nodes: Int = running?.members.count ?? plan.nodes
+        var nodes = running?.members.count ?? plan.nodes
         if case .foreign(_, let endpoints) = external { nodes = endpoints.count }
         // Embedded servers report their facts later, once they run.
         let facts = running?.facts ?? ServerFacts()
@@ -238,7 +238,7 @@ enum LabRun {
             }
         }
         let json = options.json ? try? JSONReport.encode(report) : nil
-        let isBrief: Bool = StandardOutput.isTerminal && !options.details
+        let isBrief = StandardOutput.isTerminal && !options.details
         StandardOutput.write(json ?? closingText(report, files: files, isBrief: isBrief))
     }
 

@@ -70,7 +70,7 @@ struct MergeCommand: ParsableCommand, DirectCommand {
         guard FileManager.default.fileExists(atPath: run, isDirectory: &isFolder), !isFolder.boolValue else {
             return try StoredRun.read(StoredRun.path(run, results: results))
         }
-        let text: String = try StoredRun.text(of: run)
+        let text = try StoredRun.text(of: run)
         do {
             return try JSONReport.decode(Self.report(in: text))
         } catch {

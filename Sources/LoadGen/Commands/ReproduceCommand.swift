@@ -35,12 +35,12 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
         }
         let prefix = changes.isEmpty ? [] : ["env"] + changes
         guard run else {
-            let typed: [String] = prefix + [ProgramName.loadGen] + line.dropFirst()
+            let typed = prefix + [ProgramName.loadGen] + line.dropFirst()
             StandardOutput.write(typed.map(Self.quoted).joined(separator: " ") + "\n")
             return .success
         }
         let words = prefix + [executable] + line.dropFirst()
-        let argv: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) } + [nil]
+        let argv = words.map { strdup($0) } + [nil]
         execvp(words[0], argv)
         throw .failed("can't start \(executable): \(String(cString: strerror(errno)))")
     }

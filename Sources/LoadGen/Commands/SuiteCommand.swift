@@ -114,7 +114,7 @@ struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
 
     /// Returns the arguments without the names of the command and the suite.
     static func shared(_ arguments: [String]) -> [String] {
-        let names: Set<String> = DeclaredCommand(SuiteCommand.self).optionNames
+        let names = DeclaredCommand(SuiteCommand.self).optionNames
         var words: [String] = []
         for word in arguments.dropFirst() {
             let isValue = words.last.map { names.contains(String($0.drop { $0 == "-" })) } ?? false

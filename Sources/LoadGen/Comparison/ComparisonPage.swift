@@ -105,7 +105,7 @@ package enum ComparisonPage {
         return Page.table(
             names + heads.map { Page.Column($0) },
             result.rows.map { row in
-                let cells: [String] = [
+                let cells = [
                     row.row, row.otherSide, row.baselineSide, ComparisonText.figure(row.baseline, of: row),
                     ComparisonText.figure(row.other, of: row), NumberText.fixed(row.ratio, 2),
                     ComparisonText.interval(row), String(row.samples.side.count),

@@ -128,7 +128,7 @@ package struct ComparisonReport: Codable, Sendable {
 
         func encode(to encoder: any Encoder) throws {
             try report.encode(to: encoder)
-            var fields: KeyedEncodingContainer<Key> = encoder.container(keyedBy: Key.self)
+            var fields = encoder.container(keyedBy: Key.self)
             try fields.encode(report.conclusion, forKey: .conclusion)
             if report.checks != nil { try fields.encode(report.isValid, forKey: .valid) }
         }

@@ -77,7 +77,7 @@ package struct KafkaCommand: ParsableCommand, DirectCommand {
         try LabOptions.check("nodes", nodes, 1...SuitePlan.nodesMax)
         try LabOptions.check("partitions", partitions, 1...SuitePlan.partitionsMax)
         if let seconds, !(0.1...600).contains(seconds) { throw .usage("--seconds must be between 0.1 and 600") }
-        if brokers == nil, let flag: String = setting.isEmpty ? access.arguments.first : "--setting" {
+        if brokers == nil, let flag = setting.isEmpty ? access.arguments.first : "--setting" {
             throw .usage("\(flag) needs --brokers")
         }
     }
@@ -95,7 +95,7 @@ package struct KafkaCommand: ParsableCommand, DirectCommand {
     }
 
     private var notes: [String] {
-        var notes: [String] = [
+        var notes = [
             "Records of 100 B in batches of 1000, \(partitions) partitions, acks=all. Strata runs on this machine "
                 + "with \(NumberText.counted(nodes, "node")), and syncs on a majority before it answers. The runs of "
                 + "raw reads compare every batch with what was acknowledged."

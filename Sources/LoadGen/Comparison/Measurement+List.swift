@@ -10,7 +10,7 @@ extension Measurement {
             return workloads(for: kind) + [suite]
         }
         // Other kinds may run an older LoadGen, which does not know the option.
-        let shortened: [String] = kind == .transports ? ["--headline-only"] : []
+        let shortened = kind == .transports ? ["--headline-only"] : []
         let found = workloads(for: kind) + disk + stores(isOrdered: kind != .engines) + servers(shortened)
         return found.filter { !$0.depends.isDisjoint(with: kind.runtimeOptions) }
     }

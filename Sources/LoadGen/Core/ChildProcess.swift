@@ -58,7 +58,7 @@ package final class ChildProcess: Sendable {
         posix_spawnattr_setpgroup(&attributes, 0)
         let flags = POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP
         posix_spawnattr_setflags(&attributes, Int16(flags))
-        var argv: [UnsafeMutablePointer<CChar>?] = line.map { strdup($0) }
+        var argv = line.map { strdup($0) }
         argv.append(nil)
         defer { for argument in argv { free(argument) } }
         var pid: pid_t = 0

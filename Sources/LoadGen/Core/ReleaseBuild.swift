@@ -59,7 +59,7 @@ package enum ReleaseBuild {
     package static func build(checkout: String, scratch: String) throws(LoadGenError) -> String {
         // With a random order of a package's traits, SwiftPM compiles SwiftProtobuf and Hummingbird again for about
         // every second build plan. Scripts/build fixes the order in the same way, so each reuses the other's work.
-        let base: [String] = [
+        let base = [
             "env", "SWIFT_DETERMINISTIC_HASHING=1", "swift", "build", "-c", "release", "--package-path", checkout,
             "--scratch-path", scratch,
         ]
@@ -83,7 +83,7 @@ package enum ReleaseBuild {
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
         posix_spawn_file_actions_adddup2(&actions, 2, 1)
-        var argv: [UnsafeMutablePointer<CChar>?] = line.map { strdup($0) }
+        var argv = line.map { strdup($0) }
         argv.append(nil)
         defer { for argument in argv { free(argument) } }
         var pid: pid_t = 0

@@ -20,7 +20,7 @@ package enum StoredRun {
         guard FileManager.default.fileExists(atPath: file) else {
             throw .usage("there is no run at \(file); give the id of a run, its folder, or its run.json")
         }
-        let json: String = try text(of: file)
+        let json = try text(of: file)
         do {
             return try JSONReport.decode(json)
         } catch {

@@ -108,9 +108,9 @@ struct FailoverScenario {
         let observed = MonotonicClock.now()
         let phases = watch.stop(struck: struck)
         let successor = cluster.leader().map { cluster.names[$0.index] } ?? "nobody"
-        let since: UInt64 = struck - min(struck, 1_000_000_000)
+        let since = struck - min(struck, 1_000_000_000)
         let acknowledged = writes.control.acknowledgements(since: since)
-        let timeline: AcknowledgementTimeline = AcknowledgementTimeline(acknowledged.map(\.completed))
+        let timeline = AcknowledgementTimeline(acknowledged.map(\.completed))
         let gap = timeline.gap(afterFaultAt: struck, observedUntil: observed)
         let first = acknowledged.filter { $0.due >= struck }.map(\.completed).min()
         if !isRestart { caughtUp = try bringBack(victim, struck: struck, recorder) }

@@ -59,7 +59,7 @@ private final class GroupBoard: Sendable {
     /// Notes that a commit is sent, and returns the time; nil if the window is over.
     func beginCommit(in window: Range<UInt64>) -> UInt64? {
         state.withLock { state in
-            let now: UInt64 = MonotonicClock.now()
+            let now = MonotonicClock.now()
             guard now < window.upperBound else { return nil }
             state.openCommits += 1
             return now
@@ -149,7 +149,7 @@ enum GroupScenario {
                 board.show()
                 try? await Task.sleep(for: .milliseconds(50))
             }
-            let giveUp: UInt64 = MonotonicClock.now() + UInt64(answerSecondsMax * 1e9)
+            let giveUp = MonotonicClock.now() + UInt64(answerSecondsMax * 1e9)
             while board.isCommitting, MonotonicClock.now() < giveUp, !Interruption.isRequested {
                 try? await Task.sleep(for: .milliseconds(5))
             }
@@ -171,7 +171,7 @@ enum GroupScenario {
         var records = consumer.makeAsyncIterator()
         do throws(ClientError) {
             while MonotonicClock.now() < window.upperBound, try await records.next() != nil {
-                guard let sent: UInt64 = board.beginCommit(in: window) else { return }
+                guard let sent = board.beginCommit(in: window) else { return }
                 do throws(ClientError) {
                     try await consumer.commit()
                     board.committed(nil, from: sent, in: window)

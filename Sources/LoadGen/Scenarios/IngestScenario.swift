@@ -235,7 +235,7 @@ package enum IngestScenario {
 
     /// Creates a topic of one partition and returns its leader, once that has stored a record.
     package static func createLog(_ topic: String, endpoints: [SocketAddress]) throws(LoadGenError) -> SocketAddress {
-        let leader: String? = try Blocking.run {
+        let leader = try Blocking.run {
             try await withStrataClient(endpoints.map(\.description)) { (client: StrataClient) -> String? in
                 try await createTopic(topic, partitions: 1, client)
                 _ = try await client.produce(topic: topic, partition: 0, records: [OutgoingRecord(value: "first")])

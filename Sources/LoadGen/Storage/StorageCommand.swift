@@ -136,7 +136,7 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
     /// - Parameter arguments: the command line without the program's name, beginning with `storage`.
     package static func normalise(_ arguments: [String]) -> [String] {
         guard arguments.first == configuration.commandName else { return arguments }
-        let flagNames: Set<String> = DeclaredCommand(Self.self).flagNames
+        let flagNames = DeclaredCommand(Self.self).flagNames
         return arguments.compactMap { argument in
             guard argument.hasPrefix("-"), argument.count > 2 else { return argument }
             let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)

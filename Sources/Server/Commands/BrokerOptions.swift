@@ -26,10 +26,10 @@ struct BrokerOptions: ParsableArguments {
     private static func reach(
         _ typed: [ListenAddress], _ options: ClientOptions
     ) async throws(CommandError) -> (addresses: [ListenAddress], lookupTime: Duration) {
-        let lookupTime: Duration? = try await EndpointProbe.check(typed, tls: options.tls)
+        let lookupTime = try await EndpointProbe.check(typed, tls: options.tls)
         // With TLS, the check has not seen the protocol.
         if let lookupTime, options.tls == nil { return (typed, lookupTime) }
-        let found: [ListenAddress]? = try await NodeListener.grpcAddresses(behind: typed, options: options)
+        let found = try await NodeListener.grpcAddresses(behind: typed, options: options)
         if found == nil, let lookupTime { return (typed, lookupTime) }
         guard let addresses = found, let time = try await EndpointProbe.check(addresses, tls: options.tls) else {
             throw CommandError.notServed(by: (found ?? typed).map(\.description), EndpointProbe.notGRPC)
@@ -40,10 +40,10 @@ struct BrokerOptions: ParsableArguments {
     /// Runs `body` with a client, and closes the client whatever happens.
     /// - Throws: `CommandError`. Its message names the endpoints if they are unavailable.
     func withClient<Value: Sendable>(_ body: @Sendable (StrataClient) async throws -> Value) async throws -> Value {
-        let endpoints: Endpoints = try Endpoints(endpoint)
-        var options: ClientOptions = try endpoints.clientOptions(security)
+        let endpoints = try Endpoints(endpoint)
+        var options = try endpoints.clientOptions(security)
         let (addresses, lookupTime) = try await Self.reach(endpoints.addresses, options)
-        let names: [String] = addresses.map(\.description)
+        let names = addresses.map(\.description)
         // The names of the leaders may be as slow to look up as the endpoint's.
         options.requestTimeout = Self.timeout + lookupTime
         do {

@@ -55,7 +55,7 @@ package struct ConfigCommand: AsyncParsableCommand {
         /// Makes the checks of a starting node. A port may be in use, because the node may be running.
         static func check(_ node: ServerConfiguration) throws {
             try node.checkExposure()
-            var name: String? = node.id
+            var name = node.id
             if let tls: TLSSettings = node.tls {
                 let missing: [String] = [tls.certificate, tls.key, tls.authority].filter { access($0, F_OK) != 0 }
                 guard missing.isEmpty else {
@@ -65,18 +65,18 @@ package struct ConfigCommand: AsyncParsableCommand {
             }
             try node.checkListeners(mayBeInUse: true)
             try checkDataFolder(of: node, named: name)
-            if let file: String = node.traceFile { try checkOutput(file, of: .traceFile, data: node.data) }
-            if let file: String = node.access.auditFile { try checkOutput(file, of: .auditFile, data: node.data) }
+            if let file = node.traceFile { try checkOutput(file, of: .traceFile, data: node.data) }
+            if let file = node.access.auditFile { try checkOutput(file, of: .auditFile, data: node.data) }
         }
 
         private static func checkDataFolder(of node: ServerConfiguration, named name: String?) throws(ServerError) {
-            var existing: String = node.data
+            var existing = node.data
             while access(existing, F_OK) != 0, existing != ".", existing != "/" { existing = folder(of: existing) }
             guard access(existing + "/", W_OK | X_OK) == 0 else {
                 throw .dataFolder(node.data, "\(existing) is not a folder in which this user can write")
             }
-            let disk: PosixFileSystem = PosixFileSystem()
-            if let name, let owner: String = DataFolder.storedName(in: node.data, fileSystem: disk), owner != name {
+            let disk = PosixFileSystem()
+            if let name, let owner = DataFolder.storedName(in: node.data, fileSystem: disk), owner != name {
                 throw .dataFolder(node.data, "it belongs to the node \(owner), not to \(name)")
             }
             if node.access.isOffByDefault, StoredUsers.exist(in: node.data, fileSystem: disk) {
@@ -86,14 +86,14 @@ package struct ConfigCommand: AsyncParsableCommand {
 
         /// Throws unless the node can write a file. The node makes its data folder first, with the folders above it.
         private static func checkOutput(_ file: String, of setting: Setting, data: String) throws(ServerError) {
-            let parent: String = folder(of: file)
+            let parent = folder(of: file)
             let isWritable: Bool
             if access(file, F_OK) == 0 {
                 isWritable = access(file, W_OK) == 0 && access(file + "/", F_OK) != 0
             } else if access(parent, F_OK) == 0 {
                 isWritable = access(parent + "/", W_OK | X_OK) == 0
             } else {
-                let made: [String] = URL(fileURLWithPath: data).standardized.pathComponents + ["node"]
+                let made = URL(fileURLWithPath: data).standardized.pathComponents + ["node"]
                 isWritable = made.starts(with: URL(fileURLWithPath: parent).standardized.pathComponents)
             }
             if isWritable { return }

@@ -22,10 +22,10 @@ struct Endpoints {
     /// - Parameter lists: each has addresses with commas between them.
     init(_ lists: [String]) throws(CommandError) {
         var addresses: [ListenAddress] = []
-        var asksForTLS: Bool = false
+        var asksForTLS = false
         for text in lists.flatMap({ TypedValue.list($0) }) {
-            let endpoint: (address: String, isTLS: Bool?) = TypedValue.endpoint(text)
-            let address: ListenAddress = try ListenAddress(parsing: endpoint.address)
+            let endpoint = TypedValue.endpoint(text)
+            let address = try ListenAddress(parsing: endpoint.address)
             guard address.port != 0 else {
                 throw .usage("'\(text)' has no port to connect to; write host:port with the server's port")
             }
@@ -41,7 +41,7 @@ struct Endpoints {
 
     /// The options of a client. An address can turn TLS on, but never off.
     func clientOptions(_ security: SecurityOptions) throws(CommandError) -> ClientOptions {
-        var options: ClientOptions = try security.clientOptions()
+        var options = try security.clientOptions()
         guard asksForTLS, options.tls == nil else { return options }
         do throws(ClientError) {
             options.tls = try ClientTLS()

@@ -19,8 +19,8 @@ package struct GroupsCommand: AsyncParsableCommand {
         func run() async throws {
             try await broker.withClient { client in
                 var table = TextTable(["group", "state", "members", "lag"], rightAligned: [2, 3])
-                let names: [String] = try await client.groups().map(\.name)
-                let groups: [GroupDetails] = try await Self.describeEach(names) { try await client.describeGroup($0) }
+                let names = try await client.groups().map(\.name)
+                let groups = try await Self.describeEach(names) { try await client.describeGroup($0) }
                 let topics = try await GroupTopics(of: groups, client)
                 for group in groups {
                     var lag = Lag()
@@ -152,7 +152,7 @@ package struct GroupsCommand: AsyncParsableCommand {
 
         private func unknownOffsets(among partitions: [PartitionInfo]) -> CommandError {
             let names = partitions.filter { $0.offsets == nil }.map { "\(topic)-\($0.partition)" }
-            let shown: String =
+            let shown =
                 names.prefix(8).joined(separator: ", ") + (names.count > 8 ? " and \(names.count - 8) more" : "")
             return .failed(
                 "nothing was changed: the offsets of \(shown) are unknown, because no leader "

@@ -11,9 +11,9 @@ extension HTTPCall {
 
     /// Returns a call to a node that is ready, or else to one that answers, or else to the first.
     static func toAny(of list: String, security: SecurityOptions) async throws(CommandError) -> HTTPCall {
-        let endpoints: Endpoints = try Endpoints([list])
-        let options: ClientOptions = try endpoints.clientOptions(security)
-        let calls: [HTTPCall] = endpoints.addresses.map { HTTPCall(address: $0, options: options) }
+        let endpoints = try Endpoints([list])
+        let options = try endpoints.clientOptions(security)
+        let calls = endpoints.addresses.map { HTTPCall(address: $0, options: options) }
         guard calls.count > 1 else { return calls[0] }
         if let ready = await first(of: calls, toServe: "/readyz") { return ready }
         return await first(of: calls, toServe: "/healthz") ?? calls[0]

@@ -44,10 +44,10 @@ struct HTTPCall {
     func send<Answer: Decodable & Sendable>(
         _ method: String, _ path: String, query: String = "", body: Data?
     ) async throws -> Answer {
-        let request: Request = Request(
+        let request = Request(
             method: method, path: path, query: query, headers: body == nil ? [:] : ["Content-Type": "application/json"],
             body: body.map { ByteBuffer(bytes: $0) })
-        let (status, content): (HTTPResponseStatus, Data) = try await send(request) { response in
+        let (status, content) = try await send(request) { response in
             (response.status, Data(try await response.body.collect(upTo: Self.answerBytesMax).readableBytesView))
         }
         guard (200..<300).contains(status.code) else { throw refusal(status, content, path: path) }
@@ -115,8 +115,8 @@ struct HTTPCall {
             throw CommandError.failed(
                 "\(address) speaks \(listener.kind.rawValue); give the node's HTTP address with --endpoint")
         }
-        let found: ListenAddress = try await listener.httpAddress()
-        let mayCarrySecret: Bool = method != "GET" && path.hasPrefix("/users")
+        let found = try await listener.httpAddress()
+        let mayCarrySecret = method != "GET" && path.hasPrefix("/users")
         guard !mayCarrySecret || options.tls != nil || found.isLoopback else { throw CommandError.secretInPlainText }
         return HTTPCall(address: found, options: options, mayRedirect: false)
     }
@@ -145,7 +145,7 @@ struct HTTPCall {
         configuration.httpVersion = .http1Only
         configuration.connectionPool.retryConnectionEstablishment = false
         return try await HTTPClient.withHTTPClient(configuration: configuration) { client in
-            let response: HTTPClientResponse = try await client.execute(
+            let response = try await client.execute(
                 request, timeout: Self.answerTimeout + lookupTime)
             guard response.status != .misdirectedRequest else { throw Misdirected() }
             return try await read(response)

@@ -12,7 +12,7 @@ struct KeySeparator {
     /// `\t` stands for a tab. In a message without a tab it stands for its own two characters.
     init(_ text: String) {
         self.text = text
-        let tabbed: String = text.replacing("\\t", with: "\t")
+        let tabbed = text.replacing("\\t", with: "\t")
         forms = tabbed == text ? [Array(text.utf8)] : [Array(tabbed.utf8), Array(text.utf8)]
     }
 

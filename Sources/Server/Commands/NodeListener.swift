@@ -25,8 +25,8 @@ struct NodeListener: Sendable {
 
     /// Probes an address. Returns nil if nothing answers there in one of a node's protocols.
     static func at(_ address: ListenAddress, options: ClientOptions) async -> NodeListener? {
-        let exchange: RawExchange = RawExchange(address: address, tls: options.tls, timeout: probeTime)
-        let greeting: [UInt8]? = await exchange.send(HTTP2Greeting.bytes, protocols: ["h2", "http/1.1"]) {
+        let exchange = RawExchange(address: address, tls: options.tls, timeout: probeTime)
+        let greeting = await exchange.send(HTTP2Greeting.bytes, protocols: ["h2", "http/1.1"]) {
             $0.count >= HTTP2Greeting.headBytes
         }
         guard let greeting else { return nil }
@@ -34,7 +34,7 @@ struct NodeListener: Sendable {
         if greeting.first == UInt8(ascii: "-") { return NodeListener(kind: .resp, address: address, options: options) }
         let version: [UInt8] = Array("HTTP/1.".utf8)
         let request: [UInt8] = Array("GET /healthz HTTP/1.1\r\nHost: \(address)\r\nConnection: close\r\n\r\n".utf8)
-        let answer: [UInt8]? = await exchange.send(request, protocols: ["http/1.1"]) { $0.count >= version.count }
+        let answer = await exchange.send(request, protocols: ["http/1.1"]) { $0.count >= version.count }
         guard let answer, answer.starts(with: version) else { return nil }
         return NodeListener(kind: .http, address: address, options: options)
     }
@@ -68,15 +68,15 @@ struct NodeListener: Sendable {
     /// Returns the HTTP address of this node, or of the leader that a RESP listener names.
     func httpAddress() async throws -> ListenAddress {
         do {
-            let grpc: ListenAddress = try await grpcAddress()
-            let (details, id): (NodeDetails, String) = try await ask(grpc) { client, at in
+            let grpc = try await grpcAddress()
+            let (details, id) = try await ask(grpc) { client, at in
                 (
                     try await client.describeNode(at: at, within: Self.questionTime),
                     try await client.clusterID(at: at, within: Self.questionTime)
                 )
             }
             guard let http = details.listeners["http"] else { throw CommandError.failed("the node advertises none") }
-            let found: ListenAddress = try Self.dialable(http, toldBy: grpc)
+            let found = try Self.dialable(http, toldBy: grpc)
             guard try await cluster(at: found).cluster == id else { throw Self.otherCluster(at: found) }
             return found
         } catch {
@@ -87,9 +87,9 @@ struct NodeListener: Sendable {
     private func ask<Value>(
         _ grpc: ListenAddress, _ question: (StrataClient, String) async throws -> Value
     ) async throws -> Value {
-        let client: StrataClient = try StrataClient(endpoints: [grpc.description], options: options)
+        let client = try StrataClient(endpoints: [grpc.description], options: options)
         do {
-            let answer: Value = try await question(client, grpc.description)
+            let answer = try await question(client, grpc.description)
             await BrokerOptions.close(client)
             return answer
         } catch {
@@ -119,7 +119,7 @@ struct NodeListener: Sendable {
         case .grpc: return address
         case .resp: told = try await leader()
         case .http:
-            let document: ClusterDocument = try await cluster(at: address)
+            let document = try await cluster(at: address)
             told = (document.cluster, document.members.map(\.address))
         }
         let (answers, answer) = AsyncStream<Result<ListenAddress, any Error>>.makeStream()
@@ -127,8 +127,8 @@ struct NodeListener: Sendable {
         for text in told.addresses {
             Task.detached {
                 do {
-                    let found: ListenAddress = try Self.dialable(text, toldBy: address)
-                    let id: String = try await ask(found) { try await $0.clusterID(at: $1, within: Self.questionTime) }
+                    let found = try Self.dialable(text, toldBy: address)
+                    let id = try await ask(found) { try await $0.clusterID(at: $1, within: Self.questionTime) }
                     answer.yield(id == told.cluster ? .success(found) : .failure(Self.otherCluster(at: found)))
                 } catch {
                     answer.yield(.failure(error))
@@ -146,11 +146,11 @@ struct NodeListener: Sendable {
     /// Asks a RESP listener for its cluster, and for the gRPC address of the keys' leader.
     private func leader() async throws -> (cluster: String, addresses: [String]) {
         try options.credentials?.checkSending(to: address.host, isEncrypted: options.tls != nil)
-        let exchange: RawExchange = RawExchange(address: address, tls: options.tls, timeout: Self.questionTime)
-        let answer: [UInt8]? = await exchange.send(signIn + Self.command([Array("INFO".utf8)]), protocols: []) {
+        let exchange = RawExchange(address: address, tls: options.tls, timeout: Self.questionTime)
+        let answer = await exchange.send(signIn + Self.command([Array("INFO".utf8)]), protocols: []) {
             $0.last == UInt8(ascii: "\n") && Self.lines($0).contains { $0.hasPrefix("-") || $0.hasPrefix("healthy:") }
         }
-        let lines: [Substring] = Self.lines(answer ?? [])
+        let lines = Self.lines(answer ?? [])
         if let refusal = lines.first(where: { $0.hasPrefix("-") }) {
             throw CommandError.failed(String(refusal.dropFirst().prefix(200)))
         }
@@ -188,7 +188,7 @@ struct NodeListener: Sendable {
 
     /// A single node that listens on all interfaces doesn't know its host. It is the host that was asked.
     private static func dialable(_ text: String, toldBy asked: ListenAddress) throws -> ListenAddress {
-        let told: ListenAddress = try ListenAddress(parsing: text)
+        let told = try ListenAddress(parsing: text)
         guard told.isDialable else { return ListenAddress(host: asked.host, port: told.port) }
         guard asked.isLoopback || !told.isLoopback else {
             throw CommandError.failed("it names \(told), which only its own machine can reach")

@@ -90,9 +90,9 @@ package struct ProduceCommand: AsyncParsableCommand {
                     group.addTask { try await report.run() }
                     group.addTask {
                         defer { report.finish() }
-                        var separator: KeySeparator? = keySeparator.map { KeySeparator($0) }
+                        var separator = keySeparator.map { KeySeparator($0) }
                         if let lines {
-                            var isWarningDue: Bool = !raw
+                            var isWarningDue = !raw
                             while let more = try await lines.nextLines() {
                                 if isWarningDue, more.contains(where: { $0.contains(UInt8(ascii: "\r")) }) {
                                     isWarningDue = false
@@ -134,7 +134,7 @@ package struct ProduceCommand: AsyncParsableCommand {
     ) async throws {
         for message in messages {
             try await report.waitForCapacity()
-            let place: Range<Int>? = separator?.find(in: message)
+            let place = separator?.find(in: message)
             report.add(try await enqueue(record(message, separatedAt: place), producer, client))
         }
     }

@@ -22,7 +22,7 @@ struct RawExchange: Sendable {
     ) async -> [UInt8]? {
         guard let channel = await connect() else { return nil }
         defer { channel.close(promise: nil) }
-        let answer: EventLoopPromise<[UInt8]?> = channel.eventLoop.makePromise(of: [UInt8]?.self)
+        let answer = channel.eventLoop.makePromise(of: [UInt8]?.self)
         channel.eventLoop.scheduleTask(in: TimeAmount(timeout)) { answer.succeed(nil) }
         channel.eventLoop.execute {
             do {
@@ -41,7 +41,7 @@ struct RawExchange: Sendable {
     private func connect() async -> (any Channel)? {
         guard let hosts = try? await HostNames.shared.addresses(of: address.host) else { return nil }
         for host in hosts {
-            let channel: (any Channel)? = try? await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            let channel = try? await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                 .channelOption(ChannelOptions.autoRead, value: false).connectTimeout(TimeAmount(timeout))
                 .connect(to: SocketAddress(ipAddress: host, port: address.port)).get()
             if let channel { return channel }

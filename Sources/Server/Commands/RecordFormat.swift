@@ -84,7 +84,7 @@ struct TimestampArgument: ExpressibleByArgument, Hashable {
 
     /// Returns `earliest`, `latest` or an offset in its plain spelling, and any other text as it is.
     static func plainPosition(_ text: String) -> String {
-        let word: String = TypedValue.word(text)
+        let word = TypedValue.word(text)
         return word == "earliest" || word == "latest" || UInt64(word) != nil ? word : text
     }
 }

@@ -42,15 +42,15 @@ package actor StandardInput {
     /// - Throws: `CommandError` when a line is too long, the text is malformed, or reading fails.
     package func nextLines() async throws -> [[UInt8]]? {
         while !isAtEnd {
-            let received: [UInt8] = try await read()
+            let received = try await read()
             isAtEnd = received.isEmpty
-            var lines: [[UInt8]] = split(try decode(received))
+            var lines = split(try decode(received))
             if isAtEnd, !partial.isEmpty {
                 lines.append(partial)
                 partial = []
             }
             // An unfinished line may have the carriage return of its line end already.
-            let slack: Int = text != nil && partial.last == UInt8(ascii: "\r") ? 1 : 0
+            let slack = text != nil && partial.last == UInt8(ascii: "\r") ? 1 : 0
             guard partial.count - slack <= Self.lineBytesMax, lines.allSatisfy({ $0.count <= Self.lineBytesMax })
             else {
                 throw CommandError.failed(
@@ -65,7 +65,7 @@ package actor StandardInput {
     func all(bytesMax: Int) async throws -> [UInt8]? {
         var bytes: [UInt8] = []
         while bytes.count <= bytesMax {
-            let received: [UInt8] = try await read()
+            let received = try await read()
             if received.isEmpty { return bytes }
             bytes += received
         }

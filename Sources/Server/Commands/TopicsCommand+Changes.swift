@@ -48,7 +48,7 @@ extension TopicsCommand {
                 guard let sign = text.firstIndex(of: "="), sign > text.startIndex else {
                     throw CommandError.usage("'\(text)' is not a setting; write name=value, as retention.ms=86400000")
                 }
-                let name: String = text[..<sign].trimmingCharacters(in: .whitespaces).lowercased()
+                let name = text[..<sign].trimmingCharacters(in: .whitespaces).lowercased()
                 settings[name] = try Self.plain(String(text[text.index(after: sign)...]), of: name)
             }
             return settings
@@ -56,7 +56,7 @@ extension TopicsCommand {
 
         /// Converts a value to the form that the cluster takes. The end of a setting's name says its unit.
         private static func plain(_ text: String, of name: String) throws -> String {
-            let word: String = TypedValue.word(text)
+            let word = TypedValue.word(text)
             guard !word.isEmpty else { return text }
             // The cluster checks the range, and knows where -1 means no limit.
             guard Int64(word) == nil else { return word }
@@ -204,7 +204,7 @@ extension TopicsCommand {
         @OptionGroup var broker: BrokerOptions
 
         func run() async throws {
-            let members: [String] = TypedValue.list(to)
+            let members = TypedValue.list(to)
             try await broker.withClient { client in
                 let topic = try await client.topics([name]).first
                 guard let before = topic?.partitions.first(where: { $0.partition == partition })?.replicas else {

@@ -75,7 +75,7 @@ package struct TopicsCommand: AsyncParsableCommand {
     /// Prints each partition on one line.
     static func describe(_ names: [String], _ client: StrataClient) async throws {
         let topics = try await client.describeTopics(names)
-        let found: Set<String> = Set(topics.map(\.name))
+        let found = Set(topics.map(\.name))
         if let missing = names.first(where: { !found.contains($0) }) {
             throw CommandError.failed("there is no topic '\(missing)'; create it first")
         }

@@ -262,7 +262,7 @@ package struct UsersCommand: AsyncParsableCommand {
 extension ClusterCommand.Options {
     /// A secret in a body follows the rule for credentials: it travels without TLS on loopback only.
     fileprivate func checkSendingSecret() throws {
-        let endpoints: Endpoints = try Endpoints([endpoint])
+        let endpoints = try Endpoints([endpoint])
         guard try endpoints.clientOptions(security).tls == nil else { return }
         guard endpoints.addresses.allSatisfy(\.isLoopback) else { throw CommandError.secretInPlainText }
     }

@@ -36,7 +36,7 @@ package struct Advertised: Hashable, Sendable {
                 }
             } else {
                 // A host without a port: each listener keeps its own port.
-                let name: String = TypedValue.endpoint(text).address
+                let name = TypedValue.endpoint(text).address
                 var buffer = in6_addr()
                 let isIPv6 = inet_pton(AF_INET6, name, &buffer) == 1
                 guard parts.count == 1, host == nil,

@@ -22,7 +22,7 @@ package struct ListenAddress: Hashable, Sendable, CustomStringConvertible {
 
     /// Reads an address as people type it. Blanks around it, a scheme such as `http://` and a last `/` are ignored.
     package init(parsing text: String) throws(CommandError) {
-        let address: String = TypedValue.endpoint(text).address
+        let address = TypedValue.endpoint(text).address
         if address.utf8.contains(UInt8(ascii: ",")) {
             throw .usage("\(TypedValue.quoted(text)) is a list; give one address")
         }
@@ -57,7 +57,7 @@ package struct ListenAddress: Hashable, Sendable, CustomStringConvertible {
         }
         guard let colon = bytes.lastIndex(of: UInt8(ascii: ":")) else {
             guard bytes.allSatisfy(Self.isDigit) else {
-                let host: String = bytes.count <= 64 ? text : "localhost"
+                let host = bytes.count <= 64 ? text : "localhost"
                 throw .usage(
                     "\(TypedValue.quoted(text)) has no port; write host:port, for example \(host):7001"
                 )
@@ -152,10 +152,10 @@ extension ListenAddress {
     /// Whether two listeners would ask for the same port of one address. May block on the resolver.
     func overlaps(_ other: ListenAddress) -> Bool {
         guard port == other.port, port != 0 else { return false }
-        let hosts: [String] = [host, other.host].map { (name: String) -> String in
+        let hosts = [host, other.host].map { (name: String) -> String in
             (try? SocketAddress.makeAddressResolvingHost(name, port: port).ipAddress) ?? name
         }
-        let isIPv4: Bool = hosts.allSatisfy { !$0.utf8.contains(UInt8(ascii: ":")) }
+        let isIPv4 = hosts.allSatisfy { !$0.utf8.contains(UInt8(ascii: ":")) }
         return hosts[0] == hosts[1] || isIPv4 && hosts.contains("0.0.0.0")
     }
 

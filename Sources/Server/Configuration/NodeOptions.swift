@@ -142,7 +142,7 @@ package struct NodeOptions: ParsableArguments {
             do throws(InputError) {
                 values.set(setting, try setting.parse(text))
             } catch {
-                let problem: String = setting.refusal(of: text, because: error)
+                let problem = setting.refusal(of: text, because: error)
                 // A malformed address or port is a usage error.
                 let isUsage = setting.kind == .address || setting.kind == .peers || setting == .port
                 throw isUsage ? CommandError.usage(problem) : ServerError.configuration(problem)

@@ -104,7 +104,7 @@ package struct ServerConfiguration: Sendable {
             throw ServerError.configuration("--join needs --peers: some members of the cluster to join")
         }
         rack = try text(.rack)
-        let tlsSettings: TLSSettings? = try TLSSettings(text)
+        let tlsSettings = try TLSSettings(text)
         tls = tlsSettings
         if tlsSettings == nil { try Self.refuseTLSSchemes(text) }
         allowsInsecureListen = try text(.insecureListen) == "true"
@@ -234,7 +234,7 @@ extension ServerConfiguration {
     /// fixed and peers are configured.
     /// - Parameter mayBeInUse: accepts ports that are held, as they are while the node runs.
     package func checkListeners(mayBeInUse: Bool = false) throws(CommandError) {
-        let peer: ListenAddress? =
+        let peer =
             peerPort != 0 && !peers.isEmpty ? ListenAddress(host: address.host, port: peerPort) : nil
         let listeners: [(name: String, option: String, address: ListenAddress?)] = [
             ("gRPC", "--address", address), ("HTTP", "--http", http), ("RESP", "--resp", resp),
@@ -246,7 +246,7 @@ extension ServerConfiguration {
             try bound.checkListener(name, option: option, mayBeInUse: mayBeInUse)
             // Only the framed transport opens the peer port.
             if name == "peer", runtimeOptions.transport != .tcp { continue }
-            if let other: String = taken.first(where: { $0.address.overlaps(bound) })?.name {
+            if let other = taken.first(where: { $0.address.overlaps(bound) })?.name {
                 throw .failed(
                     "the \(name) listener can't use \(bound): the \(other) listener has that port; "
                         + "give another address with \(option)")

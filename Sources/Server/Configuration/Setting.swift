@@ -231,7 +231,7 @@ extension Setting {
     }
 
     private func plainForm(of typed: String) throws(InputError) -> String {
-        let text: String = TypedValue.trimmed(typed)
+        let text = TypedValue.trimmed(typed)
         switch kind {
         case .text: return try TypedValue.path(typed)
         case .name, .address, .peers, .advertised: return text
@@ -241,8 +241,8 @@ extension Setting {
         case .number(_, let unit):
             if unit == "port" { return text }
             if unit == "milliseconds" { return String(try TypedValue.whole(text, of: .milliseconds(1))) }
-            let isRate: Bool = unit.hasSuffix(" a second") && text.lowercased().hasSuffix("/s")
-            let amount: String = isRate ? String(text.dropLast(2)) : text
+            let isRate = unit.hasSuffix(" a second") && text.lowercased().hasSuffix("/s")
+            let amount = isRate ? String(text.dropLast(2)) : text
             if unit.hasPrefix("bytes") { return String(try TypedValue.bytes(amount)) }
             return String(try TypedValue.count(amount))
         }
@@ -266,7 +266,7 @@ extension Setting {
     /// Splits a text at commas, and trims each item and both sides of its `=`. A blank text has no items. An empty item
     /// stays, because it is often an unset variable where a peer should be.
     static func items(_ text: String) -> [String] {
-        let items: [String] = text.split(separator: ",", omittingEmptySubsequences: false).map { item in
+        let items = text.split(separator: ",", omittingEmptySubsequences: false).map { item in
             item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
                 .map { TypedValue.trimmed(String($0)) }.joined(separator: "=")
         }

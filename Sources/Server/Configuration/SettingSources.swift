@@ -59,7 +59,7 @@ extension SettingValues {
         where variable.hasPrefix("STRATA_") && !Self.isServiceLink(variable, text) {
             if variable == Setting.fileVariable || Setting.clientVariables.contains(variable) { continue }
             guard let setting = Setting.all.first(where: { $0.variable == variable }) else {
-                let hint: String = NearestName.hint(variable, in: known + Setting.clientVariables)
+                let hint = NearestName.hint(variable, in: known + Setting.clientVariables)
                 throw .configuration("the environment variable \(variable) is not a setting; \(hint)")
             }
             do throws(InputError) {
@@ -104,11 +104,11 @@ extension SettingValues {
     /// Reads the content of a configuration file, in UTF-8 or UTF-16.
     package init(source: String, _ bytes: [UInt8], isYAML: Bool) throws(ServerError) {
         self.init(source: source)
-        let example: String =
+        let example =
             isYAML
             ? #"write strata: {id: node1, address: ":7001"}"#
             : #"write {"strata": {"id": "node1", "address": ":7001"}}"#
-        let text: String = try Self.decode(bytes, of: source)
+        let text = try Self.decode(bytes, of: source)
         let document: JSONValue
         let lines: YAMLDocument?
         do throws(JSONFailure) {
@@ -124,10 +124,10 @@ extension SettingValues {
             throw .configuration("\(source) holds \(document.kind); an object is expected: \(example)")
         }
         for field in top {
-            let first: String = Self.path(of: [field.name])[0]
+            let first = Self.path(of: [field.name])[0]
             guard first == "strata" else {
-                let belongs: Bool = Setting.all.contains { $0.path[0] == first }
-                let hint: String =
+                let belongs = Setting.all.contains { $0.path[0] == first }
+                let hint =
                     belongs ? "it belongs within \"strata\": \(example)" : NearestName.hint(first, in: ["strata"])
                 throw .configuration("\(source): \(TypedValue.quoted(field.name)) is not a known key; \(hint)")
             }
@@ -151,7 +151,7 @@ extension SettingValues {
         } catch {
             throw .configuration("\(source) can't be read: \(error)")
         }
-        guard let text: String = String(validating: decoded, as: UTF8.self) else {
+        guard let text = String(validating: decoded, as: UTF8.self) else {
             throw .configuration("\(source) is not UTF-8; convert it")
         }
         return text
@@ -160,7 +160,7 @@ extension SettingValues {
     /// Returns the document, and the lines of its keys if they are known.
     private static func parse(_ text: String, isYAML: Bool) throws(JSONFailure) -> (JSONValue, YAMLDocument?) {
         if isYAML {
-            let document: YAMLDocument = try YAMLDocument(text)
+            let document = try YAMLDocument(text)
             return (try document.value(), document)
         }
         // Almost all JSON is valid YAML. If that parse fails, errors have no line numbers.
@@ -168,7 +168,7 @@ extension SettingValues {
     }
 
     private static func isIndentedByTab(line: Int, of text: String) -> Bool {
-        var current: Int = 1
+        var current = 1
         for byte in text.utf8 {
             if current == line, byte != UInt8(ascii: " ") { return byte == UInt8(ascii: "\t") }
             if byte == UInt8(ascii: "\n") { current += 1 }
@@ -191,10 +191,10 @@ extension SettingValues {
         _ fields: [JSONValue.Field], below parents: [String], place: ([String]) -> String
     ) throws(ServerError) {
         for field in fields {
-            let names: [String] = parents + [field.name]
-            let path: [String] = Array(Self.path(of: names).dropFirst())
-            let key: String = names.joined(separator: ".")
-            let subject: String = "\(place(names)): \(TypedValue.quoted(key))"
+            let names = parents + [field.name]
+            let path = Array(Self.path(of: names).dropFirst())
+            let key = names.joined(separator: ".")
+            let subject = "\(place(names)): \(TypedValue.quoted(key))"
             if let setting = Setting.all.first(where: { $0.path == path }) {
                 guard texts[setting] == nil else { throw .configuration("\(subject) appears twice; give it once") }
                 set(setting, try Self.text(of: field.value, for: setting, subject: subject))
@@ -210,7 +210,7 @@ extension SettingValues {
                 throw .configuration("\(subject) is not a known key; \(hint)")
             }
             guard case .object(let inner) = field.value else {
-                let keys: String = below.map { "'\($0.key)'" }.joined(separator: ", ")
+                let keys = below.map { "'\($0.key)'" }.joined(separator: ", ")
                 throw .configuration("\(subject) is \(field.value.kind); an object with \(keys) is expected")
             }
             try take(inner, below: names, place: place)
@@ -230,7 +230,7 @@ extension SettingValues {
         default: typed = nil
         }
         guard let typed else {
-            let tilde: String = setting.kind == .text ? " (YAML reads a ~ alone as null)" : ""
+            let tilde = setting.kind == .text ? " (YAML reads a ~ alone as null)" : ""
             throw .configuration(
                 "\(subject) is \(value.kind); \(setting.expectation) is expected"
                     + (value == .null ? ", or no such key for the default\(tilde)" : ""))

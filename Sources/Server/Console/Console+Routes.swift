@@ -69,8 +69,8 @@ extension Console {
     }
 
     private func listRecords(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let parameters: QueryParameters = try query(request, known: ["topic", "partition"])
-        guard let name: String = parameters.first("topic").map({ String(decoding: $0, as: UTF8.self) }) else {
+        let parameters = try query(request, known: ["topic", "partition"])
+        guard let name = parameters.first("topic").map({ String(decoding: $0, as: UTF8.self) }) else {
             throw HTTPProblem.badRequest("'topic' is missing; ask for /console/records?topic=orders")
         }
         let listing = try await admission.perform(.previewRecords(name), from: context.caller, rates: .paid) { gate in
@@ -84,11 +84,11 @@ extension Console {
         -> [PartitionDescription]
     {
         guard gate.current != nil else { throw gate.notYet }
-        guard let topic: TopicDescription = gate.describe().topics.first(where: { $0.name == name && !$0.isInternal })
+        guard let topic = gate.describe().topics.first(where: { $0.name == name && !$0.isInternal })
         else { throw HTTPProblem(status: .notFound, message: "there is no such topic; /console/topics lists them") }
-        var partitions: [PartitionDescription] = topic.partitions
-        if let text: [UInt8] = parameters.first("partition") {
-            let number: UInt32? = UInt32(String(decoding: text, as: UTF8.self))
+        var partitions = topic.partitions
+        if let text = parameters.first("partition") {
+            let number = UInt32(String(decoding: text, as: UTF8.self))
             partitions.removeAll { $0.partition != number }
             guard !partitions.isEmpty else {
                 throw HTTPProblem.badRequest("'partition' must be a number from 0 to \(topic.partitions.count - 1)")
@@ -126,7 +126,7 @@ extension Console {
 
     private func sendReport(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
         let name = String(decoding: try query(request, known: ["name"]).first("name") ?? [], as: UTF8.self)
-        let content: Data? = try await readDisk { [reports] in try reports?.read(name) }
+        let content = try await readDisk { [reports] in try reports?.read(name) }
         guard let content else {
             throw HTTPProblem(status: .notFound, message: "there is no such report; /console/reports lists them")
         }

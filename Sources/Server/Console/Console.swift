@@ -87,10 +87,10 @@ package final class Console: Service {
     private func event(_ overview: ClusterOverview?, _ members: [NodeID: MemberReport]) -> ConsoleEvent {
         let (status, space) = (gate.status(), gate.current?.disk.space)
         let cluster = overview.map { ClusterDocument($0, reports: members, applicants: gate.applicants) }
-        let own: NodeTraffic = requests.traffic
-        var nodes: [String: NodeTraffic] = [status.nodeID: own]
+        let own = requests.traffic
+        var nodes = [status.nodeID: own]
         for member in overview?.membership.members.map(\.member) ?? [] {
-            if let traffic: NodeTraffic = members[member.id]?.traffic { nodes[member.name] = traffic }
+            if let traffic = members[member.id]?.traffic { nodes[member.name] = traffic }
         }
         return ConsoleEvent(
             node: status.nodeID, options: options, cluster: cluster,
@@ -107,12 +107,12 @@ package final class Console: Service {
         guard recordListings.add(1, ordering: .relaxed).newValue <= Self.recordListingsMax else {
             throw RequestError.tooManyReads
         }
-        var listing: RecordListing = RecordListing(skipped: max(0, partitions.count - RecordListing.partitionsMax))
+        var listing = RecordListing(skipped: max(0, partitions.count - RecordListing.partitionsMax))
         await withTaskGroup(of: (UInt32, [RecordPreview]?, problem: String?).self) { [gate] group in
             for partition in partitions.prefix(RecordListing.partitionsMax) {
                 group.addTask {
                     do {
-                        let records: [RecordPreview] = try await gate.newestRecords(
+                        let records = try await gate.newestRecords(
                             of: topic, partition, within: Self.waitMillisecondsMax)
                         return (partition.partition, records, nil)
                     } catch {

@@ -35,7 +35,7 @@ struct KeyListing {
         }
         var iterator = ordered.makeIterator(IteratorOptions(prefix: prefix))
         // Read after the iterator is made, so that it knows the marker of every header that the iterator sees.
-        let state: KeyspaceState? = try KeyspaceState.read(from: ordered)
+        let state = try KeyspaceState.read(from: ordered)
         try iterator.seek(start)
         let reserved = IteratorOptions(prefix: KeyValueLimits.reservedPrefix)
         while iterator.isValid {
@@ -55,8 +55,8 @@ struct KeyListing {
 
     private mutating func add(_ key: [UInt8], _ stored: [UInt8], _ state: KeyspaceState?) {
         // The buffer is read only during the call.
-        let value: [UInt8] = stored.withUnsafeBytes { state?.record(key: key, stored: $0).value } ?? stored
-        let shown: RecordPreview.Excerpt = RecordPreview.Excerpt(value[...])
+        let value = stored.withUnsafeBytes { state?.record(key: key, stored: $0).value } ?? stored
+        let shown = RecordPreview.Excerpt(value[...])
         var entry = JSONText()
         entry.write("key", bytes: key)
         entry.write("value", bytes: shown.head)

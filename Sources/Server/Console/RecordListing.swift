@@ -17,7 +17,7 @@ struct RecordListing {
 
     /// Newest first. Producers set the times, so a partition's own records stay in the order of their offsets.
     var records: [(partition: UInt32, record: RecordPreview)] {
-        var rest: [UInt32: ArraySlice<RecordPreview>] = previews.mapValues { $0[...] }
+        var rest = previews.mapValues { $0[...] }
         var merged: [(partition: UInt32, record: RecordPreview)] = []
         while merged.count < RecordPreview.recordsMax {
             let heads: [(partition: UInt32, record: RecordPreview)] = rest.compactMap { number, records in
@@ -33,12 +33,12 @@ struct RecordListing {
     }
 
     var json: ByteBuffer {
-        var body: JSONText = JSONText()
+        var body = JSONText()
         body.write("records", records.map { Self.entry($0.record, in: $0.partition) })
         body.write(
             "problems",
             problems.sorted { $0.key < $1.key }.map { partition, reason in
-                var entry: JSONText = JSONText()
+                var entry = JSONText()
                 entry.write("partition", UInt64(partition))
                 entry.write("reason", reason)
                 return entry
@@ -49,7 +49,7 @@ struct RecordListing {
     }
 
     private static func entry(_ record: RecordPreview, in partition: UInt32) -> JSONText {
-        var entry: JSONText = pair(key: record.key, value: record.value)
+        var entry = pair(key: record.key, value: record.value)
         entry.write("partition", UInt64(partition))
         entry.write("offset", record.offset)
         entry.write("time", record.timestamp)
@@ -60,7 +60,7 @@ struct RecordListing {
 
     /// A key or a value that is null has no field.
     private static func pair(key: RecordPreview.Excerpt?, value: RecordPreview.Excerpt?) -> JSONText {
-        var entry: JSONText = JSONText()
+        var entry = JSONText()
         if let key {
             entry.write("key", bytes: key.head)
             entry.write("isKeyCut", key.isCut)

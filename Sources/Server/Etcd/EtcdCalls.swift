@@ -47,10 +47,10 @@ package final class EtcdCalls {
     package func begin(_ id: EtcdCallID, _ method: EtcdMethod, _ headers: EtcdHeaders) {
         guard transport != nil else { return }
         serial &+= 1
-        let call: EtcdCall = EtcdCall(id, serial: serial, method, headers, tracer: service.tracer)
+        let call = EtcdCall(id, serial: serial, method, headers, tracer: service.tracer)
         calls[id] = call
         guard method != .authenticate else { return open(call) }
-        let field: String? = service.authenticator.isActive ? call.authorization : nil
+        let field = service.authenticator.isActive ? call.authorization : nil
         guard let caller = service.authenticator.knownCaller(field, on: connection) else {
             return identify(call, by: field)
         }
@@ -148,7 +148,7 @@ extension EtcdCalls {
 
     private func open(_ call: EtcdCall) {
         guard let transport else { return }
-        let needsHistory: Bool = call.method.needsHistory && !call.headers.acceptsNoHistory
+        let needsHistory = call.method.needsHistory && !call.headers.acceptsNoHistory
         // No call is refused, and `hasleader` is not judged, by what the node said earlier.
         let isInDoubt: Bool = (needsHistory && node.history != .on) || call.headers.requiresLeader
         if isInDoubt || call.begun > nodeAsked + Self.stateNanoseconds { askNode() }
@@ -162,22 +162,22 @@ extension EtcdCalls {
         }
         guard call.method.isStream else { return call.enter(.reading) }
         guard !isDraining else { return refuse(call, EtcdError.stopped) }
-        let id: EtcdCallID = call.id
+        let id = call.id
         streams[id] = call
         if call.method == .watch {
             count(call, .ok)
-            let watches: EtcdWatchStream = service.watches.open(
+            let watches = service.watches.open(
                 id, headers: call.headers, caller: call.caller, transport: transport, on: loop
             ) { [self] in cancel(id) }
             return call.enter(.watching(watches))
         }
-        let outlet: LeaseRenewals.Outlet = LeaseRenewals.Outlet(
+        let outlet = LeaseRenewals.Outlet(
             transport: transport, leaderless: service.watches.part(on: loop).leaderless,
             header: { [self] revision in
                 if MonotonicClock.now() > nodeAsked + Self.stateNanoseconds { askNode() }
                 return node.header(revision: max(revision, 1))
             }, finish: { [self] failure in finish(call, failure) })
-        let renewals: LeaseRenewals = LeaseRenewals(
+        let renewals = LeaseRenewals(
             id, requiresLeader: call.headers.requiresLeader, caller: call.caller, requests: requests,
             metrics: service.operations.lease, outlet: outlet)
         call.enter(.renewing(renewals))
@@ -221,9 +221,9 @@ extension EtcdCalls: KeyClient {
     /// Counts a large request, which may wait long: for room, for a reader or for a leader.
     private func admit(_ operation: KeyOperation, of call: EtcdCall) throws(RPCError) {
         // The parts of a transaction take more memory than their text.
-        let bytes: Int = call.method == .txn ? max(call.receivedBytes, operation.byteCount) : call.receivedBytes
+        let bytes = call.method == .txn ? max(call.receivedBytes, operation.byteCount) : call.receivedBytes
         guard bytes > EtcdLimits.smallRequestBytesMax else { return }
-        let limit: Int = operation.canWrite ? EtcdLimits.submittedBytesMax : EtcdLimits.submittedBytesMaxForReads
+        let limit = operation.canWrite ? EtcdLimits.submittedBytesMax : EtcdLimits.submittedBytesMaxForReads
         guard submittedBytes + bytes <= limit else { throw EtcdMethod.tooManyRequests }
         submittedBytes += bytes
         call.noteSubmitted(bytes: bytes)
@@ -231,7 +231,7 @@ extension EtcdCalls: KeyClient {
 
     /// A read waits for room also after its call has gone. Resuming the reads drops it.
     private func releaseRequest(ofCancelled call: EtcdCall) {
-        let bytes: Int = call.drainSubmittedBytes()
+        let bytes = call.drainSubmittedBytes()
         submittedBytes -= bytes
         cancelledBytes += bytes
         guard cancelledBytes >= EtcdLimits.cancelledBytesMax else { return }
@@ -252,14 +252,14 @@ extension EtcdCalls: KeyClient {
         (request.sender.id, request.sender.trace) = (call.headers.requestID, call.trace)
         if let timeout = call.headers.timeout {
             // A client may allow a long read more than the default.
-            let limit: UInt64 = call.method == .range ? EtcdLimits.rangeNanosecondsMax : request.sender.timeout
+            let limit = call.method == .range ? EtcdLimits.rangeNanosecondsMax : request.sender.timeout
             request.sender.timeout = min(timeout - min(timeout, begun - call.begun), limit)
         }
         requests.submit(operation, request)
     }
 
     package func capacity(for tag: UInt64) -> AnswerCapacity {
-        let id: EtcdCallID = EtcdCall.id(ofTag: tag)
+        let id = EtcdCall.id(ofTag: tag)
         guard calls[id]?.tag == tag, let transport else { return .gone }
         return transport.capacity(forCall: id)
     }
@@ -270,7 +270,7 @@ extension EtcdCalls: KeyClient {
         do throws(RPCError) {
             switch (given, operation) {
             case (.number(let revision), _):
-                var writer: ProtobufWriter = ProtobufWriter(capacity: EtcdResponseHeader.bytesMax)
+                var writer = ProtobufWriter(capacity: EtcdResponseHeader.bytesMax)
                 writer.write(node.header(revision: revision))
                 return answer(call, writer.bytes)
             case (.keyspace(let result), .keyspace(let request, _, _)): return try respond(to: request, result, call)
@@ -289,7 +289,7 @@ extension EtcdCalls: KeyClient {
         to request: KeyspaceRequest, _ result: KeyspaceAnswer, _ call: EtcdCall
     ) throws(RPCError) -> Int {
         // Our own client watches from the revision after this one, so it must learn of 0.
-        let header: EtcdResponseHeader = node.header(
+        let header = node.header(
             revision: call.headers.acceptsNoHistory ? result.revision : max(result.revision, 1))
         guard call.method == .range, case .transaction(_, let results) = result.outcome,
             case .range(let page)? = results.first, page.next != nil || call.joined != nil,
@@ -301,9 +301,9 @@ extension EtcdCalls: KeyClient {
             guard query.limit > 0, !page.records.isEmpty else { throw EtcdError.historyIsOff }
             return answer(call, try call.method.response(to: request, result.outcome, header: header))
         }
-        let range: JoinedRange = try call.join(page, of: query, header: header, service: service)
+        let range = try call.join(page, of: query, header: header, service: service)
         guard let next = range.next else {
-            let response: [UInt8] = range.drainResponse()
+            let response = range.drainResponse()
             transport?.keep(range, untilSent: call.id)
             // The layer has counted the request, but not these bytes.
             call.caller.count(bytes: response.count)
@@ -373,7 +373,7 @@ extension EtcdCalls {
     }
 
     private func count(_ call: EtcdCall, _ outcome: RequestOutcome) {
-        let metrics: OperationMetrics = service.metrics(of: call.method)
+        let metrics = service.metrics(of: call.method)
         metrics.record(since: call.begun, outcome)
         metrics.recordSpan(since: call.begun, outcome, now: MonotonicClock.now())
     }

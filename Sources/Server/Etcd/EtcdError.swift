@@ -138,7 +138,7 @@ extension RPCError {
 
     /// Adds a trailer, unless `value` is nil.
     func with(_ name: String, _ value: String?) -> RPCError {
-        var status: RPCError = self
+        var status = self
         if let value { status.metadata.replaceOrAddString(value, forKey: name) }
         return status
     }

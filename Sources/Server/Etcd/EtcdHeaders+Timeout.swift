@@ -3,7 +3,7 @@
 extension EtcdHeaders {
     /// Parses up to eight digits and a unit; nil for anything else.
     package static func nanoseconds(ofTimeout text: String) -> UInt64? {
-        guard (2...9).contains(text.utf8.count), let last: UInt8 = text.utf8.last else { return nil }
+        guard (2...9).contains(text.utf8.count), let last = text.utf8.last else { return nil }
         var amount: UInt64 = 0
         for byte in text.utf8.dropLast() {
             let digit: UInt8 = byte &- UInt8(ascii: "0")
@@ -20,7 +20,7 @@ extension EtcdHeaders {
         case "n": unit = 1
         default: return nil
         }
-        let (product, overflow): (UInt64, Bool) = amount.multipliedReportingOverflow(by: unit)
+        let (product, overflow) = amount.multipliedReportingOverflow(by: unit)
         return overflow ? .max : product
     }
 }

@@ -31,7 +31,7 @@ package final class EtcdService: Sendable {
         signIn = metrics.operation("Authenticate", of: .etcd)
         tracer = metrics.tracer
         watches = EtcdWatches(layer: layer) {
-            let state: EtcdNodeState = node.etcdState()
+            let state = node.etcdState()
             return WatchedNode(
                 clusterID: state.clusterID, memberID: state.memberID, term: state.term, hasLeader: state.leader != 0,
                 historyFailure: state.historyFailure)

@@ -144,7 +144,7 @@ extension AdminGRPCService {
         request: Strata_V1_PreviewRecordsRequest, context: ServerContext
     ) async throws -> Strata_V1_PreviewRecordsResponse {
         do {
-            let records: [RecordPreview] = try await RecordPreview.newest(
+            let records = try await RecordPreview.newest(
                 of: request.topic, partition: request.partition, in: broker,
                 within: PendingRequests.defaultMilliseconds)
             return .with { $0.records = records.map { Strata_V1_RecordPreview($0) } }

@@ -48,7 +48,7 @@ extension BrokerGRPCService {
         to response: RPCWriter<Strata_V1_LogEntry>
     ) async throws {
         var entries: [Strata_V1_LogEntry] = []
-        var bytes: Int = 0
+        var bytes = 0
         while let record = try reader.next() {
             guard record.offset >= offset else { continue }
             entries.append(Strata_V1_LogEntry(record, highWatermark: highWatermark))
@@ -235,11 +235,11 @@ extension BrokerGRPCService {
         case .startEarliest: return offsets.logStartOffset
         case .startLatest: return offsets.highWatermark
         case .startTimestamp:
-            let search: TimestampSearch = TimestampSearch(
+            let search = TimestampSearch(
                 broker: broker, pending: pending, topic: request.topic, partition: request.partition,
                 from: request.allowFollower ? .any : .leader, until: end)
             do {
-                let found: TimestampSearch.Match? = try await besideEventLoops {
+                let found = try await besideEventLoops {
                     try await search.first(atOrAfter: request.timestampMs, in: offsets)
                 }
                 return found?.offset ?? offsets.highWatermark

@@ -32,7 +32,7 @@ package struct GRPCOperations: Sendable {
         typealias Groups = Strata_V1_ConsumerGroups.Method
         keys = KeyMetrics(metrics, of: .grpc)
         let commit = operation("CommitOffsets")
-        let status: OperationMetrics = operation("Status")
+        let status = operation("Status")
         var calls = [
             Broker.FetchMetadata.descriptor: operation("FetchMetadata"),
             Broker.InitProducer.descriptor: operation("InitProducer"),

@@ -83,7 +83,7 @@ struct KeyPipeline {
     private mutating func add(
         _ outcome: Strata_V1_PipelineResult.OneOf_Outcome, at position: Int, bytes content: Int = 0
     ) -> Int {
-        let bytes: Int = Self.resultBytes + content
+        let bytes = Self.resultBytes + content
         if responses.last.map({ $0.bytes + bytes > Self.responseBytesMax }) ?? true {
             responses.append((Strata_V1_PipelineResponse(), 0))
         }

@@ -74,7 +74,7 @@ package struct DescriptorIndex: Sendable {
 
     /// A file and all that it imports, each once.
     private func withImports(_ name: String) -> [Data] {
-        var found: [String] = [name]
+        var found = [name]
         var next = 0
         while next < found.count {
             for name in files[found[next]]?.imports ?? [] where !found.contains(name) { found.append(name) }

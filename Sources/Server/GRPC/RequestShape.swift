@@ -44,7 +44,7 @@ struct RequestShape: Sendable {
     /// - Complexity: O(fields), and it stops at the first limit. The content of texts and bytes is not read.
     static func check(_ request: [UInt8], to path: String) throws(RPCError) {
         guard request.count > uncheckedBytesMax else { return }
-        var tally: Tally = Tally()
+        var tally = Tally()
         // Nothing is kept of the buffer.
         try request.span.bytes.withUnsafeBytes { (bytes) throws(RPCError) in
             try (byPath[path] ?? RequestShape()).count(bytes, into: &tally)
@@ -52,11 +52,11 @@ struct RequestShape: Sendable {
     }
 
     private func count(_ message: UnsafeRawBufferPointer, into tally: inout Tally) throws(RPCError) {
-        var nested: Int = 0
+        var nested = 0
         var reader = ProtobufReader(message)
         while let field = reader.nextField() {
             tally.fields += 1
-            let kind: Kind = field < UInt64(kinds.count) ? kinds[Int(field)] : .unknown
+            let kind = field < UInt64(kinds.count) ? kinds[Int(field)] : .unknown
             switch kind {
             case .single: break
             case .unknown, .texts: tally.elements += 1
@@ -80,7 +80,7 @@ struct RequestShape: Sendable {
 
     /// Counts the numbers of a packed list, up to the first one beyond the limit.
     private static func varintCount(in bytes: UnsafeRawBufferPointer) -> Int {
-        var count: Int = 0
+        var count = 0
         for byte in bytes where byte < 0x80 {
             count += 1
             if count > elementsMax { break }
@@ -113,7 +113,7 @@ extension RequestShape {
         for file in set.file where file.package != "etcdserverpb" {
             for service in file.service {
                 for method in service.method {
-                    let path: String = "/\(file.package).\(service.name)/\(method.name)"
+                    let path = "/\(file.package).\(service.name)/\(method.name)"
                     shapes[path] = shape(of: method.inputType, in: types)
                 }
             }
@@ -130,7 +130,7 @@ extension RequestShape {
         _ messages: [Google_Protobuf_DescriptorProto], in scope: String, into types: inout Types
     ) {
         for message in messages {
-            let name: String = "\(scope).\(message.name)"
+            let name = "\(scope).\(message.name)"
             types[name] = message
             declare(message.nestedType, in: name, into: &types)
         }
@@ -138,9 +138,9 @@ extension RequestShape {
 
     /// No request contains its own type, so this recursion ends, and it bounds the depth of `count(_:into:)`.
     private static func shape(of name: String, in types: Types) -> RequestShape {
-        let fields: [Google_Protobuf_FieldDescriptorProto] = types[name]?.field ?? []
-        let highest: Int32 = fields.map { $0.number }.max() ?? 0
-        var result: RequestShape = RequestShape()
+        let fields = types[name]?.field ?? []
+        let highest = fields.map { $0.number }.max() ?? 0
+        var result = RequestShape()
         result.kinds = [Kind](repeating: .unknown, count: Int(highest) + 1)
         for field in fields { result.kinds[Int(field.number)] = kind(of: field, in: types) }
         return result

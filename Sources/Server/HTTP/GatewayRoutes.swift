@@ -46,14 +46,14 @@ final class GatewayRoutes {
         self.calls = calls
         isReading = true
         expectsContinue = head.headerFields[.expect] != nil
-        let authenticator: Authenticator = service.authenticator
-        guard let refusal: AccessRefusal = CrossSite.refusal(of: head, hostNames: authenticator.settings.hostNames)
+        let authenticator = service.authenticator
+        guard let refusal = CrossSite.refusal(of: head, hostNames: authenticator.settings.hostNames)
         else {
             guard let problem = HeaderRules().problem(of: head) else { return calls.begin(head) }
             return calls.reject(problem.message, as: problem.status)
         }
-        let origin: RequestOrigin = RequestOrigin(connection, on: connection.listener)
-        let path: String = String((head.path ?? "").prefix { $0 != "?" })
+        let origin = RequestOrigin(connection, on: connection.listener)
+        let path = String((head.path ?? "").prefix { $0 != "?" })
         calls.deny(authenticator.refuse(refusal, origin, action: "cross-site", resource: path).message)
     }
 

@@ -92,7 +92,7 @@ package struct HTTPBody {
         _ body: ByteBuffer, after failure: JSONFailure, example: String, valuesMax: Int
     ) throws(HTTPProblem) -> JSONValue {
         guard failure.kind == .syntax else { throw problem(failure, example: example) }
-        let bytes: [UInt8] = body.withUnsafeReadableBytes { [UInt8]($0) }
+        let bytes = body.withUnsafeReadableBytes { [UInt8]($0) }
         let text: [UInt8]
         do throws(InputError) {
             text = try TextFile.decode(bytes)

@@ -25,7 +25,7 @@ extension HTTPRoutes {
         let body = route.readsBody(by: request.method) ? try await HTTPBody.bytes(of: request, context) : nil
         let operation = try route.operation(query, body)
         let (loop, caller, trace) = (context.channel.eventLoop, context.caller, InstrumentationContext.current)
-        let answer: JSONAnswer = try await withCheckedThrowingContinuation { continuation in
+        let answer = try await withCheckedThrowingContinuation { continuation in
             loop.execute { [layer] in
                 let waiter = WaitingRoute(operation: operation, continuation: continuation)
                 let request = KeyTicket(from: waiter, tag: 0, caller: caller, operation: nil, receivedBytes: 0)

@@ -47,7 +47,7 @@ package struct HTTPServer: Service {
             availableConnectionsDelegate: .maximum(Self.connectionsMax, logger: logger))
         let operations = HTTPOperations(requests)
         watchStreams = WatchStream.Count(budget: connections.output)
-        let handlers: HTTPRoutes = HTTPRoutes(
+        let handlers = HTTPRoutes(
             layer: layer, node: node, hashes: hashes, cluster: cluster, metrics: metrics, pending: pending,
             operations: operations, authenticator: authenticator, addresses: addresses, exposure: exposure,
             watchStreams: watchStreams)

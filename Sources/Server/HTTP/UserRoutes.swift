@@ -224,7 +224,7 @@ package struct UserRoutes: Sendable {
             try change.validate()
             let (action, resource, detail) = change.auditFields
             try await caller.audited(action, resource, detail: detail) {
-                let outcome: Result<Result<Void, AccessError>, RequestError> = await pending.run(.write) { done in
+                let outcome = await pending.run(.write) { done in
                     guard change.mayLockOut, !isForced else { return service.change(change) { done(.success($0)) } }
                     service.change(change, unless: { lockout(in: $0, by: change, of: caller) }) { done(.success($0)) }
                 }

@@ -29,7 +29,7 @@ struct KafkaAPI: Sendable {
         (key, versions, isPipelined) = (Request.key, Request.versions, false)
         (metricsName, self.model) = (name ?? Request.key.name, model)
         start = { rest, context, slot, executor in
-            let request: Request = try KafkaFrame.readRequest(Request.self, version: context.version, from: rest)
+            let request = try KafkaFrame.readRequest(Request.self, version: context.version, from: rest)
             Task(executorPreference: executor) {
                 let response = await handler(request, context)
                 if Request.key.goesToAnyBroker { context.closeConnectionIfCutOff() }
@@ -45,7 +45,7 @@ struct KafkaAPI: Sendable {
         (key, versions, isPipelined) = (Request.key, Request.versions, true)
         (metricsName, model) = (Request.key.name, nil)
         start = { rest, context, slot, _ in
-            let request: Request = try KafkaFrame.readRequest(Request.self, version: context.version, from: rest)
+            let request = try KafkaFrame.readRequest(Request.self, version: context.version, from: rest)
             handler(request, context, KafkaReply(context: context, slot: slot))
         }
     }
@@ -78,11 +78,11 @@ struct KafkaReply<Request: KafkaRequest>: Sendable {
     /// The response is encoded on the connection's event loop, because the caller may be the engine's thread.
     func send(_ response: Request.Response) {
         slot.fill { [context] in
-            var response: Request.Response = response
+            var response = response
             response.throttleTimeMs = context.throttleMilliseconds
-            let ending: KafkaContext.Ending? = context.ending
+            let ending = context.ending
             if let ending, !ending.sendsAnswer { return KafkaAnswer(closesBecause: ending.reason) }
-            let frame: ByteBuffer = try KafkaFrame.response(
+            let frame = try KafkaFrame.response(
                 response, to: Request.self, version: context.version, correlationID: context.correlationID)
             return KafkaAnswer(frame: frame, closesBecause: ending?.reason)
         }

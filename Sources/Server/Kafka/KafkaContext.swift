@@ -16,7 +16,7 @@ struct KafkaFailure: Error, Hashable {
 
     init(_ code: KafkaErrorCode, _ message: String) {
         self.code = code
-        let isShort: Bool = message.utf8.count <= KafkaLimits.messageBytesMax
+        let isShort = message.utf8.count <= KafkaLimits.messageBytesMax
         self.message =
             isShort ? message : String(decoding: message.utf8.prefix(KafkaLimits.messageBytesMax), as: UTF8.self)
     }
@@ -96,7 +96,7 @@ final class KafkaContext: Sendable {
 
     /// Brings the caller's permissions up to date after a wait. If that fails, later checks fail too.
     func confirm() async {
-        let doubt: AccessRefusal? =
+        let doubt =
             caller.isConfirmed
             ? nil
             : await withCheckedContinuation { continuation in
@@ -109,9 +109,9 @@ final class KafkaContext: Sendable {
     func authorizedOperations(on resource: Resource) -> Int32 {
         let (read, write, create, delete, alter): (Int32, Int32, Int32, Int32, Int32) = (8, 16, 32, 64, 128)
         let (describe, describeConfigs, alterConfigs): (Int32, Int32, Int32) = (256, 1024, 2048)
-        let grants: Grants = caller.grants
+        let grants = caller.grants
         func bits(_ action: Action, _ bits: Int32) -> Int32 { grants.allows(action, resource) ? bits : 0 }
-        let isVisible: Bool = grants.allowsAnyAction(on: resource)
+        let isVisible = grants.allowsAnyAction(on: resource)
         switch resource {
         case .topic:
             let managing: Int32 = bits(.manage, create | delete | alter | alterConfigs)
@@ -156,8 +156,8 @@ final class KafkaContext: Sendable {
     }
 
     func record(in metrics: OperationMetrics) {
-        let (begun, outcome): (UInt64, RequestOutcome) = state.withLock { ($0.begun, $0.outcome) }
-        let now: UInt64 = MonotonicClock.now()
+        let (begun, outcome) = state.withLock { ($0.begun, $0.outcome) }
+        let now = MonotonicClock.now()
         metrics.record(since: begun, outcome, now: now)
         metrics.recordSpan(since: begun, outcome, now: now)
     }

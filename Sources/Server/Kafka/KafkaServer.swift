@@ -98,8 +98,8 @@ package final class KafkaServer: SharedPortProtocol {
         var named: [String: OperationMetrics] = [:]
         var entries: [Int16: Entry] = [:]
         for api in apis {
-            let name: String = api.metricsName
-            let metrics: OperationMetrics = named[name] ?? services.metrics.operation(name, of: .kafka)
+            let name = api.metricsName
+            let metrics = named[name] ?? services.metrics.operation(name, of: .kafka)
             named[name] = metrics
             entries[api.key.rawValue] = Entry(api: api, metrics: metrics)
         }
@@ -129,7 +129,7 @@ package final class KafkaServer: SharedPortProtocol {
 
     /// One Fetch's share of what is left of the budget for unsent bytes.
     var fetchBytesMax: Int {
-        let share: Int = authenticator.connections.output.availableBytes / max(fetches.load(ordering: .relaxed), 1)
+        let share = authenticator.connections.output.availableBytes / max(fetches.load(ordering: .relaxed), 1)
         return min(max(share, KafkaLimits.fetchBytesMin), BrokerLimits.fetchBytesMax)
     }
 }

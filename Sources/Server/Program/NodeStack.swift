@@ -38,7 +38,7 @@ struct NodeStack {
         let authenticator = try Authenticator.ofNode(
             configuration, gate: gate, inbox: runtime.inbox, connections: connections, logger: logger)
         let layer = RequestLayer { gate.keyValue }
-        let node: EtcdNode = EtcdNode(gate: gate, keepsHistory: configuration.keepsHistory)
+        let node = EtcdNode(gate: gate, keepsHistory: configuration.keepsHistory)
         let etcd: EtcdService = .init(node: node, layer: layer, authenticator: authenticator, metrics: metrics.requests)
         let fatal = FatalSignal(logger: logger)
         let group = MultiThreadedEventLoopGroup.singleton
@@ -154,7 +154,7 @@ struct NodeStack {
         _ authenticator: Authenticator, _ logger: Logger
     ) -> KafkaServer? {
         guard settings.isEnabled else { return nil }
-        let services: KafkaServices = KafkaServices(
+        let services = KafkaServices(
             nodeName: gate.directory.member.name, members: { gate.directory.view.members.map(\.memberAddress) },
             broker: gate, groups: gate, topics: gate, inbox: inbox, settings: settings, metrics: requests)
         return KafkaServer(services: services, authenticator: authenticator, logger: logger)

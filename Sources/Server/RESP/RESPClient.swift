@@ -27,7 +27,7 @@ final class RESPClient {
 
     /// Carries out the request when the plan is answered: at once, or as a part of EXEC.
     func plan(_ request: RESPClientRequest, version: Int, channel: (any Channel)?) -> RESPPlan {
-        var plan: RESPPlan = RESPPlan(steps: []) { _ in self.answer(request, version: version, channel: channel) }
+        var plan = RESPPlan(steps: []) { _ in self.answer(request, version: version, channel: channel) }
         plan.isBarrier = true
         return plan
     }

@@ -20,7 +20,7 @@ enum RESPTimeUnit {
 
     /// This node's wall clock.
     static var unixMicrosecondsNow: Int64 {
-        var time: timespec = timespec()
+        var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
         return Int64(time.tv_sec) * 1_000_000 + Int64(time.tv_nsec) / 1000
     }
@@ -33,8 +33,8 @@ enum RESPTimeUnit {
         _ parser: RESPParser, at index: Int, mustBePositive: Bool, _ body: (KeyExpiry) -> RESPRequest
     ) -> RESPRequest {
         guard let number = parser.integer(index) else { return .notAnInteger }
-        let (milliseconds, isTooLarge): (Int64, Bool) = number.multipliedReportingOverflow(by: isInSeconds ? 1000 : 1)
-        let now: Int64 = isRelative ? max(0, Self.unixMicrosecondsNow / 1000) : 0
+        let (milliseconds, isTooLarge) = number.multipliedReportingOverflow(by: isInSeconds ? 1000 : 1)
+        let now = isRelative ? max(0, Self.unixMicrosecondsNow / 1000) : 0
         guard !isTooLarge, milliseconds <= Int64.max - now, number > 0 || !mustBePositive else {
             return .reply(.error("ERR invalid expire time in '\(parser.text(0).lowercased())' command"))
         }
@@ -45,7 +45,7 @@ enum RESPTimeUnit {
 
     /// A deadline in this unit. Seconds are rounded to the nearest.
     func express(_ deadline: Int64, now: Int64) -> Int {
-        let milliseconds: Int64 = max(0, isRelative ? deadline &- now : deadline)
+        let milliseconds = max(0, isRelative ? deadline &- now : deadline)
         return Int(isInSeconds ? milliseconds / 1000 + milliseconds % 1000 / 500 : milliseconds)
     }
 }

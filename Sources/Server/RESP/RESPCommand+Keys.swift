@@ -30,7 +30,7 @@ extension RESPCommand {
     ]
 
     private static func delete(_ parser: RESPParser) -> RESPRequest {
-        let keys: [[UInt8]] = parser.arguments(from: 1)
+        let keys = parser.arguments(from: 1)
         guard keys.count <= RESPLimits.keysPerDeleteMax else { return .plan(.delete(keys)) }
         return .change(.write(.deleteCounting(keys: keys), session: nil))
     }
@@ -46,8 +46,8 @@ extension RESPCommand {
     }
 
     private static func copy(_ parser: RESPParser) -> RESPRequest {
-        var replaces: Bool = false
-        var index: Int = 3
+        var replaces = false
+        var index = 3
         while index < parser.argumentCount {
             switch parser.word(index) {
             case CommandName.replace: replaces = true
@@ -85,7 +85,7 @@ extension RESPCommand {
 
     /// SYNC and ASYNC mean the same: the keys are gone when the answer comes.
     private static func flush(_ parser: RESPParser) -> RESPRequest {
-        let count: Int = parser.argumentCount
+        let count = parser.argumentCount
         guard count == 1 || count == 2 && [CommandName.sync, CommandName.async].contains(parser.word(1)) else {
             return .syntaxError
         }

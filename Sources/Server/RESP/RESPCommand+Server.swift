@@ -16,7 +16,7 @@ extension RESPCommand {
 
     private static func clock() -> RESPPlan {
         RESPPlan(steps: []) { _ in
-            let now: Int64 = RESPTimeUnit.unixMicrosecondsNow
+            let now = RESPTimeUnit.unixMicrosecondsNow
             return .array([RESPReply(text: "\(now / 1_000_000)"), RESPReply(text: "\(now % 1_000_000)")])
         }
     }
@@ -67,7 +67,7 @@ extension RESPCommand {
         var children: [Entry] { row.subcommands.map { Entry(row: $0, group: group) } }
 
         var categories: [String] {
-            let access: String? = row.flags.contains("write") ? "write" : row.flags.contains("readonly") ? "read" : nil
+            let access = row.flags.contains("write") ? "write" : row.flags.contains("readonly") ? "read" : nil
             return [access, group.category, row.flags.contains("fast") ? "fast" : "slow"].compactMap { $0 }
         }
 
@@ -95,7 +95,7 @@ extension RESPCommand {
     private static func entry(_ name: String) -> Entry? { listedWithSubcommands.first { $0.row.name == name } }
 
     private static func list(_ parser: RESPParser) -> RESPRequest {
-        var entries: [Entry] = listedWithSubcommands
+        var entries = listedWithSubcommands
         if parser.argumentCount > 2 {
             guard parser.argumentCount == 5, parser.word(2) == CommandName.filterBy else { return .syntaxError }
             switch parser.word(3) {
@@ -103,7 +103,7 @@ extension RESPCommand {
             case CommandName.category: entries.removeAll { !$0.categories.contains(parser.text(4).lowercased()) }
             case CommandName.pattern:
                 guard parser.argument(4).count <= RESPLimits.patternBytesMax else { return longPattern }
-                let glob: RESPGlob = RESPGlob(anyCase: parser.argument(4))
+                let glob = RESPGlob(anyCase: parser.argument(4))
                 entries.removeAll { !glob.matches($0.row.name.utf8) }
             default: return .syntaxError
             }
@@ -119,7 +119,7 @@ extension RESPCommand {
         guard row.takes(argumentCount: parser.argumentCount) else {
             return .reply(.error("ERR Invalid number of arguments specified for command"))
         }
-        let last: Int = row.keys.last < 0 ? parser.argumentCount - 1 : row.keys.last
+        let last = row.keys.last < 0 ? parser.argumentCount - 1 : row.keys.last
         let keys: [RESPReply] = stride(from: row.keys.first, through: last, by: row.keys.step).map {
             .bulk(parser.argument($0))
         }

@@ -43,7 +43,7 @@ extension RESPRequest {
         guard let row = parser.withArgument(0, RESPCommand.row).map({ RESPCommand.all[$0] }),
             row.flags.contains("write"), row.name != RESPCommand.sessionRow.name
         else { return .refusal(.error("ERR a session takes a command that writes, such as SET, DEL or INCR")) }
-        let request: RESPRequest = row.request(parser)
+        let request = row.request(parser)
         switch request {
         case .put(let put) where put.isPlain:
             return .change(.write(.put(key: parser.argument(1), value: parser.argument(2)), session: session))

@@ -69,10 +69,10 @@ extension RESPCommand {
 
         /// Nil for a syntax error.
         init?(_ parser: RESPParser, isSet: Bool) {
-            var index: Int = isSet ? 3 : 2
+            var index = isSet ? 3 : 2
             while index < parser.argumentCount {
-                let word: UInt64 = parser.word(index)
-                let hasArgument: Bool = index + 1 < parser.argumentCount
+                let word = parser.word(index)
+                let hasArgument = index + 1 < parser.argumentCount
                 if isSet, word == CommandName.nx || word == CommandName.xx, condition == 0 || condition == word {
                     condition = word
                 } else if isSet, word == CommandName.ifEqual, condition == 0, hasArgument {
@@ -131,7 +131,7 @@ extension RESPCommand {
 
     private static func getAndExpire(_ parser: RESPParser) -> RESPRequest {
         guard let options = Options(parser, isSet: false) else { return .syntaxError }
-        let key: [UInt8] = parser.argument(1)
+        let key = parser.argument(1)
         let read: RESPPlan = .value(of: key)
         func expiring(_ expiry: KeyExpiry, if conditions: ExpiryConditions) -> RESPRequest {
             .plan(RESPPlan(steps: read.steps + [.expire(key: key, expiry, if: conditions)], reply: read.reply))
@@ -150,7 +150,7 @@ extension RESPCommand {
     }
 
     private static func decrement(_ parser: RESPParser) -> RESPRequest {
-        let amount: Int64? = parser.integer(2)
+        let amount = parser.integer(2)
         guard amount != Int64.min else { return .reply(.error("ERR decrement would overflow")) }
         return increment(parser, by: amount.map { -$0 })
     }
@@ -174,12 +174,12 @@ extension RESPCommand {
 
     private static func setSeveral(_ parser: RESPParser, onlyIfAllAreMissing: Bool) -> RESPRequest {
         guard parser.argumentCount % 2 == 1 else { return .reply(.wrongArity(parser.text(0).lowercased())) }
-        let puts: [KeyPut] = stride(from: 1, to: parser.argumentCount, by: 2).map {
+        let puts = stride(from: 1, to: parser.argumentCount, by: 2).map {
             KeyPut(key: parser.argument($0), value: parser.argument($0 + 1))
         }
         let steps: [TransactionStep] = puts.map { .put($0) }
         guard onlyIfAllAreMissing else { return .plan(RESPPlan(steps: steps) { _ in .ok }) }
-        let missing: [KeyComparison] = puts.map { KeyComparison(.key($0.key), .equal, .modRevision(0)) }
+        let missing = puts.map { KeyComparison(.key($0.key), .equal, .modRevision(0)) }
         return .plan(.number(.transaction(KeyTransaction(if: missing, then: steps, seesEarlierSteps: true))))
     }
 
@@ -203,7 +203,7 @@ extension RESPCommand {
     private static func setRange(_ parser: RESPParser) -> RESPRequest {
         guard let offset = parser.integer(2) else { return .notAnInteger }
         guard offset >= 0 else { return .reply(.error("ERR offset is out of range")) }
-        let bytes: [UInt8] = parser.argument(3)
+        let bytes = parser.argument(3)
         guard !bytes.isEmpty else { return .plan(part(.length, of: parser.argument(1))) }
         guard Int(offset) <= KeyValueLimits.valueBytesMax - bytes.count else {
             return .reply(RESPReply(StepFailure.valueTooLong))

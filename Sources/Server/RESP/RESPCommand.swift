@@ -51,16 +51,16 @@ final class RESPCommand: Sendable {
 
     /// A command whose first argument chooses a subcommand. HELP is added. `alone` reads it without arguments.
     convenience init(_ name: String, _ summary: String, alone: Reader? = nil, subcommands: [RESPCommand]) {
-        let lines: [RESPReply] = subcommands.flatMap { (row: RESPCommand) -> [RESPReply] in
+        let lines = subcommands.flatMap { (row: RESPCommand) -> [RESPReply] in
             [
                 .status(row.name.split(separator: "|").joined(separator: " ").uppercased()),
                 .status("    " + row.summary),
             ]
         }
-        let help: RESPCommand = RESPCommand(name + "|help", 2, "", .noKey, "Lists the subcommands.") { _ in
+        let help = RESPCommand(name + "|help", 2, "", .noKey, "Lists the subcommands.") { _ in
             .reply(.array(lines))
         }
-        let read: Reader = alone ?? { @Sendable _ in .syntaxError }
+        let read = alone ?? { @Sendable _ in .syntaxError }
         self.init(name, alone == nil ? -2 : -1, "", .noKey, summary, subcommands: subcommands + [help], read: read)
     }
 
@@ -93,7 +93,7 @@ final class RESPCommand: Sendable {
 
     /// Reads a command of this name.
     func request(_ parser: RESPParser) -> RESPRequest {
-        let count: Int = parser.argumentCount
+        let count = parser.argumentCount
         guard takes(argumentCount: count) else {
             guard name == "exec" else { return .refusal(.wrongArity(name)) }
             return .transaction(.abort(reason: "wrong number of arguments for 'exec' command"))
@@ -105,7 +105,7 @@ final class RESPCommand: Sendable {
     }
 
     private func subcommandRequest(_ parser: RESPParser) -> RESPRequest {
-        let wanted: String = name + "|" + parser.text(1).lowercased()
+        let wanted = name + "|" + parser.text(1).lowercased()
         if let row = subcommands.first(where: { $0.name == wanted }) { return row.request(parser) }
         return .refusal(.error("ERR unknown subcommand '\(parser.text(1))'. Try \(name.uppercased()) HELP."))
     }

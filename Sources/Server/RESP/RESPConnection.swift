@@ -153,11 +153,11 @@ extension RESPConnection {
         case .plan(let plan): return run(plan)
         case .scan(let scan): return runOrQueue(scan.plan(cursors), parser)
         case .info(let sections):
-            let port: Int = flow.context?.channel.localAddress?.port ?? 0
+            let port = flow.context?.channel.localAddress?.port ?? 0
             return runOrQueue(
                 information.plan(sections: sections, port: port), parser, replyBytes: RESPLimits.reportBytes)
         case .transaction(let control):
-            let plan: RESPPlan = transaction.perform(control)
+            let plan = transaction.perform(control)
             if run(plan) { return true }
             // The command itself must not be carried out a second time.
             held = .plan(plan)
@@ -178,7 +178,7 @@ extension RESPConnection {
             reply(.greeting(version: answers.version, id: client.id))
         case .signIn(let credentials, let hello): signIn(credentials, hello)
         case .client(let request):
-            let plan: RESPPlan = client.plan(request, version: answers.version, channel: flow.context?.channel)
+            let plan = client.plan(request, version: answers.version, channel: flow.context?.channel)
             return runOrQueue(plan, parser, replyBytes: RESPLimits.reportBytes)
         case .get:
             guard enter(.reading) else { return false }
@@ -214,15 +214,15 @@ extension RESPConnection {
             reply(plan.reply(RESPPlan.Outcome()))
             return true
         }
-        let request: KeyspaceRequest = plan.request
-        let isWrite: Bool = request.canWrite
-        let isWriteWithValues: Bool = isWrite && plan.returnsValues
+        let request = plan.request
+        let isWrite = request.canWrite
+        let isWriteWithValues = isWrite && plan.returnsValues
         guard enter(isWrite ? .writing : .reading),
             !isWriteWithValues || answers.writesWithValues < RESPLimits.writesWithValuesMax
         else { return false }
         let operation: KeyOperation = .keyspace(request, session: plan.session, consistency: .linearizable)
-        let bytes: Int = request.byteCount
-        let tag: UInt64 = answers.expect(plan, bytes: bytes, isWriteWithValues: isWriteWithValues)
+        let bytes = request.byteCount
+        let tag = answers.expect(plan, bytes: bytes, isWriteWithValues: isWriteWithValues)
         requests.submit(operation, keyRequest(tag, operations.keys.of(operation), bytes: bytes))
         return true
     }

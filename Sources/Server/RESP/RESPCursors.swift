@@ -36,7 +36,7 @@ final class RESPCursors: Sendable {
     /// A new cursor. It is random, so that another node or a restarted one does not take it for one of its own, and
     /// below 2^53, so that JavaScript's numbers hold it.
     func cursor(at key: [UInt8]) -> UInt64 {
-        let cursor: UInt64 = UInt64.random(in: (1 << 32)..<(1 << 53))
+        let cursor = UInt64.random(in: (1 << 32)..<(1 << 53))
         state.withLock { $0.unused.insert(key, for: cursor) }
         return cursor
     }

@@ -59,7 +59,7 @@ struct RESPGlob {
         if isNegated { index += 1 }
         var bits = SIMD4<UInt64>()
         while index < pattern.count, pattern[index] != UInt8(ascii: "]") {
-            let isEscaped: Bool = pattern[index] == UInt8(ascii: "\\") && index + 1 < pattern.count
+            let isEscaped = pattern[index] == UInt8(ascii: "\\") && index + 1 < pattern.count
             if isEscaped { index += 1 }
             let first = pattern[index]
             if !isEscaped, index + 2 < pattern.count, pattern[index + 1] == UInt8(ascii: "-") {
@@ -96,7 +96,7 @@ struct RESPGlob {
 
     /// Whether all of `name` matches.
     func matches(_ name: some Collection<UInt8>) -> Bool {
-        var steps: Int = Int.max
+        var steps = Int.max
         return matches(Array(name), steps: &steps)
     }
 

@@ -32,8 +32,8 @@ struct RESPInformation: Sendable {
 
     /// - Parameter names: the wanted sections, in lower case; none for all.
     func plan(sections names: [String], port: Int) -> RESPPlan {
-        let names: [String] = names + (names.contains(where: Self.nodeSections.contains) ? Self.nodeSections : [])
-        let wantsAll: Bool = names.isEmpty || names.contains { ["default", "all", "everything"].contains($0) }
+        let names = names + (names.contains(where: Self.nodeSections.contains) ? Self.nodeSections : [])
+        let wantsAll = names.isEmpty || names.contains { ["default", "all", "everything"].contains($0) }
         let count: [TransactionStep] = names.contains("keyspace") ? [.range(RangeQuery(.all, content: .count))] : []
         return RESPPlan(steps: count) { outcome in
             var wanted: [Section] = sections(port: port).filter { wantsAll || names.contains($0.name.lowercased()) }
@@ -46,31 +46,31 @@ struct RESPInformation: Sendable {
     }
 
     private func sections(port: Int) -> [Section] {
-        let status: NodeStatus = node.status()
-        let totals: FrontEndTotals? = metrics.totals.first { $0.frontEnd == FrontEnd.resp.rawValue }
+        let status = node.status()
+        let totals = metrics.totals.first { $0.frontEnd == FrontEnd.resp.rawValue }
         let uptime: UInt64 = (MonotonicClock.now() - started) / MonotonicClock.nanosecondsPerSecond
-        let server: [String] = [
+        let server = [
             "redis_version:\(Self.redisVersion)", "server_name:strata", "strata_version:\(StrataVersion.number)",
             "redis_mode:standalone", "os:Linux", "arch_bits:\(Int.bitWidth)", "process_id:\(getpid())",
             "run_id:\(runID)", "tcp_port:\(port)", "server_time_usec:\(RESPTimeUnit.unixMicrosecondsNow)",
             "uptime_in_seconds:\(uptime)", "uptime_in_days:\(uptime / 86_400)", "node_id:\(status.nodeID)",
             "cluster_id:\(status.clusterID)",
         ]
-        let clients: [String] = [
+        let clients = [
             "connected_clients:\(totals?.connections ?? 0)", "maxclients:\(connectionsMax)", "blocked_clients:0",
         ]
-        let statistics: [String] = [
+        let statistics = [
             "total_connections_received:\(metrics.resp.openedCount)",
             "total_commands_processed:\(totals?.counts.last ?? 0)",
             "total_net_input_bytes:\(totals?.receivedBytes ?? 0)", "total_net_output_bytes:\(totals?.sentBytes ?? 0)",
             "evicted_keys:0",
         ]
-        let replication: [String] = [
+        let replication = [
             "role:\(status.isLeader ? "master" : "slave")", "connected_slaves:0", "state:\(status.state)",
             "term:\(status.term)", "commit_index:\(status.commitIndex)", "log_length:\(status.logLength)",
             "leader:\(status.leader?.name ?? "")", "leader_address:\(status.leader?.address ?? "")",
         ]
-        let health: [String] = ["healthy:\(status.isHealthy ? 1 : 0)", "problem:\(status.problem ?? "")"]
+        let health = ["healthy:\(status.isHealthy ? 1 : 0)", "problem:\(status.problem ?? "")"]
         return [
             ("Server", server), ("Clients", clients), ("Memory", Self.memory()),
             ("Persistence", ["loading:0", "aof_enabled:1"]), ("Stats", statistics), ("Replication", replication),
@@ -79,9 +79,9 @@ struct RESPInformation: Sendable {
     }
 
     private static func memory() -> [String] {
-        let limits: [String] = ["maxmemory:0", "maxmemory_human:0B", "maxmemory_policy:noeviction"]
+        let limits = ["maxmemory:0", "maxmemory_human:0B", "maxmemory_policy:noeviction"]
         guard let malloc = MallocStatistics.read() else { return limits }
-        let mebibytes: String = decimal(malloc.allocatedBytes * 100 / (1 << 20), places: 2)
+        let mebibytes = decimal(malloc.allocatedBytes * 100 / (1 << 20), places: 2)
         return [
             "used_memory:\(malloc.allocatedBytes)", "used_memory_human:\(mebibytes)M",
             "allocator_resident:\(malloc.residentBytes)",
@@ -89,7 +89,7 @@ struct RESPInformation: Sendable {
     }
 
     private static func processorTime() -> [String] {
-        var usage: rusage = rusage()
+        var usage = rusage()
         guard getrusage(RUSAGE_SELF.rawValue, &usage) == 0 else { return [] }
         func seconds(_ time: timeval) -> String { decimal(time.tv_sec * 1_000_000 + time.tv_usec, places: 6) }
         return ["used_cpu_sys:\(seconds(usage.ru_stime))", "used_cpu_user:\(seconds(usage.ru_utime))"]
@@ -97,7 +97,7 @@ struct RESPInformation: Sendable {
 
     /// A number whose last `places` digits stand behind the point.
     private static func decimal(_ number: Int, places: Int) -> String {
-        let digits: String = String(repeating: "0", count: max(0, places + 1 - "\(number)".count)) + "\(number)"
+        let digits = String(repeating: "0", count: max(0, places + 1 - "\(number)".count)) + "\(number)"
         return "\(digits.dropLast(places)).\(digits.suffix(places))"
     }
 }

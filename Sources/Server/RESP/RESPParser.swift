@@ -96,7 +96,7 @@ struct RESPParser {
 
     /// A copy whose command begins at argument `count`. Use it only to read arguments.
     func droppingArguments(_ count: Int) -> RESPParser {
-        var rest: RESPParser = self
+        var rest = self
         rest.progress.ranges.removeFirst(count)
         return rest
     }

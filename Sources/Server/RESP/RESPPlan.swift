@@ -88,7 +88,7 @@ extension RESPPlan {
 
     /// SET with any options.
     static func set(_ put: KeyPut) -> RESPPlan {
-        let returnsPrevious: Bool = put.returnsPrevious
+        let returnsPrevious = put.returnsPrevious
         return RESPPlan(.put(put)) { result in
             guard case .put(let isWritten, let previous) = result else { return nil }
             return returnsPrevious ? RESPReply(valueOf: previous) : isWritten ? .ok : .null

@@ -15,10 +15,10 @@ struct RESPScan {
     /// Reads `SCAN cursor [MATCH pattern] [COUNT n] [TYPE type]`.
     static func request(_ parser: RESPParser) -> RESPRequest {
         guard let cursor = UInt64(parser.text(1)) else { return .reply(.error("ERR invalid cursor")) }
-        var scan: RESPScan = RESPScan(cursor: cursor)
-        var wantsStrings: Bool = true
+        var scan = RESPScan(cursor: cursor)
+        var wantsStrings = true
         for index in stride(from: 2, to: parser.argumentCount, by: 2) {
-            let hasArgument: Bool = index + 1 < parser.argumentCount
+            let hasArgument = index + 1 < parser.argumentCount
             switch parser.word(index) {
             case CommandName.count where hasArgument:
                 guard let count = parser.integer(index + 1) else { return .notAnInteger }
@@ -26,7 +26,7 @@ struct RESPScan {
                 scan.count = min(Int(count), KeyspaceLimits.keysWalkedMax)
             case CommandName.match where hasArgument: scan.pattern = parser.argument(index + 1)
             case CommandName.type where hasArgument:
-                let type: String = parser.text(index + 1)
+                let type = parser.text(index + 1)
                 wantsStrings = type.lowercased() == "string"
                 guard wantsStrings || otherTypes.contains(type.lowercased()) else {
                     return .reply(.error("ERR unknown type name '\(type)'"))
@@ -42,9 +42,9 @@ struct RESPScan {
 
     /// Reads `KEYS pattern`.
     static func allKeys(_ parser: RESPParser) -> RESPRequest {
-        let pattern: [UInt8] = parser.argument(1)
+        let pattern = parser.argument(1)
         guard pattern.count <= RESPLimits.keyPatternBytesMax else { return .reply(longPattern) }
-        let (from, to): ([UInt8], [UInt8]?) = interval(of: pattern)
+        let (from, to) = interval(of: pattern)
         return .plan(
             RESPPlan(.range(RangeQuery(.span(from: from, to: to), content: .keys))) { result in
                 guard case .range(let page) = result else { return nil }
@@ -56,7 +56,7 @@ struct RESPScan {
     }
 
     func plan(_ cursors: RESPCursors) -> RESPPlan {
-        var (from, to): ([UInt8], [UInt8]?) = Self.interval(of: pattern)
+        var (from, to) = Self.interval(of: pattern)
         if cursor != 0 {
             guard let position = cursors.position(of: cursor) else {
                 return RESPPlan(.error("ERR invalid cursor: it is too old, or from another node; start again with 0"))
@@ -65,7 +65,7 @@ struct RESPScan {
             if from.lexicographicallyPrecedes(position) { from = position }
             if let to, !from.lexicographicallyPrecedes(to) { return RESPPlan(Self.reply([], next: 0)) }
         }
-        let query: RangeQuery = RangeQuery(.span(from: from, to: to), limit: count, content: .keys)
+        let query = RangeQuery(.span(from: from, to: to), limit: count, content: .keys)
         return RESPPlan(.range(query)) { [pattern] result in
             guard case .range(let page) = result else { return nil }
             guard let keys = Self.keys(of: page, matching: pattern) else { return Self.costlyPattern }
@@ -84,15 +84,15 @@ struct RESPScan {
 
     /// The interval that holds every key which matches.
     private static func interval(of pattern: [UInt8]) -> (from: [UInt8], to: [UInt8]?) {
-        let prefix: [UInt8] = RESPGlob(pattern).literalPrefix
+        let prefix = RESPGlob(pattern).literalPrefix
         guard case .span(let from, let to) = KeyRange.prefix(prefix) else { return (prefix, nil) }
         return (from, to)
     }
 
     /// Nil if matching takes too many steps. It runs on the event loop.
     private static func keys(of page: RangePage, matching pattern: [UInt8]) -> [RESPReply]? {
-        let glob: RESPGlob = RESPGlob(pattern)
-        var steps: Int = page.records.reduce(RESPLimits.matchStepsMin) {
+        let glob = RESPGlob(pattern)
+        var steps = page.records.reduce(RESPLimits.matchStepsMin) {
             $0 + $1.key.count * RESPLimits.matchStepsPerByteMax
         }
         steps = min(steps, RESPLimits.matchStepsMax)

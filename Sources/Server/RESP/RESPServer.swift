@@ -81,9 +81,9 @@ final class RESPServer: Sendable {
     ) async throws -> RESPServer {
         let connections = Connections(most: connectionsMax)
         let operations = RESPOperations(requests)
-        let information: RESPInformation = RESPInformation(
+        let information = RESPInformation(
             node: status, metrics: requests, connectionsMax: connectionsMax)
-        let cursors: RESPCursors = RESPCursors()
+        let cursors = RESPCursors()
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)

@@ -102,10 +102,10 @@ final class RESPTransaction {
         let parts: [(count: Int, reply: (RESPPlan.Outcome) -> RESPReply)] = queue.plans.map {
             ($0.steps.count, $0.reply)
         }
-        var whole: RESPPlan = RESPPlan(steps: queue.plans.flatMap(\.steps)) { outcome in
+        var whole = RESPPlan(steps: queue.plans.flatMap(\.steps)) { outcome in
             guard outcome.succeeded else { return .nullArray }
-            var own: RESPPlan.Outcome = outcome
-            var rest: ArraySlice<StepResult> = outcome.results
+            var own = outcome
+            var rest = outcome.results
             var replies: [RESPReply] = []
             for part in parts {
                 (own.results, rest) = (rest.prefix(part.count), rest.dropFirst(part.count))
@@ -120,9 +120,9 @@ final class RESPTransaction {
 
     /// Reads the keys' revisions. A key that is watched already keeps its comparison.
     private func watch(_ named: [[UInt8]]) -> RESPPlan {
-        let keys: [[UInt8]] = Set(named).filter { watches.comparisons[$0] == nil }.map { $0 }
-        let bytes: Int = keys.reduce(watches.bytes) { $0 + $1.count }
-        let wasIncomplete: Bool = watches.isIncomplete
+        let keys = Set(named).filter { watches.comparisons[$0] == nil }.map { $0 }
+        let bytes = keys.reduce(watches.bytes) { $0 + $1.count }
+        let wasIncomplete = watches.isIncomplete
         watches.isIncomplete = true
         guard watches.comparisons.count + keys.count <= RESPLimits.watchedKeysMax, bytes <= RESPLimits.watchedBytesMax
         else {

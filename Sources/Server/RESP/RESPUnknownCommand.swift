@@ -74,14 +74,14 @@ enum RESPUnknownCommand {
     }
 
     static func reply(_ parser: RESPParser) -> RESPReply {
-        let name: String = parser.text(0)
+        let name = parser.text(0)
         // Clients that detect cluster mode look for this sentence.
         if ["cluster", "clusterscan", "asking"].contains(name.lowercased()) {
             return .error("ERR This instance has cluster support disabled")
         }
         if let reason = reasons[name.lowercased()] { return .error("ERR unknown command '\(name)': \(reason)") }
-        let bytesMax: Int = 128
-        var arguments: String = ""
+        let bytesMax = 128
+        var arguments = ""
         for index in 1..<parser.argumentCount {
             guard arguments.utf8.count < bytesMax else { break }
             arguments += "'\(parser.text(index, bytesMax: bytesMax - arguments.utf8.count))' "

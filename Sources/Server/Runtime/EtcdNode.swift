@@ -17,12 +17,12 @@ package struct EtcdNode: EtcdNodeSource {
 
     package func etcdState() -> EtcdNodeState {
         let (cluster, own): (FormedCluster?, Member) = (gate.directory.cluster, gate.directory.member)
-        var state: EtcdNodeState = EtcdNodeState(
+        var state = EtcdNodeState(
             clusterID: Member.nodeID(for: cluster?.id ?? "").rawValue,
             memberID: (cluster?.membership.member(named: own.name)?.member ?? own).id.rawValue)
         guard let services = gate.current else { return state }
-        let group: GroupStatus? = services.statuses.status(of: .keyValue)
-        let keys: KeyspaceState? = services.keyValue.statistics.state
+        let group = services.statuses.status(of: .keyValue)
+        let keys = services.keyValue.statistics.state
         (state.term, state.leader) = (group?.term ?? 0, group?.leader?.rawValue ?? 0)
         state.revision = keys?.revision ?? 0
         if keys?.hasHistory == true {
@@ -35,14 +35,14 @@ package struct EtcdNode: EtcdNodeSource {
     }
 
     package func etcdStatus() -> EtcdNodeStatus {
-        let node: NodeStatus = gate.status()
-        var status: EtcdNodeStatus = EtcdNodeStatus(
+        let node = gate.status()
+        var status = EtcdNodeStatus(
             members: gate.directory.cluster?.membership.members
                 ?? gate.directory.view.members.map { ClusterMember($0) })
         (status.commitIndex, status.problem, status.lacksRoom) = (node.commitIndex, node.problem, node.disk != .enough)
         status.hasKeys = ["Follower", "Candidate", "Leader"].contains(node.state)
         status.hasCaughtUp = node.lag == nil
-        let services: NodeRuntime.Services? = gate.current
+        let services = gate.current
         status.appliedIndex = services?.statuses.status(of: .keyValue)?.appliedIndex ?? 0
         if let store = services?.store {
             status.storeBytes = store.activity.fileBytes + UInt64(clamping: store.memory.tableBytes)

@@ -6,7 +6,7 @@ import Memory
 package enum FreedMemory {
     /// Has it returned to the kernel in the background, unless the operator has chosen in `MALLOC_CONF`.
     package static func returnInBackground() {
-        let chosen: String = ProcessInfo.processInfo.environment["MALLOC_CONF"] ?? ""
+        let chosen = ProcessInfo.processInfo.environment["MALLOC_CONF"] ?? ""
         if !chosen.contains("background_thread:") { MallocPurging.start() }
     }
 }

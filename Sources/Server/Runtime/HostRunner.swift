@@ -40,18 +40,18 @@ final class HostRunner: Sendable {
 
     /// Takes the turn on this thread, or wakes the host's thread. It never waits.
     func takeTurn() {
-        let isAlone: Bool = runners.add(1, ordering: .relaxed).oldValue == 0
-        let isDone: Bool? = isAlone ? state.withLockIfAvailable { Self.visit(&$0) } : nil
+        let isAlone = runners.add(1, ordering: .relaxed).oldValue == 0
+        let isDone = isAlone ? state.withLockIfAvailable { Self.visit(&$0) } : nil
         runners.subtract(1, ordering: .relaxed)
         if isDone != true { wake() }
     }
 
     /// - Returns: false if the host's thread is needed before its alarm.
     private static func visit(_ state: inout State) -> Bool {
-        guard let host: Host = state.host else { return false }
+        guard let host = state.host else { return false }
         for _ in 0..<guestTurnsMax {
-            let due: UInt64 = host.turn()
-            let now: UInt64 = MonotonicClock.now()
+            let due = host.turn()
+            let now = MonotonicClock.now()
             guard due > now, host.prepareToSleep() else { continue }
             if due - now < timerSlack { state.hasShortTimers = true }
             return state.alarm <= due + timerSlack
@@ -61,12 +61,12 @@ final class HostRunner: Sendable {
 
     /// Serves as the host's thread until ``stop()``. No turn runs after it has returned.
     func run(_ host: Host) {
-        let start: State = State(host: host)
+        let start = State(host: host)
         state.withLock { $0 = start }
         while !isStopping.load(ordering: .relaxed) {
             runners.add(1, ordering: .relaxed)
             let pause: UInt64 = state.withLock { state in
-                guard let host: Host = state.host else { return 0 }
+                guard let host = state.host else { return 0 }
                 let due: UInt64 = host.turn()
                 let now: UInt64 = MonotonicClock.now()
                 state.alarm = now

@@ -20,7 +20,7 @@ struct MaintenanceRest {
 
     /// How long to sleep; nil when the rest is over. It ends as soon as writes pause, or the store has no more slack.
     mutating func next(now: UInt64, slack: Double, applied index: UInt64) -> UInt64? {
-        let end: UInt64 = start + UInt64(min(Double(worked) * Self.factor, Self.nanosecondsMax) * slack)
+        let end = start + UInt64(min(Double(worked) * Self.factor, Self.nanosecondsMax) * slack)
         guard exchange(&applied, with: index) != index, now < end else { return nil }
         return min(end - now, Self.sliceNanoseconds)
     }

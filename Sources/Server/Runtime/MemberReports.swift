@@ -57,7 +57,7 @@ struct MemberAnswer: Sendable {
     }
 
     private static func ask(_ member: Member, withVoters: Bool, _ directory: PeerDirectory) async throws -> Self {
-        let answer: Strata_V1_DescribeNodeResponse = try await call(member, directory, timeout: timeout) {
+        let answer = try await call(member, directory, timeout: timeout) {
             try await $0.describeNode(.with { $0.withVoters = withVoters }, options: $1)
         }
         let replicas = answer.groups.map { group in
@@ -95,7 +95,7 @@ struct MemberAnswer: Sendable {
 
 extension NodeTraffic {
     fileprivate init(_ traffic: Strata_V1_NodeTraffic) {
-        let frontEnds: [FrontEndTotals] = traffic.frontEnds.map {
+        let frontEnds = traffic.frontEnds.map {
             FrontEndTotals(
                 frontEnd: $0.name, counts: $0.counts, unserved: $0.unserved, connections: $0.connections,
                 receivedBytes: $0.receivedBytes, sentBytes: $0.sentBytes)

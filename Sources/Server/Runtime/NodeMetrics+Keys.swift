@@ -8,7 +8,7 @@ extension NodeMetrics {
             text.family(name, .gauge, help)
             text.sample(name, [], value)
         }
-        let history: KeyspaceState? = keys.state?.hasHistory == true ? keys.state : nil
+        let history = keys.state?.hasHistory == true ? keys.state : nil
         gauge(
             "strata_keys_revision", Double(keys.state?.revision ?? 0),
             "The newest revision that this node has applied; 0 until the store keeps revisions.")

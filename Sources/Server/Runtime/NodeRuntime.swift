@@ -115,7 +115,7 @@ package final class NodeRuntime: Sendable {
                 let environment = RuntimeEnvironment(
                     storage: storage, fetching: fetching, applying: applying, snapshotThread: snapshotThread,
                     chunkThreads: chunkThreads, inbox: inbox, transport: transport, maintenance: maintenance)
-                var options: Node.Options = options
+                var options = options
                 options.scanning = scanning
                 options.journaling = journaling
                 options.journal = LogJournal.Options()
@@ -223,8 +223,8 @@ package final class NodeRuntime: Sendable {
     /// Starts the thread that ends keys and leases. It has a thread of its own because it reads the disk.
     private func startMaintenance(of node: Node) {
         guard let keeper = node.keyMaintenance else { return }
-        let thread: WorkerThread = WorkerThread(name: "strata-expiry") { [self] in
-            let pause: Wakeup = Wakeup()
+        let thread = WorkerThread(name: "strata-expiry") { [self] in
+            let pause = Wakeup()
             while !stopping.load(ordering: .relaxed) { pause.sleep(nanoseconds: keeper.poll()) }
         }
         threads.withLock { $0.append(thread) }

@@ -17,8 +17,8 @@ extension ServiceGate {
     ) async throws -> [RecordPreview] {
         let timeout: Duration = .milliseconds(milliseconds)
         let deadline: ContinuousClock.Instant = .now + timeout * 2
-        let own: String = directory.member.name
-        let leader: String? = partition.isLeaderLost ? nil : partition.leader?.name
+        let own = directory.member.name
+        let leader = partition.isLeaderLost ? nil : partition.leader?.name
         func rank(_ name: String) -> Int { name == own ? 0 : name == leader ? 1 : 2 }
         var problem: RequestError?
         for name in partition.replicas.sorted(by: { rank($0) < rank($1) }) where .now < deadline {
@@ -27,7 +27,7 @@ extension ServiceGate {
                     return try await RecordPreview.newest(
                         of: topic, partition: partition.partition, in: self, within: milliseconds)
                 }
-                guard let member: Member = directory.view.members.first(where: { $0.name == name }) else { continue }
+                guard let member = directory.view.members.first(where: { $0.name == name }) else { continue }
                 let request: Strata_V1_PreviewRecordsRequest = .with {
                     $0.topic = topic
                     $0.partition = partition.partition

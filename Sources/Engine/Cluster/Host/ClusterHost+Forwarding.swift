@@ -94,7 +94,7 @@ extension ClusterHost {
         }
         if forward.wantsEach {
             proposal.eachCompletion = { answers in
-                let result: ForwardedResult = ForwardedResult(request: request, answers: answers)
+                let result = ForwardedResult(request: request, answers: answers)
                 inbox.post(.run { $0.send(result, of: id, to: peer) }, lane: .control)
             }
         }

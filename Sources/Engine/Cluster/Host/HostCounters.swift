@@ -80,7 +80,7 @@ extension ClusterHost {
 
     private func refreshSilentPeers() {
         guard replication.hasSettled(now: now) else { return }
-        let silent: [NodeID] = members.current.members.map(\.member.id).filter {
+        let silent = members.current.members.map(\.member.id).filter {
             $0 != member.id && peers.lastContact(of: $0) == nil
         }
         inbox.counters.missingReplicas.withLock { $0.silent = silent }

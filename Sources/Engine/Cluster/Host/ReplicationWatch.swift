@@ -29,7 +29,7 @@ struct ReplicationWatch {
     private(set) var behind: [GroupID: [NodeID]] = [:]
 
     mutating func hasSettled(now: UInt64) -> Bool {
-        let first: UInt64 = firstLook ?? now
+        let first = firstLook ?? now
         firstLook = first
         return now >= first + Self.settlingTime
     }
@@ -48,7 +48,7 @@ struct ReplicationWatch {
         var next: [GroupID: LogIndex] = [:]
         for group in groups where group.id >= .firstPartition && group.core.role == .leader {
             let expected = committed[group.id] ?? 0
-            let missing: [NodeID] = group.target(orElse: all).voters.filter { node in
+            let missing = group.target(orElse: all).voters.filter { node in
                 if node == group.core.id { return false }
                 guard group.core.configuration.voters.contains(node), isAlive(node) else { return true }
                 return (group.core.matchIndex(of: node) ?? 0) < expected

@@ -87,7 +87,7 @@ final class Outbox {
 
     func add(_ result: ForwardedResult, to peer: NodeID) {
         let position = position(of: peer)
-        let bytes: Int = result.each?.reduce(0) { $0 + ForwardedResult.answerHeadBytes + $1.bytes.count } ?? 0
+        let bytes = result.each?.reduce(0) { $0 + ForwardedResult.answerHeadBytes + $1.bytes.count } ?? 0
         if bytes == 0 || peers[position].control.bytes.count + bytes <= Self.controlAnswerBytesMax {
             return PeerCodec.encode(result, into: &peers[position].control)
         }

@@ -72,7 +72,7 @@ extension ForwardedResult {
 
     /// The answers to a proposal that wants each. Those that don't fit into one message become "unknown".
     init(request: UInt64, answers: Result<[CommandAnswer], RequestError>) {
-        var capacity: Int = PeerCodecLimits.answerBytesMax
+        var capacity = PeerCodecLimits.answerBytesMax
         self.init(request: request, result: answers.map { _ in 0 })
         each = try? answers.get().map { answer in
             guard answer.bytes.count <= capacity else { return CommandAnswer(result: .failure(Self.tooLarge)) }
@@ -155,7 +155,7 @@ enum PeerCodec {
         writer.write(result.request)
         if let each = result.each {
             for answer in each {
-                let start: Int = writer.reserveLength()
+                let start = writer.reserveLength()
                 encode(answer, into: &writer)
                 writer.fillLength(from: start)
             }
@@ -242,7 +242,7 @@ enum PeerCodec {
 
     private static func decodeOne(_ body: ArraySlice<UInt8>) -> PeerMessage? {
         var reader = ByteReader(body)
-        let tag: Tag? = reader.read(UInt8.self).flatMap(Tag.init(rawValue:))
+        let tag = reader.read(UInt8.self).flatMap(Tag.init(rawValue:))
         switch tag {
         case .raft:
             return decodeRaft(&reader)
@@ -284,10 +284,10 @@ enum PeerCodec {
     }
 
     private static func decodeAnswer(_ body: ArraySlice<UInt8>) -> CommandAnswer? {
-        var reader: ByteReader = ByteReader(body)
+        var reader = ByteReader(body)
         guard let code = reader.read(UInt8.self) else { return nil }
         guard code == 0 else {
-            let text: String = String(decoding: reader.rest, as: UTF8.self)
+            let text = String(decoding: reader.rest, as: UTF8.self)
             return CommandAnswer(result: .failure(RequestError(code: code, text: text)))
         }
         guard let value = reader.read(UInt64.self) else { return nil }

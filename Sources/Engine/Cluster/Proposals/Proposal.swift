@@ -201,7 +201,7 @@ struct PendingWrites {
     mutating func drainOverwritten(by term: Term) -> [Entry] {
         guard term > appliedTerm else { return [] }
         appliedTerm = term
-        let overwritten: [Entry] = entries.filter { $0.term < term }
+        let overwritten = entries.filter { $0.term < term }
         entries.removeAll { $0.term < term }
         count -= overwritten.reduce(0) { $0 + $1.commandCount }
         return overwritten

@@ -61,14 +61,14 @@ final class CommandWriter: KeyspaceWriter {
 
     /// Drops all changes, except that records past their deadline stay deleted: the command may have told of that.
     func keepOnlyExpiries() {
-        let expired: [KeyRecord] = changes.compactMap(\.previous).filter { $0.isExpired(at: now) }
+        let expired = changes.compactMap(\.previous).filter { $0.isExpired(at: now) }
         removeAll()
         for record in expired { add(Change(key: record.key, previous: record, wasRead: true)) }
     }
 
     /// Whether the command has done as much as one step of a large deletion may.
     var hasFilledStep: Bool {
-        let work: Work = rows.work
+        let work = rows.work
         return Work(
             rowsRead: work.rowsRead - start.rowsRead, bytesRead: work.bytesRead - start.bytesRead,
             bytesWritten: bytesWritten
@@ -95,10 +95,10 @@ final class CommandWriter: KeyspaceWriter {
             return try base.forEachRecord(from: from, to: to, at: revision, withValues: withValues, body)
         }
         let span: KeyRange = .span(from: from, to: to)
-        let own: [Change] = changes.filter { span.contains($0.key) }.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        let own = changes.filter { span.contains($0.key) }.sorted { $0.key.lexicographicallyPrecedes($1.key) }
         try rows.countWalk(over: changes.count, sorted: own.count)
-        var next: Int = 0
-        var continues: Bool = true
+        var next = 0
+        var continues = true
         /// Visits the next of the command's own changes.
         func visitOwn() throws(KeyspaceError) {
             next += 1
@@ -124,7 +124,7 @@ final class CommandWriter: KeyspaceWriter {
         guard revision == nil, isCleared || !changes.isEmpty, limit > 0 else {
             return try base.count(from: from, to: to, at: revision, limit: limit)
         }
-        var count: Int = 0
+        var count = 0
         try forEachRecord(from: from, to: to, at: nil, withValues: false) { (_) throws(KeyspaceError) in
             count += 1
             return count < limit
@@ -142,7 +142,7 @@ final class CommandWriter: KeyspaceWriter {
     func put(key: [UInt8], value: [UInt8], lease: Int64, deadline: Int64?) throws(KeyspaceError) {
         // A key may stay with a lease that is ending.
         if lease != 0, try self.record(of: key, at: nil)?.lease != lease { _ = try base.liveLease(lease) }
-        var record: KeyRecord = KeyRecord(
+        var record = KeyRecord(
             key: key, value: value, modRevision: revision + 1, lease: lease, deadline: deadline)
         if hasHistory { (record.createRevision, record.version) = (revision + 1, 1) }
         if let place = place(of: key) {
@@ -153,8 +153,8 @@ final class CommandWriter: KeyspaceWriter {
             changes[place].record = record
             return try checkSize()
         }
-        let reads: Bool = hasHistory || lease != 0 || lastRead?.key == key
-        let previous: KeyRecord? = reads ? try storedRecord(of: key) : nil
+        let reads = hasHistory || lease != 0 || lastRead?.key == key
+        let previous = reads ? try storedRecord(of: key) : nil
         if hasHistory, let previous, !previous.isExpired(at: now) {
             (record.createRevision, record.version) = (previous.createRevision, previous.version + 1)
         }
@@ -171,7 +171,7 @@ final class CommandWriter: KeyspaceWriter {
         changes[place].record = nil
         guard !changes[place].wasRead else { return }
         // A blind put came first. The deletion has an event only if the key existed before that.
-        var previous: KeyRecord? = try storedRecord(of: record.key)
+        var previous = try storedRecord(of: record.key)
         previous?.value = []
         (changes[place].previous, changes[place].wasRead) = (previous, true)
     }
@@ -210,8 +210,8 @@ final class CommandWriter: KeyspaceWriter {
     /// All records; nil if they are too many to delete them one by one.
     private func fewRecords() throws(KeyspaceError) -> [KeyRecord]? {
         var records: [KeyRecord] = []
-        var bytes: Int = 0
-        var fits: Bool = true
+        var bytes = 0
+        var fits = true
         try forEachRecord(from: [], to: nil, at: nil, withValues: hasHistory) { (record) throws(KeyspaceError) in
             records.append(record)
             bytes += Self.size(of: record.key) + record.value.count
@@ -228,7 +228,7 @@ final class CommandWriter: KeyspaceWriter {
     private func storedRecord(of key: [UInt8]) throws(KeyspaceError) -> KeyRecord? {
         guard !isCleared else { return nil }
         if let lastRead, lastRead.key == key { return lastRead.record }
-        let record: KeyRecord? = try base.record(of: key, at: nil)
+        let record = try base.record(of: key, at: nil)
         lastRead = (key, record)
         return record
     }

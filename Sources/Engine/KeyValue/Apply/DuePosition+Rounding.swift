@@ -9,7 +9,7 @@ extension DuePosition {
     /// The place for the row of a blind put at `now`. It is early by less than an eighth of the time to live, and a
     /// key has at most 17 such rows for one time to live.
     func rounded(at now: Int64) -> DuePosition {
-        let (life, overflow): (Int64, Bool) = deadline.subtractingReportingOverflow(now)
+        let (life, overflow) = deadline.subtractingReportingOverflow(now)
         guard !overflow, life > Self.exactMillisecondsMax else { return self }
         let step: Int64 = 1 << (Int64.bitWidth - 1 - (life / 8).leadingZeroBitCount)
         return DuePosition(deadline: deadline - (shifted & (step - 1)), hash: hash)

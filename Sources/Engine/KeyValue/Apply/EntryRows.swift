@@ -114,15 +114,15 @@ final class EntryRows: RowSource {
         _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(KeyspaceError) -> Bool
     ) throws(KeyspaceError) {
         catchUp()
-        let bytes: [UInt8] = batch.bytes
-        let own: [Write] = writes.filter { Self.lies(bytes[$0.key], from: from, to: to) }
+        let bytes = batch.bytes
+        let own = writes.filter { Self.lies(bytes[$0.key], from: from, to: to) }
             .sorted { bytes[$0.key].lexicographicallyPrecedes(bytes[$1.key]) }
         try countWalk(over: writes.count, sorted: own.count)
-        var next: Int = 0
-        var continues: Bool = true
+        var next = 0
+        var continues = true
         /// Visits the next of the entry's own writes.
         func visitOwn() throws(KeyspaceError) {
-            let write: Write = own[next]
+            let write = own[next]
             next += 1
             guard let value = write.value else { return }
             try count(rows: 0, bytes: value.count)
@@ -136,7 +136,7 @@ final class EntryRows: RowSource {
             try StoreRows(store).forEachRow(from: from, to: to) { (key, value) throws(KeyspaceError) in
                 try count(rows: 1, bytes: value.count)
                 while continues, next < own.count, !key.lexicographicallyPrecedes(bytes[own[next].key]) {
-                    let isReplaced: Bool = key.elementsEqual(bytes[own[next].key])
+                    let isReplaced = key.elementsEqual(bytes[own[next].key])
                     try visitOwn()
                     if isReplaced { return continues }
                 }
@@ -179,7 +179,7 @@ final class EntryRows: RowSource {
 
     /// Indexes the operations that were added to the batch since the last read.
     private func catchUp() {
-        let bytes: [UInt8] = batch.bytes
+        let bytes = batch.bytes
         guard indexedBytes < bytes.count else { return }
         // Only positions are kept.
         bytes.withUnsafeBytes { buffer in
@@ -187,18 +187,18 @@ final class EntryRows: RowSource {
                 guard let start = part.baseAddress, let base = buffer.baseAddress else { return 0..<0 }
                 return (start - base)..<(start - base + part.count)
             }
-            var cursor: BatchCursor = BatchCursor(buffer, from: indexedBytes)
+            var cursor = BatchCursor(buffer, from: indexedBytes)
             while let operation = cursor.next() {
                 guard operation.kind != .deleteRange else {
                     index(deleting: ([UInt8](operation.key), [UInt8](operation.value)))
                     continue
                 }
-                let value: Range<Int>? = operation.kind == .put ? range(of: operation.value) : nil
-                let hash: Int = Self.hash(operation.key)
+                let value = operation.kind == .put ? range(of: operation.value) : nil
+                let hash = Self.hash(operation.key)
                 if let place = place(of: operation.key, hash: hash) {
                     writes[place].value = value
                 } else {
-                    let sibling: Int? = placeByHash.updateValue(writes.count, forKey: hash)
+                    let sibling = placeByHash.updateValue(writes.count, forKey: hash)
                     writes.append(Write(key: range(of: operation.key), value: value, sibling: sibling))
                 }
             }
@@ -214,7 +214,7 @@ final class EntryRows: RowSource {
     }
 
     private func place(of key: UnsafeRawBufferPointer, hash: Int) -> Int? {
-        var candidate: Int? = placeByHash[hash]
+        var candidate = placeByHash[hash]
         while let place = candidate, !key.elementsEqual(batch.bytes[writes[place].key]) {
             candidate = writes[place].sibling
         }
@@ -222,7 +222,7 @@ final class EntryRows: RowSource {
     }
 
     private static func hash(_ key: UnsafeRawBufferPointer) -> Int {
-        var hasher: Hasher = Hasher()
+        var hasher = Hasher()
         hasher.combine(bytes: key)
         return hasher.finalize()
     }
@@ -234,7 +234,7 @@ extension WriteBatch {
         // Nothing is kept of the buffer.
         encoded.withUnsafeBytes { buffer in
             guard buffer.count > EntryRows.emptyBytes else { return true }
-            var cursor: BatchCursor = BatchCursor(buffer, from: EntryRows.emptyBytes)
+            var cursor = BatchCursor(buffer, from: EntryRows.emptyBytes)
             while let operation = cursor.next() {
                 if operation.kind != .put { return false }
             }

@@ -41,9 +41,9 @@ struct HistoryWriter {
     mutating func add(_ change: CommandWriter.Change, state: KeyspaceState) -> Bool {
         isFull = isFull || rows.batch.bytes.count > limits.historyBatchBytes || pendingKeyBytes > Self.keyBytesMax
         guard !isFull else { return false }
-        var bytes: Int = change.key.count + Self.overheadBytes
+        var bytes = change.key.count + Self.overheadBytes
         if let previous = change.previous {
-            let row: [UInt8] = KeyspaceRows.old(change.key, endedBy: state.revision)
+            let row = KeyspaceRows.old(change.key, endedBy: state.revision)
             rows.batch.putRecord(previous, as: row, marker: state.marker)
             bytes += row.count + previous.value.count
         }
@@ -67,7 +67,7 @@ struct HistoryWriter {
         pending.time = state.clusterTime
         rows.batch.putRow(key: KeyspaceRows.changes(through: pending.revision), value: pending.encoded)
         state.historyBytes = state.historyBytes.addingClamped(pending.bytes)
-        let isDue: Bool = state.historyBytes > limits.historyBytes || pending.revision < state.floor
+        let isDue = state.historyBytes > limits.historyBytes || pending.revision < state.floor
         news.add(isDue ? 0 : sweepTime(of: pending))
         (pending, pendingKeyBytes) = (ChangesRow(time: 0), 0)
     }
@@ -102,15 +102,15 @@ struct HistoryWriter {
         news = SweepNews(isComplete: true)
         guard state.hasHistory else { return }
         // Going a little below the limit lets several entries pass before the next sweep.
-        let target: UInt64 = limits.historyBytes - limits.historyBytes / 64
+        let target = limits.historyBytes - limits.historyBytes / 64
         var (floor, bytes): (UInt64, UInt64) = (state.floor, state.historyBytes)
         var passed: [ChangesRow] = []
-        var changeCount: Int = 0
+        var changeCount = 0
         var next: UInt64?
-        let start: Int = rows.work.bytesRead
+        let start = rows.work.bytesRead
         try StoredKeyspace(rows: rows, state: state).forEachChangesRow { (row) throws(KeyspaceError) in
             if row.revision > floor {
-                let isOld: Bool = state.clusterTime > row.time.addingClamped(limits.historyMilliseconds)
+                let isOld = state.clusterTime > row.time.addingClamped(limits.historyMilliseconds)
                 guard isOld || bytes > target else {
                     next = sweepTime(of: row)
                     return false
@@ -121,7 +121,7 @@ struct HistoryWriter {
             bytes -= min(bytes, row.bytes)
             changeCount += row.changes.count
             // The last row may be the one at the floor, which stays.
-            let isLarge: Bool =
+            let isLarge =
                 changeCount >= limits.changesPerStep || rows.work.bytesRead - start >= Self.keyBytesPerRow
             if isLarge, passed.count > 1 { next = 0 }
             return next == nil

@@ -41,7 +41,7 @@ enum KeyMaintenance: Hashable, Sendable {
 
     /// Nil if the bytes are malformed.
     static func decode(_ bytes: ArraySlice<UInt8>) -> KeyMaintenance? {
-        var reader: ByteReader = ByteReader(bytes)
+        var reader = ByteReader(bytes)
         guard let kind = reader.read(UInt8.self).flatMap(Kind.init(rawValue:)) else { return nil }
         switch kind {
         case .tick: return reader.isAtEnd ? .tick : nil

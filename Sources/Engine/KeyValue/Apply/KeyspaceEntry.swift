@@ -52,7 +52,7 @@ struct KeyspaceEntry {
 
     /// Applies puts whose keys end after a time, and returns the first one's revision.
     mutating func write(_ batch: WriteBatch, endingIn milliseconds: Int64) throws(KeyspaceError) -> UInt64 {
-        let (deadline, overflow): (Int64, Bool) = now.addingReportingOverflow(milliseconds)
+        let (deadline, overflow) = now.addingReportingOverflow(milliseconds)
         return try write(batch, deadline: overflow ? .max : deadline)
     }
 
@@ -62,7 +62,7 @@ struct KeyspaceEntry {
 
     /// Applies puts and deletes, each under a revision of its own, and returns the first of those.
     mutating func write(_ batch: BorrowedBatch, deadline: Int64?) throws(KeyspaceError) -> UInt64 {
-        let first: UInt64 = state.revision + 1
+        let first = state.revision + 1
         try batch.forEachOperation { (kind, key, value) throws(KeyspaceError) in
             guard kind != .deleteRange, KeyValueLimits.check(key: key, valueBytes: value.count) == nil else {
                 throw Self.forbidden
@@ -88,7 +88,7 @@ struct KeyspaceEntry {
     /// Writes a record and its event under the next revision. History must be off.
     private mutating func putRecord(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, deadline: Int64?) {
         state.revision += 1
-        let header: ValueHeader = ValueHeader(modRevision: state.revision, deadline: deadline)
+        let header = ValueHeader(modRevision: state.revision, deadline: deadline)
         rows.batch.putRecord(key: key, header: header, marker: state.marker, value: value)
         events.put(key: key, value: value, revision: state.revision, deadline: deadline)
     }
@@ -110,8 +110,8 @@ struct KeyspaceEntry {
     mutating func perform(
         _ request: KeyspaceRequest, countsNet: Bool, answerCapacity: Int
     ) throws(KeyspaceError) -> (revision: UInt64, bytes: [UInt8])? {
-        let work: Work = rows.work
-        let isCrowded: Bool = work.exceeds(limits.entry)
+        let work = rows.work
+        let isCrowded = work.exceeds(limits.entry)
         if isCrowded, work.exceeds(limits.entry + limits.entry), request.readsStore || state.hasHistory { return nil }
         rows.allow(isCrowded ? limits.smallRequest : limits.request)
         defer { rows.allow(nil) }
@@ -126,8 +126,8 @@ struct KeyspaceEntry {
             writer.keepOnlyExpiries()
             outcome = .refused(refusal)
         }
-        let revision: UInt64 = state.revision + (writer.isCleared ? 2 : writer.changes.isEmpty ? 0 : 1)
-        let bytes: [UInt8] = KeyspaceAnswer(revision: revision, now: now, outcome: outcome).encoded
+        let revision = state.revision + (writer.isCleared ? 2 : writer.changes.isEmpty ? 0 : 1)
+        let bytes = KeyspaceAnswer(revision: revision, now: now, outcome: outcome).encoded
         // Only a transaction's answer can be large, and its changes are all in the writer.
         guard bytes.count <= answerCapacity else { return nil }
         commit()
@@ -208,7 +208,7 @@ struct KeyspaceEntry {
     private mutating func expire(_ keys: [DueKey]) throws(KeyspaceError) {
         for due in keys where !writer.hasFilledStep {
             guard KeyValueLimits.check(key: due.key) == nil else { throw Self.forbidden }
-            let record: KeyRecord? = try writer.record(of: due.key, at: nil)
+            let record = try writer.record(of: due.key, at: nil)
             if let record, record.isExpired(at: now) { try writer.delete(record) }
             // The row of the record's own deadline goes with the record.
             guard due.deadline < now, due.deadline != record?.deadline else { continue }
@@ -290,7 +290,7 @@ struct KeyspaceEntry {
     }
 
     private mutating func putDue(_ key: UnsafeRawBufferPointer, deadline: Int64, isBlind: Bool) {
-        var position: DuePosition = DuePosition(key, deadline: deadline)
+        var position = DuePosition(key, deadline: deadline)
         if isBlind { position = position.rounded(at: now) }
         KeyspaceRows.due(key, at: position, into: &dueRow)
         rows.batch.putRow(key: dueRow, value: [])
@@ -306,7 +306,7 @@ struct KeyspaceEntry {
             state.floor = state.revision
             return events.interrupt(at: state.revision)
         }
-        let previous: KeyRecord? = state.hasHistory ? change.previous : nil
+        let previous = state.hasHistory ? change.previous : nil
         if let record = change.record {
             events.put(record, previous: previous)
         } else {

@@ -64,7 +64,7 @@ package final class KeyspaceStatus: Sendable {
 
     /// The marker of records' headers. It is set before the first header is visible, so load it after the value.
     package var marker: UInt64? {
-        let marker: UInt64 = knownMarker.load(ordering: .acquiring)
+        let marker = knownMarker.load(ordering: .acquiring)
         return marker == 0 ? nil : marker
     }
 
@@ -73,7 +73,7 @@ package final class KeyspaceStatus: Sendable {
 
     /// Learns the marker of a received snapshot. Call it before readers can see that store; it may block.
     package func learnMarker(from store: any KeyValueStore) throws(StorageError) {
-        let stored: Stored = try Stored(store)
+        let stored = try Stored(store)
         if let state = stored.state { publish(marker: state.marker) }
         shared.withLock { $0.received = stored }
     }
@@ -90,8 +90,8 @@ package final class KeyspaceStatus: Sendable {
 
     /// An estimate of the cluster's time on any member, for the time that a lease has left.
     var clusterTime: UInt64 {
-        let (time, nanoseconds): (UInt64, UInt64) = shared.withLock { $0.seen }
-        let now: UInt64 = clock()
+        let (time, nanoseconds) = shared.withLock { $0.seen }
+        let now = clock()
         return time.addingClamped(min((now - min(now, nanoseconds)) / 1_000_000, Self.silenceMillisecondsMax))
     }
 
@@ -158,7 +158,7 @@ package final class KeyspaceStatus: Sendable {
                 case .ended(let id): shared.leases[id] = nil
                 }
             }
-            var sweep: SweepNews = sweep
+            var sweep = sweep
             if !sweep.isComplete, let known = shared.nextSweep { sweep.add(known) }
             shared.nextSweep = sweep.time
         }

@@ -21,7 +21,7 @@ struct LeaseWriter {
         guard keys.state.leaseCount < limits.leases else {
             throw .refused(.exhausted("\(limits.leases) leases exist; revoke some, or let keys share a lease"))
         }
-        var chosen: Int64 = id
+        var chosen = id
         if id == 0 {
             // Sequences never repeat, not even after a restore. The high bit keeps clear of clients' small numbers.
             chosen = Int64(truncatingIfNeeded: keys.rows.nextSequence | 1 << 62)
@@ -46,8 +46,8 @@ struct LeaseWriter {
     }
 
     private func renewed(_ lease: LeaseRow) -> LeaseRow {
-        var lease: LeaseRow = lease
-        let seconds: UInt64 = UInt64(clamping: min(lease.grantedSeconds, KeyspaceLimits.leaseSecondsMax))
+        var lease = lease
+        let seconds = UInt64(clamping: min(lease.grantedSeconds, KeyspaceLimits.leaseSecondsMax))
         lease.deadline = keys.state.clusterTime.addingClamped(seconds * 1000)
         lease.renewal = index
         return lease
@@ -56,10 +56,10 @@ struct LeaseWriter {
     private func end(_ lease: LeaseRow, within: [KeyRange]?) throws(KeyspaceError) -> LeaseChange {
         // Keys that a blind put has taken from the lease.
         var detached: [[UInt8]] = []
-        var detachedBytes: Int = 0
-        var hasMore: Bool = false
+        var detachedBytes = 0
+        var hasMore = false
         try keys.forEachAttachedKey(of: lease.id) { (key) throws(KeyspaceError) in
-            let isFirst: Bool = detached.isEmpty && writer.changes.isEmpty
+            let isFirst = detached.isEmpty && writer.changes.isEmpty
             hasMore = !isFirst && (writer.hasFilledStep || detachedBytes > limits.deletionStep.bytesWritten)
             guard !hasMore else { return false }
             guard let record = try writer.record(of: key, at: nil), record.lease == lease.id else {
@@ -79,7 +79,7 @@ struct LeaseWriter {
         }
         for key in detached { keys.rows.batch.deleteRow(key: KeyspaceRows.attached(key, to: lease.id)) }
         guard hasMore else { return .ended(id: lease.id) }
-        var ending: LeaseRow = lease
+        var ending = lease
         ending.isEnding = true
         return .stored(ending)
     }
@@ -107,9 +107,9 @@ extension StoredKeyspace {
 
     /// Answers ``KeyspaceRequest/describeLease(id:withKeys:)`` at a cluster time.
     func describeLease(_ id: Int64, withKeys: Bool, at time: UInt64) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
-        var description: LeaseDescription = try liveLease(id).description(at: max(time, state.clusterTime))
+        var description = try liveLease(id).description(at: max(time, state.clusterTime))
         guard withKeys else { return .lease(description) }
-        var bytes: Int = 0
+        var bytes = 0
         try forEachRecord(ofLease: id) { (record) throws(KeyspaceError) in
             bytes += record.key.count + 8
             guard bytes <= KeyspaceLimits.answerBytesMax else {

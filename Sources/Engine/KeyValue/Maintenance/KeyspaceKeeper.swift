@@ -50,7 +50,7 @@ package final class KeyspaceKeeper: Sendable {
     /// Proposes what is due. It may read the disk; call it on one thread, which may block.
     /// - Returns: the nanoseconds until it wants to be called again.
     package func poll() -> UInt64 {
-        let now: UInt64 = clock()
+        let now = clock()
         dropHistoryForSpace(now: now)
         if let wait = wait(now: now) { return wait }
         guard let group = statuses.status(of: .keyValue), group.role == .leader,
@@ -59,10 +59,10 @@ package final class KeyspaceKeeper: Sendable {
         followHistorySetting(now: now)
         guard let keyspace = service.status.state else { return Self.idleInterval }
         let time: UInt64 = service.status.clusterTime(term: group.term)
-        let (due, isLast): ([DueKey]?, Bool) = dueKeys(in: keyspace, now: now)
-        var round: [KeyMaintenance] = service.status.leaseMaintenance(at: time, limit: Self.leasesMax)
+        let (due, isLast) = dueKeys(in: keyspace, now: now)
+        var round = service.status.leaseMaintenance(at: time, limit: Self.leasesMax)
         if let sweep = service.status.nextSweep, sweep <= time { round.append(.sweepHistory) }
-        let mayContinue: Bool = !isLast || !round.isEmpty
+        let mayContinue = !isLast || !round.isEmpty
         if let due { round.append(.expire(due)) }
         if round.isEmpty, service.status.hasLeases, state.withLock({ $0.nextTick <= now }) { round.append(.tick) }
         guard !round.isEmpty else { return Self.idleInterval }
@@ -81,13 +81,13 @@ package final class KeyspaceKeeper: Sendable {
     /// The keys for the next round, and whether they are all that are due. Nil if no round is needed. A round without
     /// keys moves the state's first deadline past rows that are gone.
     private func dueKeys(in keyspace: KeyspaceState, now: UInt64) -> (keys: [DueKey]?, isLast: Bool) {
-        let committed: UInt64 = service.inbox.counters.committedCommands.load(ordering: .relaxed)
-        let deadlines: UInt64 = service.status.deadlinesWritten
-        let limit: Int = state.withLock { state in
+        let committed = service.inbox.counters.committedCommands.load(ordering: .relaxed)
+        let deadlines = service.status.deadlinesWritten
+        let limit = state.withLock { state in
             state.pace.observe(clientWrites: committed &- state.commands, deadlines: deadlines, now: now)
             return state.pace.keys(now: now)
         }
-        let time: Int64 = service.wallClock()
+        let time = service.wallClock()
         var due: [DueKey]?
         if let first = keyspace.firstDue, first.deadline < time, let store = service.store {
             // A read that fails is repeated at the next look. Meanwhile the metric of the delay grows.
@@ -95,7 +95,7 @@ package final class KeyspaceKeeper: Sendable {
         }
         let (count, bytes): (Int, Int) = (due?.count ?? 0, due?.reduce(0) { $0 + $1.key.count } ?? 0)
         // Long keys end a list before its limit.
-        let isLast: Bool = count < limit && bytes < KeyValueLimits.keyBytesMax
+        let isLast = count < limit && bytes < KeyValueLimits.keyBytesMax
         state.withLock { $0.pace.noteRound(keys: count, isLast: isLast) }
         return (due, isLast)
     }
@@ -104,9 +104,9 @@ package final class KeyspaceKeeper: Sendable {
     private func propose(_ round: [KeyMaintenance], mayContinue: Bool, now: UInt64) {
         state.withLock { ($0.roundStart, $0.nextTick) = (now, now + Self.tickInterval) }
         propose(round.map { .maintenance($0) }) { [self] isApplied in
-            let end: UInt64 = clock()
+            let end = clock()
             state.withLock { state in
-                let rest: UInt64 = state.pace.rest(afterRoundOf: end - min(end, now), now: end)
+                let rest = state.pace.rest(afterRoundOf: end - min(end, now), now: end)
                 state.restUntil = end + (isApplied && mayContinue ? rest : Self.idleInterval)
                 state.roundStart = nil
             }
@@ -120,7 +120,7 @@ package final class KeyspaceKeeper: Sendable {
         else { return }
         state.withLock { $0.nextHistoryChange = .max }
         propose([.request(.setHistory(isOn: history))]) { [self] _ in
-            let next: UInt64 = clock() + Self.tickInterval
+            let next = clock() + Self.tickInterval
             state.withLock { $0.nextHistoryChange = next }
         }
     }
@@ -143,8 +143,8 @@ package final class KeyspaceKeeper: Sendable {
     private func propose(
         _ actions: [KeyValueCommand.Action], freesSpace: Bool = false, completion: @escaping @Sendable (Bool) -> Void
     ) {
-        let count: UInt32 = UInt32(actions.count)
-        var proposal: Proposal = Proposal(
+        let count = UInt32(actions.count)
+        var proposal = Proposal(
             payload: CommandList.encode(actions.map { KeyValueCommand(action: $0) }), operations: count,
             mayForward: false, requiredLevel: FeatureLevel.keyspace
         ) { [self] result in

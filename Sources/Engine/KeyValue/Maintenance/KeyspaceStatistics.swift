@@ -15,7 +15,7 @@ extension ReplicatedKeyValue {
     /// The current figures.
     package var statistics: KeyspaceStatistics {
         let (state, now): (KeyspaceState?, Int64) = (status.state, wallClock())
-        let oldest: Int64 = min(max(state?.firstDue?.deadline ?? now, 0), now)
+        let oldest = min(max(state?.firstDue?.deadline ?? now, 0), now)
         return KeyspaceStatistics(
             state: state, expiryDelayMilliseconds: now - oldest, watches: watches?.watchCount ?? 0,
             changeBytes: watches?.ring.byteCount ?? 0)

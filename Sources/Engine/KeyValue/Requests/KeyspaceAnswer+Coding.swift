@@ -44,7 +44,7 @@ extension KeyRecord {
 extension StepResult {
     /// An upper bound of the result's size in an encoded answer, without the results nested in it.
     var answerBytes: Int {
-        let fields: Int = 32
+        let fields = 32
         switch self {
         case .range(let page): return page.records.reduce(fields + (page.next?.count ?? 0)) { $0 + $1.answerBytes }
         case .put(_, let previous): return fields + (previous?.answerBytes ?? 0)

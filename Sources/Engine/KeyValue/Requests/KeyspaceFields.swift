@@ -8,7 +8,7 @@ struct KeyspaceFieldWriter {
 
     /// Lends a writer that appends to `bytes`, without copying them.
     static func append(to bytes: inout [UInt8], _ body: (inout KeyspaceFieldWriter) -> Void) {
-        var writer: KeyspaceFieldWriter = KeyspaceFieldWriter()
+        var writer = KeyspaceFieldWriter()
         swap(&writer.bytes, &bytes)
         body(&writer)
         swap(&writer.bytes, &bytes)
@@ -51,7 +51,7 @@ struct KeyspaceFieldReader {
     static func whole<Value>(
         _ bytes: ArraySlice<UInt8>, _ body: (inout KeyspaceFieldReader) throws -> Value
     ) -> Value? {
-        var reader: KeyspaceFieldReader = KeyspaceFieldReader(bytes)
+        var reader = KeyspaceFieldReader(bytes)
         guard let value = try? body(&reader), reader.rest.isEmpty else { return nil }
         return value
     }
@@ -71,7 +71,7 @@ struct KeyspaceFieldReader {
     }
 
     mutating func flag() throws -> Bool {
-        let value: UInt8 = try byte()
+        let value = try byte()
         guard value <= 1 else { throw Malformed() }
         return value == 1
     }
@@ -84,7 +84,7 @@ struct KeyspaceFieldReader {
     mutating func number() throws -> UInt64 {
         var value: UInt64 = 0
         for shift in stride(from: 0, through: 63, by: 7) {
-            let next: UInt8 = try byte()
+            let next = try byte()
             guard shift < 63 || next <= 1 else { break }
             value |= UInt64(next & 0x7F) << shift
             if next < 0x80 { return value }
@@ -93,14 +93,14 @@ struct KeyspaceFieldReader {
     }
 
     mutating func signed() throws -> Int64 {
-        let value: UInt64 = try number()
+        let value = try number()
         return Int64(value >> 1) ^ -Int64(value & 1)
     }
 
     mutating func integer() throws -> Int { Int(try signed()) }
 
     mutating func string() throws -> [UInt8] {
-        let count: Int = try length()
+        let count = try length()
         defer { rest = rest.dropFirst(count) }
         return Array(rest.prefix(count))
     }
@@ -123,7 +123,7 @@ struct KeyspaceFieldReader {
 
     /// The length of a string or a list, whose elements take at least one byte each.
     private mutating func length() throws -> Int {
-        let count: UInt64 = try number()
+        let count = try number()
         guard count <= UInt64(rest.count) else { throw Malformed() }
         return Int(count)
     }

@@ -285,7 +285,7 @@ extension KeyspaceFieldReader {
     }
 
     private mutating func query() throws -> RangeQuery {
-        var query: RangeQuery = try RangeQuery(range(), limit: integer(), content: choice())
+        var query = try RangeQuery(range(), limit: integer(), content: choice())
         query.revision = try number()
         query.countsAll = try flag()
         query.sortTarget = try choice()
@@ -296,8 +296,8 @@ extension KeyspaceFieldReader {
     }
 
     private mutating func revisions() throws -> ClosedRange<UInt64> {
-        let lower: UInt64 = try number()
-        let upper: UInt64 = try ~number()
+        let lower = try number()
+        let upper = try ~number()
         guard lower <= upper else { throw Malformed() }
         return lower...upper
     }

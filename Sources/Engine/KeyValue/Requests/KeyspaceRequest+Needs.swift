@@ -60,7 +60,7 @@ extension KeyspaceRequest {
 
     /// An upper bound of the encoded size.
     package var byteCount: Int {
-        var total: Int = Self.fieldBytesMax
+        var total = Self.fieldBytesMax
         switch self {
         case .transaction(let transaction): total += transaction.byteCount
         case .revokeLease(_, let within?): for range in within { total += Self.fieldBytesMax + range.byteCount }
@@ -78,7 +78,7 @@ extension KeyspaceRequest {
     package var accesses: KeyAccesses {
         switch self {
         case .transaction(let transaction):
-            var accesses: KeyAccesses = KeyAccesses()
+            var accesses = KeyAccesses()
             transaction.addAccesses(to: &accesses)
             return accesses
         case .revokeLease(_, let within): return KeyAccesses(written: within ?? [.all])
@@ -94,7 +94,7 @@ extension KeyTransaction {
     ) -> Bool {
         if comparisons.contains(where: comparison) { return true }
         for index in 0..<success.count + failure.count {
-            let own: TransactionStep = index < success.count ? success[index] : failure[index - success.count]
+            let own = index < success.count ? success[index] : failure[index - success.count]
             if case .transaction(let nested) = own {
                 if nested.contains(comparison: comparison, step: step) { return true }
             } else if step(own) {

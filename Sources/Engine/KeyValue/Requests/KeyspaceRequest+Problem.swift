@@ -6,7 +6,7 @@ extension KeyspaceRequest {
     package var problem: KeyspaceRefusal? {
         switch self {
         case .transaction(let transaction):
-            var steps: Int = 0
+            var steps = 0
             if let problem = transaction.problem(depth: 1, steps: &steps) { return problem }
         case .grantLease(_, let seconds):
             guard seconds > 0 else { return .invalid("a lease must last at least one second, not \(seconds)") }
@@ -19,7 +19,7 @@ extension KeyspaceRequest {
             }
         case .renewLease, .describeLease, .listLeases, .compact, .setHistory: break
         }
-        let bytes: Int = byteCount
+        let bytes = byteCount
         guard bytes > KeyspaceLimits.requestBytesMax else { return nil }
         return .tooLarge(
             "the request has \(bytes) bytes; at most \(KeyspaceLimits.requestBytesMax) are allowed, so send several")

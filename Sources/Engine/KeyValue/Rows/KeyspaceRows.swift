@@ -27,7 +27,7 @@ enum KeyspaceRows {
 
     /// The row with the stored value that `key` had until `revision` replaced or deleted it.
     static func old(_ key: [UInt8], endedBy revision: UInt64) -> [UInt8] {
-        var row: [UInt8] = oldStart(of: key)
+        var row = oldStart(of: key)
         row.append(0)
         row.append(0)
         row.append(littleEndian: revision.byteSwapped)
@@ -49,11 +49,11 @@ enum KeyspaceRows {
 
     /// Splits the key of an `old` row.
     static func parseOld(_ row: UnsafeRawBufferPointer) -> (key: [UInt8], endedBy: UInt64)? {
-        let end: Int = row.count - 10
+        let end = row.count - 10
         guard end >= oldRows.from.count, row[end] == 0, row[end + 1] == 0 else { return nil }
         var key: [UInt8] = []
         key.reserveCapacity(end - oldRows.from.count)
-        var place: Int = oldRows.from.count
+        var place = oldRows.from.count
         while place < end {
             key.append(row[place])
             place += row[place] == 0 ? 2 : 1
@@ -90,7 +90,7 @@ enum KeyspaceRows {
 
     /// Splits the key of a `due` row.
     static func parseDue(_ row: UnsafeRawBufferPointer) -> DueKey? {
-        let start: Int = dueRows.from.count
+        let start = dueRows.from.count
         guard row.count > start + 16 else { return nil }
         return DueKey(
             key: [UInt8](row[(start + 16)...]), deadline: Int64(bitPattern: number(in: row, at: start)) ^ .min)
@@ -101,7 +101,7 @@ enum KeyspaceRows {
 
     /// The row that says that `key` may belong to a lease. Its value is empty.
     static func attached(_ key: [UInt8], to lease: Int64) -> [UInt8] {
-        var row: [UInt8] = join(attachedRows.from, UInt64(bitPattern: lease), spare: key.count)
+        var row = join(attachedRows.from, UInt64(bitPattern: lease), spare: key.count)
         row.append(contentsOf: key)
         return row
     }
@@ -123,7 +123,7 @@ enum KeyspaceRows {
 
     /// FNV-1a, with the high half folded into the low one. Rows depend on it, so it must never change.
     static func hash(_ key: some Sequence<UInt8>) -> UInt64 {
-        let hash: UInt64 = key.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
+        let hash = key.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
         return hash ^ (hash >> 32)
     }
 

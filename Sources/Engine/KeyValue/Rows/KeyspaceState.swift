@@ -51,7 +51,7 @@ package struct KeyspaceState: Hashable, Sendable {
     }
 
     private static func decode(_ row: UnsafeRawBufferPointer) -> KeyspaceState? {
-        var reader: BufferReader = BufferReader(row)
+        var reader = BufferReader(row)
         guard let marker = reader.read(UInt64.self), marker != 0, let flags = reader.read(UInt8.self),
             flags <= historyFlag | dueFlag, let base = reader.readVarint(), let revision = reader.readVarint(),
             let floor = reader.readVarint(), let clusterTime = reader.readVarint(),
@@ -60,7 +60,7 @@ package struct KeyspaceState: Hashable, Sendable {
             revision < 1 << 62,
             max(base, floor, deletedAllAt, sweptThrough) <= revision
         else { return nil }
-        var state: KeyspaceState = KeyspaceState(marker: marker, base: base)
+        var state = KeyspaceState(marker: marker, base: base)
         state.revision = revision
         state.floor = floor
         state.hasHistory = flags & historyFlag != 0
@@ -126,7 +126,7 @@ package struct KeyspaceState: Hashable, Sendable {
 
     /// Decodes a user's stored value.
     package func record(key: [UInt8], stored: UnsafeRawBufferPointer, withValue: Bool = true) -> KeyRecord {
-        let (header, start): (ValueHeader, Int) = header(of: stored)
+        let (header, start) = header(of: stored)
         return header.record(
             key: key, value: withValue ? [UInt8](UnsafeRawBufferPointer(rebasing: stored[start...])) : [])
     }

@@ -23,7 +23,7 @@ struct LeaseRow: Hashable, Sendable {
     }
 
     static func decode(_ value: UnsafeRawBufferPointer) -> LeaseRow? {
-        var reader: BufferReader = BufferReader(value)
+        var reader = BufferReader(value)
         guard let id = reader.readVarint(), let seconds = reader.readVarint(), let deadline = reader.readVarint(),
             let renewal = reader.readVarint(), let ending = reader.readVarint(), ending <= 1, reader.remaining == 0
         else { return nil }
@@ -65,9 +65,9 @@ struct ChangesRow: Hashable, Sendable {
     }
 
     static func decode(_ value: UnsafeRawBufferPointer) -> ChangesRow? {
-        var reader: BufferReader = BufferReader(value)
+        var reader = BufferReader(value)
         guard let time = reader.readVarint(), let bytes = reader.readVarint() else { return nil }
-        var row: ChangesRow = ChangesRow(time: time, bytes: bytes)
+        var row = ChangesRow(time: time, bytes: bytes)
         var revision: UInt64 = 0
         while reader.remaining > 0 {
             guard let step = reader.readVarint(), let key = reader.readLengthPrefixed() else { return nil }

@@ -18,7 +18,7 @@ extension StoredKeyspace {
 
     /// What was stored under a key at a revision.
     func storedValue(of key: [UInt8], at revision: UInt64) throws(KeyspaceError) -> [UInt8]? {
-        let newest: [UInt8]? = try rows.row(key)
+        let newest = try rows.row(key)
         if let newest, newest.withUnsafeBytes({ existed($0, at: revision) }) { return newest }
         var found: [UInt8]?
         try rows.forEachRow(
@@ -33,11 +33,11 @@ extension StoredKeyspace {
 
     /// Walks the keys of a revision. A newest record that is old enough counts; `old` rows supply the others.
     func walkPast(from: [UInt8], to: [UInt8]?, at revision: UInt64, _ body: Visitor) throws(KeyspaceError) {
-        var start: [UInt8] = from
+        var start = from
         while true {
             let window: OldWindow = try oldWindow(from: start, to: to, after: revision)
-            var changed: ArraySlice<(key: [UInt8], endedBy: UInt64)> = window.changed[...]
-            let continues: Bool = try walkNewest(from: start, to: window.end ?? to) {
+            var changed = window.changed[...]
+            let continues = try walkNewest(from: start, to: window.end ?? to) {
                 (key, stored) throws(KeyspaceError) in
                 while let old = changed.first, old.key.lexicographicallyPrecedes(key) {
                     changed.removeFirst()
@@ -70,13 +70,13 @@ extension StoredKeyspace {
     }
 
     private func oldWindow(from: [UInt8], to: [UInt8]?, after revision: UInt64) throws(KeyspaceError) -> OldWindow {
-        let end: [UInt8] = to.map { KeyspaceRows.oldStart(of: $0) } ?? KeyspaceRows.oldRows.to
+        let end = to.map { KeyspaceRows.oldStart(of: $0) } ?? KeyspaceRows.oldRows.to
         var window: OldWindow = OldWindow()
         var current: [UInt8]?
-        var keys: Int = 0
+        var keys = 0
         var seek: [UInt8]? = KeyspaceRows.oldStart(of: from)
         while let start = seek.take() {
-            var skipped: Int = 0
+            var skipped = 0
             try rows.forEachRow(from: start, to: end) { (row, _) throws(KeyspaceError) in
                 guard let old = KeyspaceRows.parseOld(row) else { throw .storage(.damagedRow("an old record")) }
                 if old.key != current {
@@ -104,7 +104,7 @@ extension StoredKeyspace {
     func forEachChangesRow(
         from revision: UInt64 = 0, _ body: (ChangesRow) throws(KeyspaceError) -> Bool
     ) throws(KeyspaceError) {
-        let start: [UInt8] = KeyspaceRows.changes(through: max(revision, state.sweptThrough + 1))
+        let start = KeyspaceRows.changes(through: max(revision, state.sweptThrough + 1))
         try rows.forEachRow(from: start, to: KeyspaceRows.changesRows.to) { (_, value) throws(KeyspaceError) in
             guard let row = ChangesRow.decode(value) else { throw .storage(.damagedRow("a list of changes")) }
             return try body(row)
@@ -119,10 +119,10 @@ extension StoredKeyspace {
     ) throws(KeyspaceError) -> WatchBatch {
         guard hasHistory else { throw .refused(.historyIsOff) }
         guard first >= floor else { throw .refused(.compacted(floor: floor)) }
-        var batch: WatchBatch = WatchBatch(events: [], revision: min(last, revision))
+        var batch = WatchBatch(events: [], revision: min(last, revision))
         guard first <= batch.revision else { return batch }
-        var bytes: Int = 0
-        var looked: Int = 0
+        var bytes = 0
+        var looked = 0
         var current: UInt64 = 0
         try forEachChangesRow(from: first) { (row) throws(KeyspaceError) in
             for change in row.changes where change.revision >= first {
@@ -134,7 +134,7 @@ extension StoredKeyspace {
                 current = change.revision
                 looked += 1
                 guard range.contains(change.key) else { continue }
-                let event: KeyEvent = try event(of: change, withPrevious: withPrevious)
+                let event = try event(of: change, withPrevious: withPrevious)
                 bytes += change.key.count + event.record.value.count + (event.previous?.value.count ?? 0)
                 batch.events.append(event)
             }
@@ -144,7 +144,7 @@ extension StoredKeyspace {
     }
 
     private func event(of change: ChangesRow.Change, withPrevious: Bool) throws(KeyspaceError) -> KeyEvent {
-        var event: KeyEvent = KeyEvent(change.kind, KeyRecord(key: change.key, modRevision: change.revision))
+        var event = KeyEvent(change.kind, KeyRecord(key: change.key, modRevision: change.revision))
         if change.kind == .put {
             guard let record = try record(of: change.key, at: change.revision), record.modRevision == change.revision
             else { throw .storage(.damagedRow("the history of revision \(change.revision)")) }

@@ -56,12 +56,12 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
         guard limit > 0 else { return 0 }
         if from.isEmpty, to == nil, revision == nil, let known = rows.userKeyCount { return min(known, limit) }
         guard let counts, hasHistory else { return try walkedCount(from: from, to: to, at: revision, limit: limit) }
-        var keys: Int = limit
+        var keys = limit
         if let earlier = counts.nearest(to: from, end: to, at: revision ?? state.revision, floor: floor) {
-            let end: [UInt8] = to.flatMap { $0.lexicographicallyPrecedes(from) ? $0 : nil } ?? from
+            let end = to.flatMap { $0.lexicographicallyPrecedes(from) ? $0 : nil } ?? from
             // If more keys lie behind than ahead, a walk of the rest is shorter.
-            let half: Int = min(earlier.keys / 2, limit)
-            let passed: Int = try walkedCount(from: earlier.from, to: end, at: revision, limit: half)
+            let half = min(earlier.keys / 2, limit)
+            let passed = try walkedCount(from: earlier.from, to: end, at: revision, limit: half)
             if passed < half { keys = earlier.keys - passed }
         }
         if keys >= limit { keys = try walkedCount(from: from, to: to, at: revision, limit: limit) }
@@ -74,7 +74,7 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
     private func walkedCount(
         from: [UInt8], to: [UInt8]?, at revision: UInt64?, limit: Int
     ) throws(KeyspaceError) -> Int {
-        var count: Int = 0
+        var count = 0
         try walk(from: from, to: to, at: revision) { (_, _) throws(KeyspaceError) in
             count += 1
             return count < limit
@@ -83,7 +83,7 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
     }
 
     func lastDeletion(of key: [UInt8]) throws(KeyspaceError) -> UInt64 {
-        let least: UInt64 = max(state.base, state.deletedAllAt)
+        let least = max(state.base, state.deletedAllAt)
         guard let row = try rows.row(KeyspaceRows.deleted(bucket: KeyspaceRows.deletionBucket(of: key))) else {
             return least
         }
@@ -99,10 +99,10 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
 
     /// Walks the users' rows, and passes the reserved ones by a seek. Returns false if `body` ended the walk.
     func walkNewest(from: [UInt8], to: [UInt8]?, _ body: Visitor) throws(KeyspaceError) -> Bool {
-        var continues: Bool = true
-        var start: [UInt8] = from
+        var continues = true
+        var start = from
         if start.lexicographicallyPrecedes(ReservedKeys.prefix) {
-            let end: [UInt8] =
+            let end =
                 to.flatMap { $0.lexicographicallyPrecedes(ReservedKeys.prefix) ? $0 : nil } ?? ReservedKeys.prefix
             try rows.forEachRow(from: start, to: end) { (key, stored) throws(KeyspaceError) in
                 continues = try body(key, stored)
@@ -125,12 +125,12 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
         after last: DueKey? = nil, before now: Int64, limit: Int, bytesMax: Int = 1 << 20
     ) throws(KeyspaceError) -> [DueKey] {
         guard let first = state.firstDue, first.deadline < now, limit > 0 else { return [] }
-        var start: [UInt8] = KeyspaceRows.dueStart(first)
+        var start = KeyspaceRows.dueStart(first)
         if let last, last.position >= first { start = last.row + [0] }
-        let end: [UInt8] = KeyspaceRows.dueStart(DuePosition(deadline: now, hash: 0))
+        let end = KeyspaceRows.dueStart(DuePosition(deadline: now, hash: 0))
         guard start.lexicographicallyPrecedes(end) else { return [] }
         var found: [DueKey] = []
-        var bytes: Int = 0
+        var bytes = 0
         try rows.forEachRow(from: start, to: end) { (row, _) throws(KeyspaceError) in
             guard let due = KeyspaceRows.parseDue(row) else { throw .storage(.damagedRow("a deadline")) }
             found.append(due)
@@ -175,7 +175,7 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
 
     /// Visits the keys that were attached to a lease, ascending. A key's record may have another lease by now.
     func forEachAttachedKey(of lease: Int64, _ body: ([UInt8]) throws(KeyspaceError) -> Bool) throws(KeyspaceError) {
-        let span: KeyspaceRows.Span = KeyspaceRows.attached(to: lease)
+        let span = KeyspaceRows.attached(to: lease)
         try rows.forEachRow(from: span.from, to: span.to) { (row, _) throws(KeyspaceError) in
             try body([UInt8](row.dropFirst(span.from.count)))
         }

@@ -27,10 +27,10 @@ package struct ValueHeader: Hashable, Sendable {
         // Every GET passes here, and the reader's generic `read` is not specialised across modules.
         guard marker != 0, stored.count > 8, UInt64(littleEndian: stored.loadUnaligned(as: UInt64.self)) == marker
         else { return nil }
-        let flags: UInt8 = stored[8]
-        var reader: BufferReader = BufferReader(stored, from: 9)
+        let flags = stored[8]
+        var reader = BufferReader(stored, from: 9)
         guard flags <= hasVersion | hasLease | hasDeadline, let revision = reader.readVarint() else { return nil }
-        var header: ValueHeader = ValueHeader(modRevision: revision)
+        var header = ValueHeader(modRevision: revision)
         if flags & hasVersion != 0 {
             guard let age = reader.readVarint(), let version = reader.readVarint() else { return nil }
             header.createRevision = revision &- age
@@ -112,7 +112,7 @@ struct FieldWriter {
     @inline(__always)  // so that the memory has a constant size, and lies on the stack
     static func withBytes(atMost bytes: Int, fill: (inout FieldWriter) -> Void, use: (UnsafeRawBufferPointer) -> Void) {
         withUnsafeTemporaryAllocation(byteCount: bytes, alignment: 8) { memory in
-            var writer: FieldWriter = FieldWriter(memory)
+            var writer = FieldWriter(memory)
             fill(&writer)
             use(UnsafeRawBufferPointer(rebasing: memory[..<writer.count]))
         }
@@ -133,7 +133,7 @@ struct FieldWriter {
     }
 
     mutating func write(varint value: UInt64) {
-        var rest: UInt64 = value
+        var rest = value
         while rest >= 0x80 {
             write(byte: UInt8(truncatingIfNeeded: rest) | 0x80)
             rest >>= 7

@@ -10,8 +10,8 @@ extension LiveKeys {
             guard case .lastChange = comparison.target else { return comparison.holdsForMissingKey }
             return comparison.holds(for: KeyRecord(key: key, modRevision: try stored.lastDeletion(of: key)))
         case .span(let from, let to):
-            var isEmpty: Bool = true
-            let failed: [UInt8]? = try walk(from: from, to: to, withValues: comparison.comparesValue) { record in
+            var isEmpty = true
+            let failed = try walk(from: from, to: to, withValues: comparison.comparesValue) { record in
                 isEmpty = false
                 return comparison.holds(for: record)
             }

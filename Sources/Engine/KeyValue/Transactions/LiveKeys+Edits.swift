@@ -5,18 +5,18 @@ extension LiveKeys {
         guard put.expiry.isValid(at: now) else { return .failed(.invalidExpiry) }
         if put.isBlind, let value = put.value, let lease = put.lease {
             // Deleting needs a read, so a record whose time is over is stored as an expired one.
-            let deadline: Int64? = put.expiry.deadline(at: now, current: nil).map { $0 == now ? $0 &- 1 : $0 }
+            let deadline = put.expiry.deadline(at: now, current: nil).map { $0 == now ? $0 &- 1 : $0 }
             try self.put(key: put.key, value: value, lease: lease, deadline: deadline)
             return .put(isWritten: true, previous: nil)
         }
-        let current: KeyRecord? = try record(of: put.key)
-        let previous: KeyRecord? = put.returnsPrevious ? current : nil
+        let current = try record(of: put.key)
+        let previous = put.returnsPrevious ? current : nil
         guard put.condition.holds(for: current) else { return .put(isWritten: false, previous: previous) }
         guard let value = put.value ?? current?.value, let lease = put.lease ?? current?.lease else {
             throw .refused(.keyNotFound)
         }
         if !put.expiry.isOver(at: now) {
-            let deadline: Int64? = put.expiry.deadline(at: now, current: current?.deadline)
+            let deadline = put.expiry.deadline(at: now, current: current?.deadline)
             try self.put(key: put.key, value: value, lease: lease, deadline: deadline)
         } else if let current {
             try delete(current)
@@ -32,16 +32,16 @@ extension LiveKeys {
     }
 
     mutating func increment(_ key: [UInt8], by amount: Int64) throws(KeyspaceError) -> StepResult {
-        let current: KeyRecord? = try record(of: key)
+        let current = try record(of: key)
         guard let number = current.map({ DecimalInteger.parse($0.value) }) ?? 0 else { return .failed(.notAnInteger) }
-        let (sum, overflow): (Int64, Bool) = number.addingReportingOverflow(amount)
+        let (sum, overflow) = number.addingReportingOverflow(amount)
         guard !overflow else { return .failed(.outOfRange) }
         try replace(current, key: key, value: Array(String(sum).utf8))
         return .number(sum)
     }
 
     mutating func increment(_ key: [UInt8], byDecimal amount: [UInt8]) throws(KeyspaceError) -> StepResult {
-        let current: KeyRecord? = try record(of: key)
+        let current = try record(of: key)
         try writer?.charge(
             rows: ExtendedFloat.cost(of: current?.value ?? []) + ExtendedFloat.cost(of: amount), bytes: 0)
         guard let left = current.map({ ExtendedFloat(text: $0.value) }) ?? .zero,
@@ -64,7 +64,7 @@ extension LiveKeys {
         var current = try record(of: key) ?? KeyRecord(key: key)
         guard !bytes.isEmpty else { return .number(Int64(current.value.count)) }
         guard offset <= KeyValueLimits.valueBytesMax - bytes.count else { return .failed(.valueTooLong) }
-        let end: Int = offset + bytes.count
+        let end = offset + bytes.count
         let added = max(0, end - current.value.count)
         try chargeCopy(bytes: added)
         try edit(&current) { value in
@@ -79,7 +79,7 @@ extension LiveKeys {
     ) throws(KeyspaceError) -> StepResult {
         guard expiry.isValid(at: now) else { return .failed(.invalidExpiry) }
         guard let current = try record(of: key) else { return .done(false) }
-        let deadline: Int64? = expiry.deadline(at: now, current: current.deadline)
+        let deadline = expiry.deadline(at: now, current: current.deadline)
         guard conditions.hold(from: current.deadline, to: deadline) else { return .done(false) }
         if expiry.isOver(at: now) {
             try delete(current)

@@ -5,27 +5,27 @@ import Base
 extension LiveKeys {
     /// Answers a query with at most `capacity` bytes of records, unless the first record alone is larger.
     mutating func page(_ query: RangeQuery, capacity: Int) throws(KeyspaceError) -> RangePage {
-        let revision: UInt64? = try revision(of: query)
+        let revision = try revision(of: query)
         switch query.range {
         case .key(let key):
             guard let record = try record(of: key, at: revision) else { return RangePage() }
-            let records: [KeyRecord] = query.content != .count && query.admits(record) ? [query.shown(record)] : []
+            let records = query.content != .count && query.admits(record) ? [query.shown(record)] : []
             return RangePage(records: records, count: query.content == .count || query.countsAll ? 1 : records.count)
         case .span(let from, let to):
             guard query.content != .count else { return RangePage(count: try count(from: from, to: to, at: revision)) }
             // The key in `next` needs room too.
-            var builder: PageBuilder = PageBuilder(query, capacity: capacity - KeyValueLimits.keyBytesMax - 64)
+            var builder = PageBuilder(query, capacity: capacity - KeyValueLimits.keyBytesMax - 64)
             let next: [UInt8]?
-            let isAscending: Bool = query.sortTarget == .key && !query.isDescending
+            let isAscending = query.sortTarget == .key && !query.isDescending
             if isAscending {
-                let withValues: Bool = query.content == .records
+                let withValues = query.content == .records
                 next = try walk(from: from, to: to, at: revision, withValues: withValues, forPageOf: query.limit) {
                     !query.admits($0) || builder.add($0)
                 }
             } else {
                 next = try sorted(query, from: from, to: to, at: revision).first { !builder.add($0) }?.key
             }
-            var total: Int = builder.records.count
+            var total = builder.records.count
             if query.countsAll, !isAscending || query.hasFilters {
                 total = try count(from: from, to: to, at: revision)
             } else if query.countsAll, let next {
@@ -38,16 +38,16 @@ extension LiveKeys {
     /// Some key. It descends into random branches of the keys' common prefixes until few keys are left, so that the
     /// cost does not grow with the store. Every key can be chosen, unless many keys share a very long prefix.
     mutating func anyKey(seed: UInt64) throws(KeyspaceError) -> [UInt8]? {
-        let fewKeys: Int = 256
-        let prefixBytesMax: Int = 128
-        var random: SeededRandom = SeededRandom(seed: seed)
+        let fewKeys = 256
+        let prefixBytesMax = 128
+        var random = SeededRandom(seed: seed)
         var prefix: [UInt8] = []
         while prefix.count < prefixBytesMax,
             try count(from: prefix, to: Self.end(of: prefix), limit: fewKeys) == fewKeys
         {
-            let branches: [[UInt8]] = try branches(of: prefix)
+            let branches = try branches(of: prefix)
             guard !branches.isEmpty else { break }
-            let branch: [UInt8] = branches[random.below(branches.count)]
+            let branch = branches[random.below(branches.count)]
             if branch == prefix { return branch }
             prefix = branch
         }
@@ -61,11 +61,11 @@ extension LiveKeys {
 
     /// The prefixes of keys that are one byte longer than `prefix`, and `prefix` itself if it is a key.
     private mutating func branches(of prefix: [UInt8]) throws(KeyspaceError) -> [[UInt8]] {
-        let end: [UInt8]? = Self.end(of: prefix)
+        let end = Self.end(of: prefix)
         var branches: [[UInt8]] = []
         var start: [UInt8]? = prefix
         while let from = start, let key = try walk(from: from, to: end, withValues: false, { _ in false }) {
-            let branch: [UInt8] = Array(key.prefix(prefix.count + 1))
+            let branch = Array(key.prefix(prefix.count + 1))
             branches.append(branch)
             start = branch == prefix ? prefix + [0] : Self.end(of: branch)
         }
@@ -90,16 +90,16 @@ extension LiveKeys {
         _ query: RangeQuery, from: [UInt8], to: [UInt8]?, at revision: UInt64?
     ) throws(KeyspaceError) -> [KeyRecord] {
         var records: [KeyRecord] = []
-        var bytes: Int = 0
-        var trimBytes: Int = 2 * KeyspaceLimits.pageBytesMax
-        let withValues: Bool = query.content == .records || query.sortTarget == .value
-        let end: [UInt8]? = try walk(from: from, to: to, at: revision, withValues: withValues) { record in
+        var bytes = 0
+        var trimBytes = 2 * KeyspaceLimits.pageBytesMax
+        let withValues = query.content == .records || query.sortTarget == .value
+        let end = try walk(from: from, to: to, at: revision, withValues: withValues) { record in
             guard query.admits(record) else { return true }
             records.append(record)
             bytes += record.answerBytes
             guard bytes > trimBytes else { return true }
             records.sort(by: query.precedes)
-            var builder: PageBuilder = PageBuilder(query, capacity: KeyspaceLimits.answerBytesMax)
+            var builder = PageBuilder(query, capacity: KeyspaceLimits.answerBytesMax)
             if let last = records.firstIndex(where: { !builder.add($0) }) { records.removeSubrange((last + 1)...) }
             bytes = records.reduce(0) { $0 + $1.answerBytes }
             trimBytes = max(trimBytes, 2 * bytes)
@@ -123,7 +123,7 @@ private struct PageBuilder {
 
     /// Returns false if the record belongs to the next page.
     mutating func add(_ record: KeyRecord) -> Bool {
-        let shown: KeyRecord = query.shown(record)
+        let shown = query.shown(record)
         guard records.isEmpty || (records.count != query.limit && shown.answerBytes <= bytesLeft) else { return false }
         bytesLeft -= shown.answerBytes
         records.append(shown)
@@ -139,7 +139,7 @@ extension RangeQuery {
     }
 
     fileprivate func shown(_ record: KeyRecord) -> KeyRecord {
-        var shown: KeyRecord = record
+        var shown = record
         if content == .keys { shown.value = [] }
         return shown
     }

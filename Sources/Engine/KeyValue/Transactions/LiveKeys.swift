@@ -71,15 +71,15 @@ struct LiveKeys<Keys: KeyspaceReader> {
         _ body: (KeyRecord) -> Bool
     ) throws(KeyspaceError) -> [UInt8]? {
         if let to, !from.lexicographicallyPrecedes(to) { return nil }
-        let isPage: Bool = limit != nil
-        let keysMax: Int = isPage ? min(walkedKeysLeft, KeyspaceLimits.keysWalkedMax) : walkedKeysLeft
+        let isPage = limit != nil
+        let keysMax = isPage ? min(walkedKeysLeft, KeyspaceLimits.keysWalkedMax) : walkedKeysLeft
         let expiredMax: Int = (limit ?? 0) > 0 ? KeyspaceLimits.expiredKeysMax : KeyspaceLimits.keysDeletedMax
-        let now: Int64 = self.now
-        var bytesLeft: Int = readBytesLeft
-        var walked: Int = 0
+        let now = self.now
+        var bytesLeft = readBytesLeft
+        var walked = 0
         var expiredKeys: [[UInt8]] = []
         var end: [UInt8]?
-        var isCut: Bool = false
+        var isCut = false
         try stored.forEachRecord(from: from, to: to, at: revision, withValues: withValues) {
             (record: KeyRecord) throws(KeyspaceError) -> Bool in
             isCut = walked >= keysMax || bytesLeft <= 0 || expiredKeys.count >= expiredMax
@@ -107,7 +107,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
         from: [UInt8], to: [UInt8]?, at revision: UInt64? = nil, limit: Int = .max
     ) throws(KeyspaceError) -> Int {
         if let to, !from.lexicographicallyPrecedes(to) { return 0 }
-        let count: Int = try stored.count(from: from, to: to, at: revision, limit: min(limit, walkedKeysLeft + 1))
+        let count = try stored.count(from: from, to: to, at: revision, limit: min(limit, walkedKeysLeft + 1))
         guard count <= walkedKeysLeft else { throw walksTooFar }
         walkedKeysLeft -= count
         return count
@@ -129,8 +129,8 @@ struct LiveKeys<Keys: KeyspaceReader> {
 
     /// Deletes the records of a span and returns them, with their values if history or the caller needs those.
     mutating func delete(from: [UInt8], to: [UInt8]?, withValues: Bool) throws(KeyspaceError) -> [KeyRecord] {
-        let keysMax: Int = deletedKeysLeft
-        var bytesLeft: Int = writtenBytesLeft
+        let keysMax = deletedKeysLeft
+        var bytesLeft = writtenBytesLeft
         var records: [KeyRecord] = []
         try walk(from: from, to: to, withValues: withValues || stored.hasHistory) { record in
             records.append(record)
@@ -169,7 +169,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
     }
 
     private var walksTooFar: KeyspaceError {
-        let limit: Int = writer == nil ? KeyspaceLimits.keysWalkedByReadMax : KeyspaceLimits.keysWalkedMax
+        let limit = writer == nil ? KeyspaceLimits.keysWalkedByReadMax : KeyspaceLimits.keysWalkedMax
         return .refused(.tooLarge("the transaction would visit more than \(limit) keys; use narrower ranges"))
     }
 

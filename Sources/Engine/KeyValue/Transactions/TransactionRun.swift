@@ -22,7 +22,7 @@ extension KeyTransaction {
     func read(from keys: some KeyspaceReader, now: Int64) throws(KeyspaceError) -> LocalRead {
         var run: TransactionRun = TransactionRun(LiveKeys(keys, writer: nil, now: now, countsNet: true))
         do {
-            let outcome: KeyspaceAnswer.Outcome = try run.outcome(of: self)
+            let outcome = try run.outcome(of: self)
             if run.keys.expired.isEmpty { return .answered(outcome) }
         } catch {
             guard case .refused = error, !run.keys.expired.isEmpty else { throw error }
@@ -41,15 +41,15 @@ private struct TransactionRun<Keys: KeyspaceReader> {
     init(_ keys: LiveKeys<Keys>) { self.keys = keys }
 
     mutating func outcome(of transaction: KeyTransaction) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
-        let (succeeded, results): (Bool, [StepResult]) = try judgeAndRun(transaction)
+        let (succeeded, results) = try judgeAndRun(transaction)
         return .transaction(succeeded: succeeded, results: results)
     }
 
     private mutating func judgeAndRun(_ transaction: KeyTransaction) throws(KeyspaceError) -> (Bool, [StepResult]) {
-        let enclosing: ArraySlice<Bool> = verdicts
+        let enclosing = verdicts
         defer { verdicts = enclosing }
         verdicts = []
-        let succeeded: Bool = try holds(transaction.comparisons)
+        let succeeded = try holds(transaction.comparisons)
         try judgeNested(in: transaction.steps(if: succeeded))
         return (succeeded, try run(transaction.steps(if: succeeded)))
     }
@@ -63,7 +63,7 @@ private struct TransactionRun<Keys: KeyspaceReader> {
 
     private mutating func judgeNested(in steps: [TransactionStep]) throws(KeyspaceError) {
         for case .transaction(let nested) in steps where !nested.seesEarlierSteps {
-            let succeeded: Bool = try holds(nested.comparisons)
+            let succeeded = try holds(nested.comparisons)
             verdicts.append(succeeded)
             try judgeNested(in: nested.steps(if: succeeded))
         }
@@ -73,10 +73,10 @@ private struct TransactionRun<Keys: KeyspaceReader> {
         var results: [StepResult] = []
         results.reserveCapacity(steps.count)
         for step in steps {
-            let result: StepResult = try perform(step)
+            let result = try perform(step)
             answerBytesLeft -= result.answerBytes
             guard answerBytesLeft >= 0 else {
-                let limit: Int = KeyspaceLimits.answerBytesMax
+                let limit = KeyspaceLimits.answerBytesMax
                 throw .refused(
                     .tooLarge("the answer would have more than \(limit) bytes; ask for fewer keys at a time"))
             }
@@ -98,7 +98,7 @@ private struct TransactionRun<Keys: KeyspaceReader> {
             }
             return .deleted(count: 1, previous: returnsPrevious ? [record] : [])
         case .delete(.span(let from, let to), _, let returnsPrevious):
-            let records: [KeyRecord] = try keys.delete(from: from, to: to, withValues: returnsPrevious)
+            let records = try keys.delete(from: from, to: to, withValues: returnsPrevious)
             return .deleted(count: records.count, previous: returnsPrevious ? records : [])
         case .deleteAll:
             try keys.deleteAll()
@@ -118,10 +118,10 @@ private struct TransactionRun<Keys: KeyspaceReader> {
         case .anyKey(let seed):
             return .bytes(try keys.anyKey(seed: seed))
         case .transaction(let nested) where nested.seesEarlierSteps:
-            let (succeeded, results): (Bool, [StepResult]) = try judgeAndRun(nested)
+            let (succeeded, results) = try judgeAndRun(nested)
             return .transaction(succeeded: succeeded, results: results)
         case .transaction(let nested):
-            let succeeded: Bool = verdicts.removeFirst()
+            let succeeded = verdicts.removeFirst()
             return .transaction(succeeded: succeeded, results: try run(nested.steps(if: succeeded)))
         }
     }

@@ -105,18 +105,18 @@ struct ChangeList: Sendable {
     func forEach(_ body: (Change) -> Bool) -> Bool {
         // Keys are not used after the visit.
         bytes.withUnsafeBytes { bytes in
-            var reader: Reader = Reader(bytes: bytes, position: start)
+            var reader = Reader(bytes: bytes, position: start)
             while reader.position < bytes.count {
-                let offset: Int = reader.position
-                let flags: UInt8 = reader.byte()
-                let revision: UInt64 = base &+ reader.varint()
-                let key: UnsafeRawBufferPointer = reader.counted()
+                let offset = reader.position
+                let flags = reader.byte()
+                let revision = base &+ reader.varint()
+                let key = reader.counted()
                 if flags & Self.isPut != 0 { reader.skipRecord() }
                 if flags & Self.hasPrevious != 0 {
                     _ = reader.varint()
                     reader.skipRecord()
                 }
-                let change: Change = Change(
+                let change = Change(
                     revision: revision, key: key, offset: offset, byteCount: reader.position - offset,
                     keysAdded: (flags & Self.isPut == 0 ? 0 : 1) - (flags & Self.hasPrevious == 0 ? 0 : 1))
                 guard body(change) else { return false }
@@ -129,16 +129,16 @@ struct ChangeList: Sendable {
     func event(at offset: Int) -> KeyEvent {
         // Everything is copied out.
         bytes.withUnsafeBytes { bytes in
-            var reader: Reader = Reader(bytes: bytes, position: offset)
-            let flags: UInt8 = reader.byte()
-            let revision: UInt64 = base &+ reader.varint()
-            let key: [UInt8] = Array(reader.counted())
-            var event: KeyEvent =
+            var reader = Reader(bytes: bytes, position: offset)
+            let flags = reader.byte()
+            let revision = base &+ reader.varint()
+            let key = Array(reader.counted())
+            var event =
                 flags & Self.isPut != 0
                 ? KeyEvent(.put, reader.record(key: key, modRevision: revision))
                 : KeyEvent(.delete, KeyRecord(key: key, modRevision: revision))
             if flags & Self.hasPrevious != 0 {
-                let modRevision: UInt64 = reader.varint()
+                let modRevision = reader.varint()
                 event.previous = reader.record(key: key, modRevision: modRevision)
             }
             return event
@@ -167,7 +167,7 @@ struct ChangeList: Sendable {
         mutating func varint() -> UInt64 {
             var (value, shift): (UInt64, UInt64) = (0, 0)
             while true {
-                let next: UInt8 = byte()
+                let next = byte()
                 value |= UInt64(next & 0x7F) &<< shift
                 if next < 0x80 { return value }
                 shift += 7
@@ -175,7 +175,7 @@ struct ChangeList: Sendable {
         }
 
         mutating func counted() -> UnsafeRawBufferPointer {
-            let count: Int = Int(varint())
+            let count = Int(varint())
             position += count
             return UnsafeRawBufferPointer(rebasing: bytes[position - count..<position])
         }
@@ -186,8 +186,8 @@ struct ChangeList: Sendable {
         }
 
         mutating func record(key: [UInt8], modRevision: UInt64) -> KeyRecord {
-            let fields: Fields = Fields(rawValue: byte())
-            var record: KeyRecord = KeyRecord(key: key, modRevision: modRevision)
+            let fields = Fields(rawValue: byte())
+            var record = KeyRecord(key: key, modRevision: modRevision)
             if fields.contains(.createRevision) { record.createRevision = varint() }
             if fields.contains(.version) { record.version = varint() }
             if fields.contains(.lease) { record.lease = Int64(bitPattern: varint()) }

@@ -55,7 +55,7 @@ package final class ChangeRing: Sendable {
         /// Always keeps the newest entry.
         mutating func trim(to bytesMax: Int) {
             while byteCount > bytesMax, head < entries.count - 1 {
-                let isMatched: Bool = entries[head].through <= matched ?? .max
+                let isMatched = entries[head].through <= matched ?? .max
                 guard isMatched || byteCount / WatchLimits.ringGrowthMax > bytesMax else { break }
                 byteCount -= entries[head].byteCount
                 start = entries[head].through
@@ -86,7 +86,7 @@ package final class ChangeRing: Sendable {
             if changes.after != state.newest { state.empty(at: changes.after) }
             state.newest = revision
             if !changes.isEmpty {
-                let entry: Entry = Entry(changes: changes, through: revision)
+                let entry = Entry(changes: changes, through: revision)
                 state.byteCount += entry.byteCount
                 state.entries.append(entry)
                 state.trim(to: bytesMax)
@@ -112,11 +112,11 @@ package final class ChangeRing: Sendable {
             guard revision > state.start else { return nil }
             var (low, high): (Int, Int) = (state.head, state.entries.count)
             while low < high {
-                let middle: Int = (low + high) / 2
+                let middle = (low + high) / 2
                 if state.entries[middle].through < revision { low = middle + 1 } else { high = middle }
             }
-            var slice: Slice = Slice(through: max(state.newest, revision - 1))
-            var bytes: Int = 0
+            var slice = Slice(through: max(state.newest, revision - 1))
+            var bytes = 0
             for entry in state.entries[low...] {
                 slice.lists.append(entry.changes)
                 bytes += entry.byteCount

@@ -22,25 +22,25 @@ struct PrefixTable: Sendable {
 
     mutating func insert(_ bytes: [UInt8], isPrefix: Bool, value: Int) {
         if counters.isEmpty { counters = [UInt8](repeating: 0, count: 1 << Self.counterBits) }
-        let hash: UInt64 = bytes.reduce(seed, Self.mix)
+        let hash = bytes.reduce(seed, Self.mix)
         if entries[hash] == nil, counters[Self.counter(of: hash)] < .max { counters[Self.counter(of: hash)] += 1 }
         entries[hash, default: []].append(Entry(bytes: bytes, isPrefix: isPrefix, value: value))
         guard isPrefix else { return }
-        let place: Int = lengths.firstIndex { $0.length >= bytes.count } ?? lengths.count
+        let place = lengths.firstIndex { $0.length >= bytes.count } ?? lengths.count
         if place == lengths.count || lengths[place].length > bytes.count { lengths.insert((bytes.count, 0), at: place) }
         lengths[place].count += 1
     }
 
     /// Removes what was inserted with the same arguments.
     mutating func remove(_ bytes: [UInt8], isPrefix: Bool, value: Int) {
-        let hash: UInt64 = bytes.reduce(seed, Self.mix)
+        let hash = bytes.reduce(seed, Self.mix)
         entries[hash]?.removeAll { $0.value == value }
         if entries[hash]?.isEmpty == true {
             entries[hash] = nil
             if counters[Self.counter(of: hash)] < .max { counters[Self.counter(of: hash)] -= 1 }
             if entries.isEmpty { counters = [] }
         }
-        guard isPrefix, let place: Int = lengths.firstIndex(where: { $0.length == bytes.count }) else { return }
+        guard isPrefix, let place = lengths.firstIndex(where: { $0.length == bytes.count }) else { return }
         lengths[place].count -= 1
         if lengths[place].count == 0 { lengths.remove(at: place) }
     }
@@ -49,14 +49,14 @@ struct PrefixTable: Sendable {
     /// - Complexity: O(length of the key).
     func forEach(matching key: UnsafeRawBufferPointer, _ body: (Int) -> Void) {
         guard !counters.isEmpty else { return }
-        var (hash, hashed, next): (UInt64, Int, Int) = (seed, 0, 0)
+        var (hash, hashed, next) = (seed, 0, 0)
         while true {
-            let length: Int = next < lengths.count ? min(lengths[next].length, key.count) : key.count
+            let length = next < lengths.count ? min(lengths[next].length, key.count) : key.count
             while hashed < length {
                 hash = Self.mix(hash, key[hashed])
                 hashed += 1
             }
-            if counters[Self.counter(of: hash)] > 0, let candidates: [Entry] = entries[hash] {
+            if counters[Self.counter(of: hash)] > 0, let candidates = entries[hash] {
                 for entry in candidates where entry.bytes.count == length && (entry.isPrefix || length == key.count) {
                     if key.starts(with: entry.bytes) { body(entry.value) }
                 }

@@ -30,11 +30,11 @@ struct SpanTree: Sendable {
     /// - Returns: the handle for ``remove(_:)``.
     /// - Complexity: O(log n), expected.
     mutating func insert(from: [UInt8], to: [UInt8]?, value: Int) -> Int {
-        let new: Int = free.popLast() ?? nodes.count
+        let new = free.popLast() ?? nodes.count
         if new == nodes.count { nodes.append(Node()) }
         nodes[new] = Node(from: from, to: to, value: value, priority: random.next(), reach: new)
-        let (before, after): (Int, Int) = split(root, before: new)
-        let lower: Int = merge(before, new)
+        let (before, after) = split(root, before: new)
+        let lower = merge(before, new)
         replaceRoot(with: merge(lower, after))
         return new
     }
@@ -54,7 +54,7 @@ struct SpanTree: Sendable {
     }
 
     private func visit(_ top: Int, _ key: UnsafeRawBufferPointer, _ body: (Int) -> Void) {
-        var node: Int = top
+        var node = top
         while node != Self.none, ends(nodes[node].reach, after: key) {
             visit(nodes[node].left, key, body)
             if key.precedes(nodes[node].from) { return }
@@ -81,10 +81,10 @@ struct SpanTree: Sendable {
 
     /// Gives a node its children, and returns it.
     private mutating func link(_ node: Int, left: Int, right: Int) -> Int {
-        var reach: Int = node
+        var reach = node
         for child in [left, right] where child != Self.none {
-            guard let end: [UInt8] = nodes[reach].to else { break }
-            let other: Int = nodes[child].reach
+            guard let end = nodes[reach].to else { break }
+            let other = nodes[child].reach
             if nodes[other].to.map(end.lexicographicallyPrecedes) ?? true { reach = other }
         }
         nodes[node].left = left
@@ -97,10 +97,10 @@ struct SpanTree: Sendable {
         guard top != Self.none else { return (top, top) }
         let (left, right): (Int, Int) = (nodes[top].left, nodes[top].right)
         if precedes(top, node) {
-            let (before, after): (Int, Int) = split(right, before: node)
+            let (before, after) = split(right, before: node)
             return (link(top, left: left, right: before), after)
         }
-        let (before, after): (Int, Int) = split(left, before: node)
+        let (before, after) = split(left, before: node)
         return (before, link(top, left: after, right: right))
     }
 
@@ -108,10 +108,10 @@ struct SpanTree: Sendable {
         if lower == Self.none { return upper }
         if upper == Self.none { return lower }
         if nodes[lower].priority > nodes[upper].priority {
-            let right: Int = merge(nodes[lower].right, upper)
+            let right = merge(nodes[lower].right, upper)
             return link(lower, left: nodes[lower].left, right: right)
         }
-        let left: Int = merge(lower, nodes[upper].left)
+        let left = merge(lower, nodes[upper].left)
         return link(upper, left: left, right: nodes[upper].right)
     }
 
@@ -126,9 +126,9 @@ struct SpanTree: Sendable {
 extension UnsafeRawBufferPointer {
     /// Whether these bytes come before a key.
     fileprivate func precedes(_ key: [UInt8]) -> Bool {
-        guard let own: UnsafeRawPointer = baseAddress, !key.isEmpty else { return !key.isEmpty }
+        guard let own = baseAddress, !key.isEmpty else { return !key.isEmpty }
         // Both buffers have the compared bytes.
-        let order: Int32 = memcmp(own, key, Swift.min(count, key.count))
+        let order = memcmp(own, key, Swift.min(count, key.count))
         return order == 0 ? count < key.count : order < 0
     }
 }

@@ -7,12 +7,12 @@ private struct StoredHistory: WatchHistory {
     let store: any KeyValueStore
 
     func bounds() throws(KeyspaceError) -> (revision: UInt64, floor: UInt64?) {
-        let keyspace: StoredKeyspace<StoreRows> = try view()
+        let keyspace = try view()
         return (keyspace.revision, keyspace.hasHistory ? keyspace.floor : nil)
     }
 
     func replay(_ query: WatchQuery, from revision: UInt64) throws(KeyspaceError) -> WatchBatch {
-        let keyspace: StoredKeyspace<StoreRows> = try view()
+        let keyspace = try view()
         guard keyspace.hasHistory else { throw .refused(.historyIsOff) }
         // A store that is being replaced may be behind what the watch has seen.
         guard revision <= keyspace.revision else { throw .refused(.futureRevision) }

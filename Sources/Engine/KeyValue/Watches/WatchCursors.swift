@@ -76,10 +76,10 @@ struct WatchCursors: Sendable {
     }
 
     mutating func pull(_ watcher: UInt64, _ completion: @escaping Completion) {
-        guard let cursor: Cursor = cursors[watcher] else { return replies.append((completion, .failure(.closed))) }
-        if let end: WatchEnd = cursor.end { return replies.append((completion, .failure(end))) }
+        guard let cursor = cursors[watcher] else { return replies.append((completion, .failure(.closed))) }
+        if let end = cursor.end { return replies.append((completion, .failure(end))) }
         guard cursor.pull == nil else {
-            let why: String = "the watch is asked for events twice at a time; wait for the first answer"
+            let why = "the watch is asked for events twice at a time; wait for the first answer"
             return replies.append((completion, .failure(.refused(.invalid(why)))))
         }
         cursors[watcher]?.pull = completion
@@ -88,12 +88,12 @@ struct WatchCursors: Sendable {
 
     /// `lastMatch` stays: it covers every matched event that was given out, and the others will be announced.
     mutating func rewind(_ watcher: UInt64, to revision: UInt64) {
-        guard let cursor: Cursor = cursors[watcher], cursor.pull == nil else { return }
+        guard let cursor = cursors[watcher], cursor.pull == nil else { return }
         cursors[watcher]?.next = min(cursor.next, revision)
     }
 
     mutating func requestProgress(_ watcher: UInt64) {
-        let newest: UInt64 = ring.bounds.newest
+        let newest = ring.bounds.newest
         cursors[watcher]?.progress = newest
         settle(watcher)
     }
@@ -108,9 +108,9 @@ struct WatchCursors: Sendable {
     /// - Returns: whether there were changes, and none of them concerned a watcher.
     mutating func match() -> Bool {
         guard !cursors.isEmpty else { return false }
-        var wasInVain: Bool = false
-        if let slice: ChangeRing.Slice = ring.slice(from: matched + 1, bytesMax: Self.sliceBytes) {
-            let matches: [WatchIndex.Match] = index.matches(in: slice, after: matched)
+        var wasInVain = false
+        if let slice = ring.slice(from: matched + 1, bytesMax: Self.sliceBytes) {
+            let matches = index.matches(in: slice, after: matched)
             wasInVain = matches.isEmpty && slice.through > matched
             advance(to: slice.through)
             var decoded: [WatchIndex.Place: KeyEvent] = [:]
@@ -133,35 +133,35 @@ struct WatchCursors: Sendable {
         // All watchers of the group share the two forms of its events.
         var (whole, short): ([KeyEvent]?, [KeyEvent]?) = (nil, nil)
         for watcher in match.watchers {
-            guard let cursor: Cursor = cursors[watcher] else { continue }
-            let first: UInt64 = match.revisions.lowerBound
+            guard let cursor = cursors[watcher] else { continue }
+            let first = match.revisions.lowerBound
             cursors[watcher]?.lastMatch = match.revisions.upperBound
             if cursor.isBehind { continue }
             cursors[watcher]?.next = max(cursor.next, first)
-            guard cursor.pull != nil, cursor.next <= first, let places: [WatchIndex.Place] = match.places else {
+            guard cursor.pull != nil, cursor.next <= first, let places = match.places else {
                 settle(watcher)
                 continue
             }
-            let events: [KeyEvent] =
+            let events =
                 whole
                 ?? places.map { place in
-                    let event: KeyEvent = decoded[place] ?? slice.lists[place.list].event(at: place.offset)
+                    let event = decoded[place] ?? slice.lists[place.list].event(at: place.offset)
                     decoded[place] = event
                     return event
                 }
             whole = events
             if !cursor.query.returnsPrevious, short == nil { short = events.withoutPrevious }
-            let shown: [KeyEvent] = cursor.query.returnsPrevious ? events : short ?? []
+            let shown = cursor.query.returnsPrevious ? events : short ?? []
             deliver(fromRing: WatchBatch(events: shown, revision: matched), to: watcher, cursor.query)
         }
     }
 
     /// Passes revisions that the ring does not have. Any of them may concern any watcher.
     private mutating func skip(to revision: UInt64) {
-        let first: UInt64 = matched + 1
+        let first = matched + 1
         advance(to: revision)
         for watcher in cursors.keys.sorted() {
-            guard var cursor: Cursor = cursors[watcher] else { continue }
+            guard var cursor = cursors[watcher] else { continue }
             if !cursor.isBehind { cursor.next = max(cursor.next, first) }
             cursor.lastMatch = revision
             cursors[watcher] = cursor
@@ -173,15 +173,15 @@ struct WatchCursors: Sendable {
 
     /// Reads the ring for watchers that have asked and are behind, in turns.
     mutating func catchUp() {
-        var bytes: Int = 0
+        var bytes = 0
         var read: [Gap: WatchBatch] = [:]
-        let waiting: [UInt64] = exchange(&behind, with: [])
+        let waiting = exchange(&behind, with: [])
         for (place, watcher) in waiting.enumerated() {
             guard bytes < Self.catchUpBytesMax else { return behind.insert(contentsOf: waiting[place...], at: 0) }
-            guard let cursor: Cursor = cursors[watcher], cursor.end == nil else { continue }
-            var gap: Gap = Gap(query: cursor.query, last: cursor.lastMatch)
+            guard let cursor = cursors[watcher], cursor.end == nil else { continue }
+            var gap = Gap(query: cursor.query, last: cursor.lastMatch)
             gap.query.from = cursor.next
-            guard let batch: WatchBatch = read[gap] ?? readRing(for: cursor, counting: &bytes) else {
+            guard let batch = read[gap] ?? readRing(for: cursor, counting: &bytes) else {
                 toReplay.append(watcher)
                 continue
             }
@@ -193,19 +193,19 @@ struct WatchCursors: Sendable {
 
     /// Nil if the ring does not reach back to the watcher.
     private func readRing(for cursor: Cursor, counting bytes: inout Int) -> WatchBatch? {
-        let last: UInt64 = cursor.lastMatch
-        guard let slice: ChangeRing.Slice = ring.slice(from: cursor.next, through: last, bytesMax: Self.sliceBytes)
+        let last = cursor.lastMatch
+        guard let slice = ring.slice(from: cursor.next, through: last, bytesMax: Self.sliceBytes)
         else { return nil }
         bytes += slice.lists.reduce(0) { $0 + $1.byteCount }
-        var batch: WatchBatch = slice.batch(of: cursor.query.range, from: cursor.next)
+        var batch = slice.batch(of: cursor.query.range, from: cursor.next)
         if !cursor.query.returnsPrevious { batch.events = batch.events.withoutPrevious }
         return batch
     }
 
     /// The next read of history that may begin.
     mutating func beginReplay() -> Replay? {
-        while replayCount < WatchLimits.replaysMax, let watcher: UInt64 = toReplay.popFirst() {
-            guard let cursor: Cursor = cursors[watcher], cursor.end == nil else { continue }
+        while replayCount < WatchLimits.replaysMax, let watcher = toReplay.popFirst() {
+            guard let cursor = cursors[watcher], cursor.end == nil else { continue }
             replayCount += 1
             return Replay(watcher: watcher, query: cursor.query, from: cursor.next)
         }
@@ -225,16 +225,16 @@ struct WatchCursors: Sendable {
 
     /// Answers or schedules the request of a watcher, if it has one and anything is due.
     private mutating func settle(_ watcher: UInt64) {
-        guard let cursor: Cursor = cursors[watcher], let pull: Completion = cursor.pull, !cursor.isCatchingUp else {
+        guard let cursor = cursors[watcher], let pull = cursor.pull, !cursor.isCatchingUp else {
             return
         }
         if cursor.isBehind {
             cursors[watcher]?.isCatchingUp = true
             return behind.append(watcher)
         }
-        guard let progress: UInt64 = cursor.progress else { return }
+        guard let progress = cursor.progress else { return }
         // Never before the watch's start, because clients resume from a notice (etcd #20221).
-        let seen: UInt64 = max(matched, cursor.next - 1)
+        let seen = max(matched, cursor.next - 1)
         guard progress <= seen else {
             awaitingProgress.insert(watcher)
             return
@@ -253,8 +253,8 @@ struct WatchCursors: Sendable {
 
     /// Moves a watcher past a batch that begins at its next revision.
     private mutating func deliver(_ batch: WatchBatch, to watcher: UInt64) {
-        guard var cursor: Cursor = cursors[watcher], let pull: Completion = cursor.pull else { return }
-        var batch: WatchBatch = batch
+        guard var cursor = cursors[watcher], let pull = cursor.pull else { return }
+        var batch = batch
         if KeyspaceMutant.isOn(.droppedEvent) { batch.events.removeAll { $0.record.modRevision.isMultiple(of: 16) } }
         if batch.revision >= cursor.lastMatch { batch.revision = max(batch.revision, matched) }
         cursor.next = batch.revision + 1
@@ -267,10 +267,10 @@ struct WatchCursors: Sendable {
     }
 
     private mutating func end(_ watcher: UInt64, _ reason: WatchEnd) {
-        guard var cursor: Cursor = cursors[watcher], cursor.end == nil else { return }
+        guard var cursor = cursors[watcher], cursor.end == nil else { return }
         index.remove(watcher, of: cursor.query.range)
         cursor.end = reason
-        if let pull: Completion = cursor.pull.take() { replies.append((pull, .failure(reason))) }
+        if let pull = cursor.pull.take() { replies.append((pull, .failure(reason))) }
         cursors[watcher] = cursor
     }
 }
@@ -278,7 +278,7 @@ struct WatchCursors: Sendable {
 extension ChangeRing.Slice {
     /// The events of a range from a revision on, in whole revisions.
     fileprivate func batch(of range: KeyRange, from first: UInt64) -> WatchBatch {
-        var batch: WatchBatch = WatchBatch(events: [], revision: through)
+        var batch = WatchBatch(events: [], revision: through)
         var (bytes, last): (Int, UInt64) = (0, 0)
         for list in lists {
             let isWhole: Bool = list.forEach { change in

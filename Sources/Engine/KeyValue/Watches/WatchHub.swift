@@ -81,7 +81,7 @@ package final class WatchHub: Sendable {
 
     /// Ends all watches, and refuses new ones.
     package func stop() {
-        let hasWatches: Bool = mailbox.withLock { mailbox in
+        let hasWatches = mailbox.withLock { mailbox in
             mailbox.isStopped = true
             return mailbox.watchCount > 0
         }
@@ -92,7 +92,7 @@ package final class WatchHub: Sendable {
 
     /// Opens a watch on a store that has revisions.
     func open(_ query: WatchQuery, completion: @escaping @Sendable (Result<Watcher, WatchEnd>) -> Void) {
-        let bytes: Int = query.range.watchedBytes
+        let bytes = query.range.watchedBytes
         let admission: Result<UInt64, WatchEnd> = mailbox.withLock { mailbox in
             if mailbox.isStopped { return .failure(Self.outOfService) }
             guard mailbox.watchCount < WatchLimits.watchesMax, mailbox.rangeBytes + bytes <= WatchLimits.rangeBytesMax
@@ -127,8 +127,8 @@ package final class WatchHub: Sendable {
             throw end(after: error)
         }
         if query.returnsPrevious, bounds.floor == nil { throw .refused(.historyIsOff) }
-        guard let from: UInt64 = query.from else { return (bounds.revision, bounds.revision + 1) }
-        let floor: UInt64 = bounds.floor ?? ring.bounds.start + 1
+        guard let from = query.from else { return (bounds.revision, bounds.revision + 1) }
+        let floor = bounds.floor ?? ring.bounds.start + 1
         // No change has the revision 0.
         guard max(from, 1) >= floor else { throw .refused(.compacted(floor: floor)) }
         return (bounds.revision, max(from, 1))
@@ -166,7 +166,7 @@ package final class WatchHub: Sendable {
 
     /// Changes the mailbox, and makes sure that a turn begins afterwards.
     private func post(_ change: (inout Mailbox) -> Void) {
-        let wasDue: Bool = mailbox.withLock { mailbox in
+        let wasDue = mailbox.withLock { mailbox in
             change(&mailbox)
             mailbox.hasNews = true
             return exchange(&mailbox.isTurnDue, with: true)
@@ -184,15 +184,15 @@ package final class WatchHub: Sendable {
     }
 
     private func turn() {
-        let turn: Turn = step()
+        let turn = step()
         for (completion, result) in turn.replies { completion(result) }
         for replay in turn.replays { blocking.run { [self] in read(replay) } }
-        var goesOn: Bool = turn.hasBacklog
-        if !goesOn, let matched: UInt64 = turn.matched {
+        var goesOn = turn.hasBacklog
+        if !goesOn, let matched = turn.matched {
             if turn.wasInVain, let linger = matching.linger, ring.bounds.newest <= matched { linger() }
             goesOn = !ring.wait(beyond: matched) { [weak self] in self?.post { _ in } }
         }
-        let isDue: Bool = mailbox.withLock { mailbox in
+        let isDue = mailbox.withLock { mailbox in
             mailbox.isTurnDue = goesOn || mailbox.hasNews
             return mailbox.isTurnDue
         }
@@ -200,7 +200,7 @@ package final class WatchHub: Sendable {
     }
 
     private func step() -> Turn {
-        let (messages, progress, isStopped): ([Message], Set<UInt64>, Bool) = mailbox.withLock { mailbox in
+        let (messages, progress, isStopped) = mailbox.withLock { mailbox in
             mailbox.hasNews = false
             return (exchange(&mailbox.messages, with: []), exchange(&mailbox.progress, with: []), mailbox.isStopped)
         }
@@ -216,9 +216,9 @@ package final class WatchHub: Sendable {
             }
             if isStopped { cursors.endAll(Self.outOfService) }
             for id in progress.sorted() { cursors.requestProgress(id) }
-            var turn: Turn = Turn(wasInVain: cursors.match())
+            var turn = Turn(wasInVain: cursors.match())
             cursors.catchUp()
-            while let replay: WatchCursors.Replay = cursors.beginReplay() { turn.replays.append(replay) }
+            while let replay = cursors.beginReplay() { turn.replays.append(replay) }
             turn.replies = cursors.drainReplies()
             turn.matched = cursors.isEmpty ? nil : cursors.matched
             turn.hasBacklog = cursors.hasBacklog

@@ -34,8 +34,8 @@ struct WatchIndex: Sendable {
     private var spans: SpanTree = SpanTree()
 
     mutating func add(_ watcher: UInt64, of range: KeyRange) {
-        if let group: Int = byRange[range] { return groups[group].watchers.append(watcher) }
-        let group: Int = free.popLast() ?? groups.count
+        if let group = byRange[range] { return groups[group].watchers.append(watcher) }
+        let group = free.popLast() ?? groups.count
         if group == groups.count { groups.append(Group()) }
         byRange[range] = group
         groups[group].watchers = [watcher]
@@ -47,7 +47,7 @@ struct WatchIndex: Sendable {
     }
 
     mutating func remove(_ watcher: UInt64, of range: KeyRange) {
-        guard let group: Int = byRange[range], let place: Int = groups[group].watchers.firstIndex(of: watcher) else {
+        guard let group = byRange[range], let place = groups[group].watchers.firstIndex(of: watcher) else {
             return
         }
         groups[group].watchers.remove(at: place)
@@ -66,15 +66,15 @@ struct WatchIndex: Sendable {
     func matches(in slice: ChangeRing.Slice, after revision: UInt64) -> [Match] {
         var matches: [Match] = []
         var byGroup: [Int: Int] = [:]
-        var placeCount: Int = 0
+        var placeCount = 0
         for (number, list) in slice.lists.enumerated() {
             list.forEach { change in
                 guard change.revision > revision else { return true }
                 forEachGroup(of: change.key) { group in
-                    let match: Int = byGroup[group] ?? matches.count
+                    let match = byGroup[group] ?? matches.count
                     if match == matches.count {
                         byGroup[group] = match
-                        let revisions: ClosedRange<UInt64> = change.revision...change.revision
+                        let revisions = change.revision...change.revision
                         matches.append(Match(watchers: groups[group].watchers, revisions: revisions, places: []))
                     }
                     matches[match].revisions = matches[match].revisions.lowerBound...change.revision

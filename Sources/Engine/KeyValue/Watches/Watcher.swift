@@ -54,7 +54,7 @@ extension KeyValueBatchService {
         _ query: WatchQuery, consistency: ReadConsistency,
         completion: @escaping @Sendable (Result<Watcher, WatchEnd>) -> Void
     ) {
-        if let problem: KeyspaceRefusal = query.range.problem { return completion(.failure(.refused(problem))) }
+        if let problem = query.range.problem { return completion(.failure(.refused(problem))) }
         prepareWatch(consistency) { [self] readiness in
             if case .failure(let error) = readiness { return completion(.failure(.failed(error))) }
             guard let watches else { return completion(.failure(WatchHub.outOfService)) }

@@ -23,7 +23,7 @@ extension HashLogStore {
     func giveBack(_ maintenance: inout Maintenance) -> Bool {
         guard maintenance.failure == nil, !isMergePutOff.load(ordering: .relaxed) else { return false }
         do throws(StorageError) {
-            let didShrink: Bool = try state.withLock { (state) throws(StorageError) -> Bool in
+            let didShrink = try state.withLock { (state) throws(StorageError) -> Bool in
                 try state.index.shrink()
             }
             if didShrink { return true }
@@ -42,14 +42,14 @@ extension HashLogStore {
     }
 
     private func isWorthSealing(_ file: FileState, on space: DiskSpace?) -> Bool {
-        let dead: UInt64 = file.bytes - file.liveBytes
+        let dead = file.bytes - file.liveBytes
         return (file.tombstoneBytes > 0 || space?.isTight == true) && dead >= Self.deletedBytesMin
             && Double(dead) >= deadShareMin(on: space) * Double(file.bytes)
     }
 
     /// The result of `pickFileToPurge`, if the disk has room for its copy: a purge may free nothing at first.
     func fileToPurge() -> UInt32? {
-        let file: FileState? = state.withLock { state in pickFileToPurge(state).flatMap { state.files[$0] } }
+        let file = state.withLock { state in pickFileToPurge(state).flatMap { state.files[$0] } }
         guard let file, file.liveBytes + file.tombstoneBytes <= diskSpace?.scratchBytes ?? .max else { return nil }
         return file.data.number
     }
@@ -60,8 +60,8 @@ extension HashLogStore {
     func pickFileToPurge(_ state: borrowing State) -> UInt32? {
         let files: [FileState] = state.files.values.sorted { $0.data.number < $1.data.number }
         let settled: [FileState] = files.filter { $0.isSettled }
-        let deletes: UInt64 = settled.reduce(0) { $0 + $1.tombstoneBytes }
-        let live: UInt64 = settled.reduce(0) { $0 + $1.liveBytes }
+        let deletes = settled.reduce(0) { $0 + $1.tombstoneBytes }
+        let live = settled.reduce(0) { $0 + $1.liveBytes }
         guard deletes >= Self.deletedBytesMin, deletes * Self.copiesPerDelete >= live,
             let goal = settled.max(by: { $0.tombstoneBytes < $1.tombstoneBytes })
         else { return nil }

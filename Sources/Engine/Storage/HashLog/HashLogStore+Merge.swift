@@ -105,11 +105,11 @@ extension HashLogStore {
     private func startMerge() throws(StorageError) -> MergeJob? {
         var draft: (number: UInt32, base: UInt64, victims: [UInt32], droppable: UInt64)?
         var purged: UInt64 = 0
-        let affordable: UInt32? = fileToPurge()
+        let affordable = fileToPurge()
         let space = diskSpace
         try state.withLock { (state) throws(StorageError) in
-            var victims: [UInt32] = pickVictims(state, on: space)
-            let isPurge: Bool = victims.isEmpty
+            var victims = pickVictims(state, on: space)
+            let isPurge = victims.isEmpty
             if isPurge, let file = pickFileToPurge(state), file == affordable { victims = [file] }
             guard !victims.isEmpty else { return }
             let number = state.nextNumber

@@ -61,7 +61,7 @@ extension HashLogStore {
 
     /// Returns the newest value of a key given as raw bytes, or nil if there is none.
     public func get(_ key: UnsafeRawBufferPointer) throws(StorageError) -> [UInt8]? {
-        let place: RecordPlace = state.withLock { $0.place(of: key) }
+        let place = state.withLock { $0.place(of: key) }
         return try place.value(of: key)
     }
 

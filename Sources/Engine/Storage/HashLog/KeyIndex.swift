@@ -129,7 +129,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     /// Does one bounded step toward a smaller table, if at most 1/16 of the slots are live.
     /// - Returns: false if there is nothing to do.
     mutating func shrink() throws(StorageError) -> Bool {
-        let isSparse: Bool = count * 16 <= table.capacity && table.capacity / 4 >= Self.capacityMin
+        let isSparse = count * 16 <= table.capacity && table.capacity / 4 >= Self.capacityMin
         guard isSparse || (old?.capacity ?? 0) > table.capacity else { return false }
         // A quarter of the size has room for the keys that writers can add before all are moved.
         if old == nil, next == nil { next = try SlotTable(capacity: table.capacity / 4, source: source) }

@@ -18,11 +18,11 @@ struct OrderedKeys: Sendable {
         if pages.isEmpty {
             pages = [[[UInt8](key)]]
         } else {
-            let (page, row, isFound): (Int, Int, Bool) = locate(key)
+            let (page, row, isFound) = locate(key)
             if isFound { return }
             pages[page].insert([UInt8](key), at: row)
             if pages[page].count > Self.pageKeysMax {
-                let upper: [[UInt8]] = Array(pages[page][(Self.pageKeysMax / 2)...])
+                let upper = Array(pages[page][(Self.pageKeysMax / 2)...])
                 pages[page].removeLast(upper.count)
                 pages.insert(upper, at: page + 1)
             }
@@ -33,7 +33,7 @@ struct OrderedKeys: Sendable {
 
     mutating func remove(_ key: UnsafeRawBufferPointer) {
         guard !pages.isEmpty else { return }
-        let (page, row, isFound): (Int, Int, Bool) = locate(key)
+        let (page, row, isFound) = locate(key)
         guard isFound else { return }
         pages[page].remove(at: row)
         if pages[page].isEmpty { pages.remove(at: page) }
@@ -57,8 +57,8 @@ struct OrderedKeys: Sendable {
     /// Where a key is or belongs. There must be a page.
     private func locate(_ key: UnsafeRawBufferPointer) -> (page: Int, row: Int, isFound: Bool) {
         func order(_ other: [UInt8]) -> Int { other.withUnsafeBytes { compare($0, key) } }
-        let page: Int = max(pages.partitioningIndex { order($0[0]) > 0 } - 1, 0)
-        let row: Int = pages[page].partitioningIndex { order($0) >= 0 }
+        let page = max(pages.partitioningIndex { order($0[0]) > 0 } - 1, 0)
+        let row = pages[page].partitioningIndex { order($0) >= 0 }
         return (page, row, row < pages[page].count && order(pages[page][row]) == 0)
     }
 }

@@ -24,7 +24,7 @@ extension LSMStore {
                 throw .exhausted("2^56 operations were applied, which is the limit: copy the data into a new store")
             }
             if writer.active.list.needsReservation { try reserve(batch, bytes: needed, &writer) }
-            let deletes: UInt64 = insert(batch, into: writer.active, firstSequence: first)
+            let deletes = insert(batch, into: writer.active, firstSequence: first)
             writer.counts.deletes &+= deletes
             writer.counts.entries &+= UInt64(batch.count)
             writer.sequence += UInt64(batch.count)

@@ -13,12 +13,12 @@ struct DeleteSearch: Equatable, Sendable {
 extension LSMStore {
     /// The next compaction that deletes make due, if any.
     func planForDeletes(_ version: Version, _ compaction: inout Compaction) -> CompactionPlan? {
-        let living: [UInt64] = snapshots.all
-        let search: DeleteSearch = DeleteSearch(
+        let living = snapshots.all
+        let search = DeleteSearch(
             generation: version.generation, isQuiet: compaction.pace.isQuiet(at: lastSequence),
             oldestSnapshot: living.first)
         guard search != compaction.emptySearch else { return nil }
-        let plan: CompactionPlan? = CompactionPlan.forDeletes(
+        let plan = CompactionPlan.forDeletes(
             version, rule: DeleteRule(version, isQuiet: search.isQuiet), stripes: SnapshotStripes(living),
             options: options)
         if plan == nil { compaction.emptySearch = search }
@@ -28,15 +28,15 @@ extension LSMStore {
     /// Seals the active memtable before it is full, if its deletes are worth the flush and the compaction of level 0.
     /// - Returns: whether it was sealed.
     func sealForDeletes(_ version: Version, isQuiet: Bool) -> Bool {
-        let (table, counts, bytes): (MemTable, MemTableCounts, UInt64) = writer.withLock {
+        let (table, counts, bytes) = writer.withLock {
             ($0.active, $0.counts, UInt64($0.active.list.usedBytes))
         }
         guard counts.deletes > 0 else { return false }
-        let base: Int = LevelTargets(version, options: options).base
-        let rule: DeleteRule = DeleteRule(version, isQuiet: isQuiet, memtable: (counts.entries, bytes))
-        let needed: UInt64 = rule.deletesNeeded(
+        let base = LevelTargets(version, options: options).base
+        let rule = DeleteRule(version, isQuiet: isQuiet, memtable: (counts.entries, bytes))
+        let needed = rule.deletesNeeded(
             toRewrite: counts.entries &+ version.levels[0].entries &+ version.levels[base].entries)
-        var deleted: UInt64 = counts.deletes
+        var deleted = counts.deletes
         if deleted < needed, let ranges = table.deletes.fragments {
             deleted &+= version.estimatedEntries(in: ranges, upTo: .max)
             deleted &+= table.entries(in: ranges, atMost: needed)

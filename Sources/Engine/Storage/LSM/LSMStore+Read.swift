@@ -38,7 +38,7 @@ extension LSMStore {
         defer { superVersions.leave(reader) }
         let sequence = lastSequence
         // A damaged block is reported by the read from disk that follows.
-        let isAnswered: Bool? = try? reader.borrow { (view) throws(StorageError) in
+        let isAnswered = try? reader.borrow { (view) throws(StorageError) in
             try view.withValueInMemory(of: key, sequence: sequence, body)
         }
         return isAnswered ?? false

@@ -22,7 +22,7 @@ struct LSMView: StoreView {
     func forEach(
         from: [UInt8], to: [UInt8]?, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Bool
     ) throws(StorageError) {
-        var rows: StoreIterator = StoreIterator(
+        var rows = StoreIterator(
             files, sequence: sequence, options: IteratorOptions(lower: from, upper: to))
         try rows.seekToFirst()
         while rows.isValid, body(rows.key, rows.value) { try rows.next() }

@@ -13,15 +13,15 @@ struct GapFigure {
     private static let bottom: Double = 170
 
     var drawing: Drawing {
-        var drawing: Drawing = Drawing(width: 480, height: 204, label: "acknowledged writes around the fault")
-        let step: Double = timeline.stepSeconds * 1000
-        let from: Double = timeline.fromSeconds * 1000
-        let until: Double = from + step * Double(timeline.acknowledged.count)
-        let time: Scale = Scale(.linear, from...max(from, until), from: Self.left, to: Self.right)
-        let total: Double = timeline.acknowledged.reduce(0) { $0 + Double($1) }
-        let count: Scale = Scale.fromZero(to: total, from: Self.bottom, to: Self.top)
-        let begin: Double = time.place(timeline.gapFromSeconds * 1000)
-        let end: Double = time.place((timeline.gapFromSeconds + gapSeconds) * 1000)
+        var drawing = Drawing(width: 480, height: 204, label: "acknowledged writes around the fault")
+        let step = timeline.stepSeconds * 1000
+        let from = timeline.fromSeconds * 1000
+        let until = from + step * Double(timeline.acknowledged.count)
+        let time = Scale(.linear, from...max(from, until), from: Self.left, to: Self.right)
+        let total = timeline.acknowledged.reduce(0) { $0 + Double($1) }
+        let count = Scale.fromZero(to: total, from: Self.bottom, to: Self.top)
+        let begin = time.place(timeline.gapFromSeconds * 1000)
+        let end = time.place((timeline.gapFromSeconds + gapSeconds) * 1000)
         drawing.rectangle("fault", (begin, Self.top), (end, Self.bottom))
         drawing.text("strong", "writes acknowledged so far", (Self.left, 12))
         for tick in count.ticks(4) {
@@ -34,7 +34,7 @@ struct GapFigure {
         }
         drawing.text("", "milliseconds since the \(fault)", ((Self.left + Self.right) / 2, Self.bottom + 30), .middle)
         drawing.line("axis", (time.place(0), Self.top), (time.place(0), Self.bottom))
-        let label: String = "no answer for \(NumberText.milliseconds(gapSeconds)) ms"
+        let label = "no answer for \(NumberText.milliseconds(gapSeconds)) ms"
         drawing.text("c2", label, ((begin + end) / 2, Self.top - 6), .middle)
         var sum: Double = 0
         var points: [Drawing.Point?] = [(x: Self.left, y: Self.bottom)]

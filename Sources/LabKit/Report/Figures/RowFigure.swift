@@ -110,8 +110,8 @@ public struct RowFigure: Sendable {
             labelled = place
             drawing.text("", Scale.label(tick, unit), (place, bottom + 14), .middle)
         }
-        let widths: [Double] = legend.map { 24 + Double($0.name.count) * 6.6 }
-        var across: Double = max(0, min(left, Self.width - widths.reduce(0, +)))
+        let widths = legend.map { 24 + Double($0.name.count) * 6.6 }
+        var across = max(0, min(left, Self.width - widths.reduce(0, +)))
         for (entry, width) in zip(legend, widths) {
             drawing.rectangle(entry.style, (across, 6), (across + 8, 14))
             drawing.text("", entry.name, (across + 12, 14))

@@ -60,7 +60,7 @@ public enum RunFigures {
         guard let failover = report.failover, let trial = failover.trials.max(by: { $0.gapSeconds < $1.gapSeconds }),
             let timeline = trial.timeline, timeline.stepSeconds > 0, !timeline.acknowledged.isEmpty
         else { return nil }
-        let figure: GapFigure = GapFigure(timeline: timeline, gapSeconds: trial.gapSeconds, fault: failover.fault)
+        let figure = GapFigure(timeline: timeline, gapSeconds: trial.gapSeconds, fault: failover.fault)
         return RunFigure(
             name: "gap", title: "The longest gap", drawing: figure.drawing,
             caption: "Trial \(trial.trial), \(failover.fault) of \(trial.victim) under "

@@ -27,7 +27,7 @@ struct CostLab {
         SignalThread.start()
         var report = emptyReport()
         for (index, cost) in command.chosen.enumerated() {
-            let left: Double = command.chosen.dropFirst(index).map(expectedSeconds).reduce(0, +)
+            let left = command.chosen.dropFirst(index).map(expectedSeconds).reduce(0, +)
             StandardError.write("\(cost.rawValue), seed \(seed); about \(NumberText.roughly(seconds: left)) left\n")
             do throws(LoadGenError) {
                 let rows = try measure(cost)

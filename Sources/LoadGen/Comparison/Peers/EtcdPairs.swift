@@ -55,11 +55,11 @@ struct EtcdPair: Sendable {
     ///   - program: the path of etcd.
     ///   - server: the path of Strata's server.
     func work(program: String, server: String) -> ComparedWork {
-        let name: String = "\(Self.title) \(work.rawValue)"
+        let name = "\(Self.title) \(work.rawValue)"
         let rows: [Row] = rows.map { ("\(name): \($0.name)", $0.quantity) }
         return ComparedWork(name: name, sides: ["etcd", "Strata"], rows: rows) {
             (side: Int, folder: String, seed: UInt64) throws(LoadGenError) -> [Double] in
-            let figures: [Double] =
+            let figures =
                 side == 0
                 ? try measureEtcd(program, folder: folder, seed: seed)
                 : try measureStrata(server, folder: folder, seed: seed)
@@ -75,64 +75,64 @@ struct EtcdPair: Sendable {
     }
 
     private func measureStrata(_ server: String, folder: String, seed: UInt64) throws(LoadGenError) -> [Double] {
-        let cluster: EmbeddedCluster = try EmbeddedCluster(
+        let cluster = try EmbeddedCluster(
             EmbeddedCluster.Options(folder: folder + "/strata", seed: seed, serverArguments: ["--history", "on"]),
             serverExecutable: server)
         defer { cluster.close(keepLogs: false) }
         try cluster.startAll()
-        let leader: SocketAddress = cluster.nodes[try cluster.waitForLeader()].grpc
+        let leader = cluster.nodes[try cluster.waitForLeader()].grpc
         return try measure(PeerLoad.Servers(address: leader, processes: cluster.processes.map(\.pid)), seed: seed)
     }
 
     /// - Returns: a figure for each of `rows`.
     private func measure(_ servers: PeerLoad.Servers, seed: UInt64) throws(LoadGenError) -> [Double] {
-        let load: EtcdLoad = try EtcdLoad(shape(seed: seed), endpoints: [servers.address])
+        let load = try EtcdLoad(shape(seed: seed), endpoints: [servers.address])
         try load.createKeys()
         try load.watch()
         let (processes, warmup): ([pid_t], Double) = (servers.processes, min(0.5, seconds / 4))
-        let share: Int = shape(seed: seed).keys / 2
+        let share = shape(seed: seed).keys / 2
         switch work {
         case .calls:
             // In the timed windows the faster side does more work, so memory is read before them.
             for (_, operation) in Self.calls {
-                let count: Int = operation == .page ? share / 50 : share
+                let count = operation == .page ? share / 50 : share
                 _ = try Trial(load, EtcdPhase(operation, .operations(count)), processes)
             }
-            var figures: [Double] = Self.memory(of: processes)
+            var figures = Self.memory(of: processes)
             for (_, operation) in Self.calls {
-                let phase: EtcdPhase = EtcdPhase(operation, .time(warmupSeconds: warmup, windowSeconds: seconds))
+                let phase = EtcdPhase(operation, .time(warmupSeconds: warmup, windowSeconds: seconds))
                 figures += try Trial(load, phase, processes).figures(of: \.calls).values
             }
             return figures
         case .watch:
-            let pace: Pace = Pace(arrivals: .uniform, perSecond: Self.pacedWritesPerSecond)
-            let paced: Trial = try Trial(
+            let pace = Pace(arrivals: .uniform, perSecond: Self.pacedWritesPerSecond)
+            let paced = try Trial(
                 load, EtcdPhase(.put, .time(warmupSeconds: warmup, windowSeconds: seconds), pace: pace), processes)
-            let steady: LoadFigures = paced.figures(of: \.events)
-            let burst: Trial = try Trial(load, EtcdPhase(.put, .operations(isQuick ? 300 : 1000)), processes)
-            let median: Double = Double(paced.outcome.events.latencies.value(at: 0.5)) / 1e6
+            let steady = paced.figures(of: \.events)
+            let burst = try Trial(load, EtcdPhase(.put, .operations(isQuick ? 300 : 1000)), processes)
+            let median = Double(paced.outcome.events.latencies.value(at: 0.5)) / 1e6
             return [median, steady.p99Milliseconds, steady.busy.servers / steady.rate * 1e6]
                 + burst.figures(of: \.events).values + Self.memory(of: processes)
         case .kubernetes:
             _ = try Trial(load, EtcdPhase(.compareAndSet, .operations(share)), processes)
             _ = try Trial(load, EtcdPhase(.list, .operations(shape(seed: seed).kinds)), processes)
-            let memory: [Double] = Self.memory(of: processes)
-            let phase: EtcdPhase = KubernetesPlan(isQuick: isQuick)
+            let memory = Self.memory(of: processes)
+            let phase = KubernetesPlan(isQuick: isQuick)
                 .phase(warmupSeconds: warmup, windowSeconds: seconds, seed: seed)
-            let trial: Trial = try Trial(load, phase, processes)
+            let trial = try Trial(load, phase, processes)
             return memory + trial.figures(of: \.calls).values
                 + [trial.outcome.lists.latencies.mean / 1e6, trial.figures(of: \.events).p99Milliseconds]
         }
     }
 
     private func shape(seed: UInt64) -> EtcdShape {
-        let bytes: Int = work == .kubernetes ? KubernetesPlan.valueBytes : PeerLoad.valueBytes
-        let codec: KeyValueCodec = KeyValueCodec(seed: seed, valueBytes: bytes)
+        let bytes = work == .kubernetes ? KubernetesPlan.valueBytes : PeerLoad.valueBytes
+        let codec = KeyValueCodec(seed: seed, valueBytes: bytes)
         switch work {
         case .calls: return EtcdShape(keys: isQuick ? 10_000 : 50_000, clients: PeerLoad.clients, codec: codec)
         case .kubernetes: return KubernetesPlan(isQuick: isQuick).shape(clients: PeerLoad.clients, codec: codec)
         case .watch:
-            var shape: EtcdShape = EtcdShape(keys: 100, clients: PeerLoad.clients, codec: codec)
+            var shape = EtcdShape(keys: 100, clients: PeerLoad.clients, codec: codec)
             (shape.kinds, shape.watchers) = (1, Self.watchers)
             return shape
         }
@@ -154,15 +154,15 @@ struct EtcdPair: Sendable {
         init(_ load: EtcdLoad, _ phase: EtcdPhase, _ servers: [pid_t]) throws(LoadGenError) {
             var edges: [BusyProcessors.Reading] = []
             outcome = try load.run(phase) { edges.append(BusyProcessors.Reading(servers)) }
-            if let wrong: String = load.wrongAnswers.first ?? load.wrongEvents.first {
+            if let wrong = load.wrongAnswers.first ?? load.wrongEvents.first {
                 throw .failed("wrong data: \(wrong)")
             }
-            if let error: String = outcome.firstError { throw .failed(error) }
+            if let error = outcome.firstError { throw .failed(error) }
             busy = BusyProcessors(from: edges[0], to: edges[1])
         }
 
         func figures(of part: KeyPath<EtcdOutcome, LoopTally>) -> LoadFigures {
-            let tally: LoopTally = outcome[keyPath: part]
+            let tally = outcome[keyPath: part]
             return LoadFigures(
                 rate: Double(tally.completed) / outcome.windowSeconds,
                 p99Milliseconds: Double(tally.latencies.value(at: 0.99)) / 1e6, busy: busy)

@@ -24,10 +24,10 @@ struct GeneratorCheck: Sendable {
     ///   - program: the peer's path.
     ///   - generator: the path of `tool`.
     func work(seconds: Int, program: String, generator: String) -> ComparedWork {
-        let name: String = "generator, \(pair.title)"
+        let name = "generator, \(pair.title)"
         let rows: [(name: String, quantity: Quantity)] = pair.operations.map { ("\(name): \($0)", .rate) }
         // wrk and h2load repeat one request, so LoadGen gets as few keys as it can work with.
-        let load: PeerLoad = PeerLoad(warmupSeconds: 0.1, windowSeconds: Double(seconds), keys: PeerLoad.clients)
+        let load = PeerLoad(warmupSeconds: 0.1, windowSeconds: Double(seconds), keys: PeerLoad.clients)
         return ComparedWork(name: name, sides: [tool.rawValue, "LoadGen"], rows: rows) {
             side, folder, seed throws(LoadGenError) in
             guard side == 0 else { return try pair.measurePeer(load, program, folder: folder, seed: seed).map(\.rate) }
@@ -52,22 +52,22 @@ struct GeneratorCheck: Sendable {
     private func arguments(isFirst: Bool, _ address: SocketAddress, seconds: Int, folder: String) throws -> [String] {
         let (clients, threads): (Int, Int) = (PeerLoad.clients, PeerLoad.threads)
         let (key, value): (Data, Data) = (Data(repeating: 107, count: 16), Data(count: PeerLoad.valueBytes))
-        let file: URL = URL(fileURLWithPath: folder + "/request")
+        let file = URL(fileURLWithPath: folder + "/request")
         // redis-benchmark has no time limit; this many requests take about as long.
-        let redis: [String] = ["-h", address.host, "-p", "\(address.port)", "--csv", "-n", "\(seconds * 64_000)"]
+        let redis = ["-h", address.host, "-p", "\(address.port)", "--csv", "-n", "\(seconds * 64_000)"]
         switch pair.work {
         case .log:
-            let record: String = String(repeating: "r", count: PeerLoad.recordBytes)
+            let record = String(repeating: "r", count: PeerLoad.recordBytes)
             return redis + (isFirst ? ["-c", "\(clients)"] : ["-c", "1", "-P", "\(clients)"])
                 + ["XADD", PeerServers.stream, "*", "v", record]
         case .keyValue(.resp):
             return redis + ["-c", "\(clients)", "-r", "\(clients)", "-d", "\(value.count)"]
                 + ["-t", isFirst ? "set" : "get"]
         case .keyValue(.http):
-            let valueField: String = isFirst ? ",\"value\":\"\(value.base64EncodedString())\"" : ""
-            let script: String = "wrk.method='POST' wrk.body='{\"key\":\"\(key.base64EncodedString())\"\(valueField)}'"
+            let valueField = isFirst ? ",\"value\":\"\(value.base64EncodedString())\"" : ""
+            let script = "wrk.method='POST' wrk.body='{\"key\":\"\(key.base64EncodedString())\"\(valueField)}'"
             try Data(script.utf8).write(to: file)
-            let url: String = "http://\(address)/v3/kv/\(isFirst ? "put" : "range")"
+            let url = "http://\(address)/v3/kv/\(isFirst ? "put" : "range")"
             return ["-t\(threads)", "-c\(clients)", "-d\(seconds)s", "-s", file.path, url]
         case .keyValue(.grpc):
             // Unsafe: the request is encoded while both are borrowed.
@@ -77,7 +77,7 @@ struct GeneratorCheck: Sendable {
                 }
             }
             guard let (path, message) = call else { throw LoadGenError.failed("etcd's API has no such call") }
-            let head: [UInt8] = [0] + withUnsafeBytes(of: UInt32(message.count).bigEndian) { Array($0) }
+            let head = [0] + withUnsafeBytes(of: UInt32(message.count).bigEndian) { Array($0) }
             try Data(head + message).write(to: file)
             return [
                 "-t\(threads)", "-c\(threads)", "-m\(max(1, clients / threads))", "-D\(seconds)",

@@ -43,7 +43,7 @@ extension BusyProcessors {
     }
 
     init(from first: Reading, to last: Reading) {
-        let passed: Double = MonotonicClock.seconds(from: first.time, to: last.time)
+        let passed = MonotonicClock.seconds(from: first.time, to: last.time)
         self.init(
             servers: (last.servers - first.servers) / passed, generator: (last.generator - first.generator) / passed)
     }
@@ -51,14 +51,14 @@ extension BusyProcessors {
     /// Sleeps through a load's warm-up and window, and measures the window. The generator is this process.
     static func measure(_ servers: [pid_t], warmupSeconds: Double, windowSeconds: Double) -> BusyProcessors {
         wait(seconds: warmupSeconds)
-        let before: Reading = Reading(servers)
+        let before = Reading(servers)
         wait(seconds: windowSeconds)
         return BusyProcessors(from: before, to: Reading(servers))
     }
 
     /// Sleeps, but not beyond an interruption.
     private static func wait(seconds: Double) {
-        let end: UInt64 = MonotonicClock.now() + UInt64(seconds * 1e9)
+        let end = MonotonicClock.now() + UInt64(seconds * 1e9)
         while MonotonicClock.now() < end, !Interruption.isRequested {
             MonotonicClock.sleep(until: min(end, MonotonicClock.now() + 100_000_000))
         }

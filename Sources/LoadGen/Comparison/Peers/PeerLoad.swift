@@ -34,7 +34,7 @@ struct PeerLoad: Sendable {
         let plan = plan(servers, language, seed: seed)
         let codec = KeyValueCodec(seed: seed, valueBytes: Self.valueBytes)
         var writers = plan.shares.map { clients in
-            let range: Range<UInt32> =
+            let range =
                 UInt32(keys * clients.lowerBound / Self.clients)..<UInt32(keys * clients.upperBound / Self.clients)
             return KeyValueWriter(codec: codec, keys: range, clients: clients, seed: seed)
         }

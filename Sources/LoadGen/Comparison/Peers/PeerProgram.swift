@@ -40,10 +40,10 @@ package enum PeerProgram: String, CaseIterable, Sendable {
 
     /// Searches the folder of `Scripts/install-peers`, the PATH, and the sbin folders, which a user's PATH omits.
     func path(environment: [String: String]) -> String? {
-        let installed: String? =
+        let installed =
             environment["LOADGEN_PEERS"].flatMap { $0.isEmpty ? nil : $0 }
             ?? environment["HOME"].map { $0 + "/.local/share/strata/peers" }
-        var folders: [String] = installed.map { [$0 + "/bin"] } ?? []
+        var folders = installed.map { [$0 + "/bin"] } ?? []
         folders +=
             (environment["PATH"] ?? "").split(separator: ":").map(String.init) + ["/usr/sbin", "/usr/local/sbin"]
         return folders.flatMap { folder in names.map { "\(folder)/\($0)" } }

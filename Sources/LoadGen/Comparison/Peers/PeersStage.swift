@@ -38,10 +38,10 @@ enum PeersStage {
         for note in pairs.compactMap(\.note) where !remarks.contains(note) { remarks.append(note) }
         var result = try ComparisonStage.measure(
             pairs.map(\.work), kind: .peers, options: command.options, arguments: arguments, notes: remarks)
-        let limits: [String] = ServerPair.markGeneratorLimits(
+        let limits = ServerPair.markGeneratorLimits(
             in: &result.rows, threads: PeerLoad.threads, processors: ProcessInfo.processInfo.activeProcessorCount)
         result.notes += limits
-        let status: ExitStatus = try ComparisonStage.finish(result, options: command.options)
+        let status = try ComparisonStage.finish(result, options: command.options)
         if command.suite == .generator, result.state != .aborted { try GeneratorCheck.judge(result.rows) }
         return status
     }
@@ -64,7 +64,7 @@ enum PeersStage {
         let logs = { servers(ServerPair.log, seconds: command.size.serverSeconds) }
         let etcd: () -> [Pair] = {
             EtcdPair.Work.allCases.map { work in
-                let pair: EtcdPair = EtcdPair(work: work, seconds: command.etcdSeconds, isQuick: command.options.quick)
+                let pair = EtcdPair(work: work, seconds: command.etcdSeconds, isQuick: command.options.quick)
                 return Pair(
                     program: .etcd, work: pair.work(program: paths[.etcd] ?? "", server: server), note: EtcdPair.note)
             }
@@ -84,7 +84,7 @@ enum PeersStage {
         }
         let generators: () -> [Pair] = {
             GeneratorCheck.all.map { check in
-                let work: ComparedWork = check.work(
+                let work = check.work(
                     seconds: Int(command.keyValueSeconds.rounded(.up)), program: paths[check.pair.peer] ?? "",
                     generator: paths[check.tool] ?? "")
                 return Pair(program: check.pair.peer, work: work, tool: check.tool)

@@ -71,15 +71,15 @@ struct ServerPair: Sendable {
         let place = nodes == 1 ? "one node" : "three nodes"
         let safety = isDurable ? "fsync" : "page cache against fsync"
         let name = "\(title), \(place), \(safety)"
-        let rows: [(name: String, quantity: Quantity)] = operations.flatMap { LoadFigures.rows("\(name): \($0)") }
-        let isValkey: Bool = program.hasSuffix("valkey-server")
-        let sides: [String] = sides.map { isValkey ? $0.replacingOccurrences(of: "Redis", with: "Valkey") : $0 }
+        let rows = operations.flatMap { LoadFigures.rows("\(name): \($0)") }
+        let isValkey = program.hasSuffix("valkey-server")
+        let sides = sides.map { isValkey ? $0.replacingOccurrences(of: "Redis", with: "Valkey") : $0 }
         return ComparedWork(name: name, sides: sides, rows: rows) { side, folder, seed throws(LoadGenError) in
-            let loads: [LoadFigures] =
+            let loads =
                 side == 0
                 ? try measurePeer(load, program, folder: folder, seed: seed)
                 : try measureStrata(load, server, folder: folder, seed: seed)
-            let figures: [Double] = loads.flatMap(\.values)
+            let figures = loads.flatMap(\.values)
             try PeersStage.check(figures, rows)
             return figures
         }
@@ -97,7 +97,7 @@ struct ServerPair: Sendable {
     func measurePeer(
         _ load: PeerLoad, _ program: String, folder: String, seed: UInt64
     ) throws(LoadGenError) -> [LoadFigures] {
-        let servers: PeerServers = try startPeer(program, folder: folder, seed: seed)
+        let servers = try startPeer(program, folder: folder, seed: seed)
         defer { servers.close() }
         return switch work {
         case .keyValue(.resp): try load.keyValue(servers.target, by: .resp, seed: seed)
@@ -124,8 +124,8 @@ struct ServerPair: Sendable {
         case .keyValue(.http): return try load.keyValue(at(node.http), by: .http, seed: seed)
         case .keyValue(.grpc): return try load.keyValue(at(node.grpc), by: .grpc, seed: seed)
         case .log:
-            let topic: String = PeerServers.stream
-            let address: SocketAddress = try IngestScenario.createLog(topic, endpoints: cluster.grpcEndpoints)
+            let topic = PeerServers.stream
+            let address = try IngestScenario.createLog(topic, endpoints: cluster.grpcEndpoints)
             return try load.append(at(address), by: .produceStream, stream: topic)
         }
     }
@@ -134,13 +134,13 @@ struct ServerPair: Sendable {
     static func markGeneratorLimits(in rows: inout [ComparisonRow], threads: Int, processors: Int) -> [String] {
         var notes: [String] = []
         for index in rows.indices {
-            let rate: ComparisonRow = rows[index]
-            let costs: [ComparisonRow] = LoadFigures.rows(rate.row).filter { $0.quantity == .cost }
+            let rate = rows[index]
+            let costs = LoadFigures.rows(rate.row).filter { $0.quantity == .cost }
                 .compactMap { cost in rows.first { $0.row == cost.name } }
             guard costs.count == 2 else { continue }
-            let hasOneThread: Bool = rate.row.hasSuffix("on one connection") || rate.row.hasPrefix(EtcdPair.title)
+            let hasOneThread = rate.row.hasSuffix("on one connection") || rate.row.hasPrefix(EtcdPair.title)
             func isLimit(_ figure: (ComparisonRow) -> Double) -> Bool {
-                let busy: [Double] = costs.map { figure($0) * figure(rate) / 1e6 }
+                let busy = costs.map { figure($0) * figure(rate) / 1e6 }
                 return LoadFigures.isGeneratorLimit(
                     BusyProcessors(servers: busy[0], generator: busy[1]),
                     threads: hasOneThread ? 1 : threads, processors: processors)

@@ -72,7 +72,7 @@ struct StorageGroup: Sendable {
 
     /// The sizes of the group, for the result.
     func note(_ size: Size) -> String {
-        let data: String =
+        let data =
             "\(NumberText.grouped(UInt64(keys(size)))) keys of \(Self.keyBytes) + \(valueBytes) bytes "
             + "(\((keys(size) * (Self.keyBytes + valueBytes)) >> 20) MiB)"
         guard isLarge else {
@@ -120,8 +120,8 @@ struct StorageGroup: Sendable {
     /// The command line of db_bench or LoadGen. They share most options.
     func arguments(_ size: Size, isStrata: Bool, folder: String, seed: UInt64) -> [String] {
         // Tables and levels of the large group shrink with its memtables, in the proportions of both defaults.
-        let quarter: Int? = isLarge ? size.budgetBytes / 4 : nil
-        let (memtableBytes, tableBytes): (Int, Int) = (quarter ?? memtableBytes, quarter ?? 64 << 20)
+        let quarter = isLarge ? size.budgetBytes / 4 : nil
+        let (memtableBytes, tableBytes) = (quarter ?? memtableBytes, quarter ?? 64 << 20)
         var common = [
             "--num=\(keys(size))", "--key_size=\(Self.keyBytes)", "--value_size=\(valueBytes)", "--bloom_bits=10",
             "--block_size=4096", "--write_buffer_size=\(memtableBytes)", "--max_write_buffer_number=3", "--threads=1",

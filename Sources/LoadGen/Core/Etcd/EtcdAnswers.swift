@@ -9,8 +9,8 @@ struct EtcdRecord {
     var value: UnsafeRawBufferPointer = .empty
 
     init(_ bytes: UnsafeRawBufferPointer) throws(LoadGenError) {
-        var reader: ProtobufReader = ProtobufReader(bytes)
-        while let field: UInt64 = try reader.next() {
+        var reader = ProtobufReader(bytes)
+        while let field = try reader.next() {
             switch field {
             case 1: key = reader.content
             case 3: modRevision = reader.number
@@ -30,8 +30,8 @@ struct EtcdPage {
     var count: UInt64 = 0
 
     init(_ bytes: UnsafeRawBufferPointer) throws(LoadGenError) {
-        var reader: ProtobufReader = ProtobufReader(bytes)
-        while let field: UInt64 = try reader.next() {
+        var reader = ProtobufReader(bytes)
+        while let field = try reader.next() {
             switch field {
             case 1: revision = try ProtobufReader.find(3, in: reader.content).number
             case 2: records.append(try EtcdRecord(reader.content))
@@ -54,7 +54,7 @@ struct EtcdWriteResult {
         revision = try ProtobufReader.find(3, in: ProtobufReader.find(1, in: bytes).content).number
         guard isTransaction, try ProtobufReader.find(2, in: bytes).number == 0 else { return }
         succeeded = false
-        let response: UnsafeRawBufferPointer = try ProtobufReader.find(3, in: bytes).content
+        let response = try ProtobufReader.find(3, in: bytes).content
         current = try EtcdPage(ProtobufReader.find(1, in: response).content).records.first
     }
 }
@@ -66,8 +66,8 @@ struct EtcdEvent {
     var previous: EtcdRecord?
 
     init(_ bytes: UnsafeRawBufferPointer) throws(LoadGenError) {
-        var reader: ProtobufReader = ProtobufReader(bytes)
-        while let field: UInt64 = try reader.next() {
+        var reader = ProtobufReader(bytes)
+        while let field = try reader.next() {
             switch field {
             case 1: isPut = reader.number == 0
             case 2: record = try EtcdRecord(reader.content)
@@ -88,8 +88,8 @@ struct EtcdWatchNotice {
     var reason: UnsafeRawBufferPointer = .empty
 
     init(_ bytes: UnsafeRawBufferPointer) throws(LoadGenError) {
-        var reader: ProtobufReader = ProtobufReader(bytes)
-        while let field: UInt64 = try reader.next() {
+        var reader = ProtobufReader(bytes)
+        while let field = try reader.next() {
             switch field {
             case 2: watch = reader.number
             case 3: isCreated = reader.number != 0

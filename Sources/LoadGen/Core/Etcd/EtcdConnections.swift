@@ -21,7 +21,7 @@ extension EtcdChannel {
     /// Makes one call while no other is open, and waits for its answer.
     func ask<Answer: Message>(_ path: String, _ request: some Message) throws -> Answer {
         try call(path, request.serializedBytes(), on: 0, tag: 0)
-        let deadline: UInt64 = now() + EtcdLoad.timeoutNanoseconds
+        let deadline = now() + EtcdLoad.timeoutNanoseconds
         var bytes: [UInt8]?
         while now() < deadline {
             try exchange(until: deadline) { bytes = Array(try $1.message()) }
@@ -119,13 +119,13 @@ final class EtcdConnections: EtcdChannel {
 
     /// Waits until each connection has answered a read, even with a refusal, so a wrong address fails before any write.
     private func awaitServers() throws {
-        var request: Etcdserverpb_RangeRequest = Etcdserverpb_RangeRequest()
+        var request = Etcdserverpb_RangeRequest()
         (request.key, request.serializable) = (Data("/loadgen/".utf8), true)
         for slot in addresses.indices {
             try call("/etcdserverpb.KV/Range", request.serializedBytes(), on: slot, tag: 0)
         }
-        let deadline: UInt64 = now() + EtcdLoad.timeoutNanoseconds
-        while let slot: Int = calls.firstIndex(where: { !$0.isEmpty }) {
+        let deadline = now() + EtcdLoad.timeoutNanoseconds
+        while let slot = calls.firstIndex(where: { !$0.isEmpty }) {
             guard now() < deadline else { throw LoadGenError.cluster("\(addresses[slot]): \(EtcdLoad.silence)") }
             try exchange(until: deadline) { _, _ in }
         }
@@ -136,7 +136,7 @@ final class EtcdConnections: EtcdChannel {
         case nil: return nil
         case .token(let token): return token
         case .password(let user, let password):
-            var request: Etcdserverpb_AuthenticateRequest = Etcdserverpb_AuthenticateRequest()
+            var request = Etcdserverpb_AuthenticateRequest()
             (request.name, request.password) = (user, password)
             let answer: Etcdserverpb_AuthenticateResponse = try ask("/etcdserverpb.Auth/Authenticate", request)
             return answer.token
@@ -146,13 +146,13 @@ final class EtcdConnections: EtcdChannel {
     func now() -> UInt64 { MonotonicClock.now() }
 
     func call(_ path: String, _ message: [UInt8], on connection: Int, tag: Int) throws {
-        let stream: Int = try sessions[connection].open(path, isUnary: true)
+        let stream = try sessions[connection].open(path, isUnary: true)
         sessions[connection].send(message, on: stream)
         calls[connection][stream] = (tag, true)
     }
 
     func stream(_ path: String, _ messages: [[UInt8]], on connection: Int, tag: Int) throws {
-        let stream: Int = try sessions[connection].open(path, isUnary: false)
+        let stream = try sessions[connection].open(path, isUnary: false)
         for message in messages { sessions[connection].send(message, on: stream) }
         calls[connection][stream] = (tag, false)
     }
@@ -161,7 +161,7 @@ final class EtcdConnections: EtcdChannel {
         for slot in addresses.indices where connections[slot].state == .open { try send(slot) }
         guard connections.wait(until: deadline) else { return }
         for slot in addresses.indices where connections.isReady(slot) {
-            var reads: Int = 1
+            var reads = 1
             while try receive(slot, handle) >= Self.longReadBytes, reads < Self.readsMax { reads += 1 }
         }
     }
@@ -172,7 +172,7 @@ final class EtcdConnections: EtcdChannel {
         case .nothing, .opened: return 0
         case .broken: throw broken(slot)
         case .received(let isAlive):
-            let count: Int = try sessions[slot].receive(connections[slot].received) { stream, answer in
+            let count = try sessions[slot].receive(connections[slot].received) { stream, answer in
                 guard let call = calls[slot][stream] else { return }
                 if call.isUnary { calls[slot][stream] = nil }
                 try handle(call.tag, answer)

@@ -46,7 +46,7 @@ struct EtcdLedger {
 
     /// Reserves the first key from `key` on that has no write in flight.
     mutating func reserve(from key: Int) -> Int {
-        var key: Int = key
+        var key = key
         while entries[key].isBusy { key = (key + 1) % entries.count }
         entries[key].isBusy = true
         return key
@@ -61,9 +61,9 @@ struct EtcdLedger {
         _ key: Int, write: UInt32, floor: UInt64, isRepeated: Bool, _ result: EtcdWriteResult
     ) -> UInt64? {
         entries[key].isBusy = false
-        var written: UInt64 = result.revision
+        var written = result.revision
         if !result.succeeded {
-            guard isRepeated, let current: EtcdRecord = result.current, let found = shape.identify(current),
+            guard isRepeated, let current = result.current, let found = shape.identify(current),
                 found == (key, write)
             else {
                 note(key, "failed a compare with its acknowledged revision \(entries[key].revision)")
@@ -83,8 +83,8 @@ struct EtcdLedger {
     ///   - asked: the revision that the read named, or 0.
     /// - Returns: the first key of the next page, if there is one.
     mutating func check(_ page: EtcdPage, from key: Int, isSingle: Bool, asked: UInt64, floor: UInt64) -> Int? {
-        let left: Int = isSingle ? 1 : shape.keys(of: shape.kind(of: key)) - key / shape.kinds
-        let due: Int = min(left, EtcdShape.pageKeys)
+        let left = isSingle ? 1 : shape.keys(of: shape.kind(of: key)) - key / shape.kinds
+        let due = min(left, EtcdShape.pageKeys)
         if page.revision < floor { note(key, "was read at revision \(page.revision), after \(floor) was answered") }
         revision = max(revision, page.revision)
         guard page.records.count == due, page.count == left, page.hasMore == (left > due) else {
@@ -104,8 +104,8 @@ struct EtcdLedger {
         guard let found = shape.identify(record), found.key == key else {
             return note(key, "is missing from an answer, or has a value that was never written")
         }
-        let known: Entry = entries[key]
-        let isStale: Bool = known.revision <= revision && record.modRevision < known.revision
+        let known = entries[key]
+        let isStale = known.revision <= revision && record.modRevision < known.revision
         let isConfused: Bool = (record.modRevision == known.revision) != (found.write == known.write)
         if isStale || isConfused || record.modRevision > revision {
             note(

@@ -45,14 +45,14 @@ package final class EtcdLoad {
 
     /// Creates the watchers, which follow all later writes.
     package func watch() throws(LoadGenError) {
-        var new: EtcdWatchers = EtcdWatchers(shape, after: calls.ledger.revision)
+        var new = EtcdWatchers(shape, after: calls.ledger.revision)
         try Self.attempt {
             for stream in 0..<shape.watchStreams {
                 try channel.stream(
                     "/etcdserverpb.Watch/Watch", new.requests(of: stream), on: shape.callConnections + stream,
                     tag: firstStream + stream)
             }
-            let deadline: UInt64 = channel.now() + Self.timeoutNanoseconds
+            let deadline = channel.now() + Self.timeoutNanoseconds
             while new.unconfirmed > 0 {
                 try Interruption.check()
                 guard channel.now() < deadline else { throw Self.silence }
@@ -68,9 +68,9 @@ package final class EtcdLoad {
     package func readBack(live: LiveCounters? = nil) throws(LoadGenError) {
         calls.follow(with: nil)
         channel = try Self.attempt { try connect(shape.callConnections) }
-        let deadline: UInt64 = channel.now() + Self.timeoutNanoseconds
+        let deadline = channel.now() + Self.timeoutNanoseconds
         // Members that have just started may refuse at first.
-        while let error: String = try run(EtcdPhase(.list, .operations(shape.kinds)), live: live).firstError {
+        while let error = try run(EtcdPhase(.list, .operations(shape.kinds)), live: live).firstError {
             guard channel.now() < deadline else { throw .cluster("the keys could not be read back: \(error)") }
         }
     }

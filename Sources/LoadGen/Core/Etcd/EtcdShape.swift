@@ -59,19 +59,19 @@ package struct EtcdShape: Sendable {
 
     /// The prefix of a kind, and the first key behind it.
     func range(of kind: Int) -> (start: [UInt8], end: [UInt8]) {
-        let start: [UInt8] = Array(text(kind).prefix(Self.prefixBytes))
+        let start = Array(text(kind).prefix(Self.prefixBytes))
         return (start, start.dropLast() + [start[Self.prefixBytes - 1] + 1])
     }
 
     /// The key of a record and the number of the write that made it; nil unless this run wrote exactly these bytes.
     func identify(_ record: EtcdRecord) -> (key: Int, write: UInt32)? {
         guard record.value.count == codec.valueBytes, record.key.count == Self.keyBytes else { return nil }
-        let code: UInt32 = UInt32(littleEndian: record.value.loadUnaligned(as: UInt32.self))
-        let key: Int = key(of: Int(code >> 24), at: Int(code & 0xFF_FFFF))
-        guard code >> 24 < kinds, key < keys, let write: UInt32 = codec.version(of: code, in: record.value)
+        let code = UInt32(littleEndian: record.value.loadUnaligned(as: UInt32.self))
+        let key = key(of: Int(code >> 24), at: Int(code & 0xFF_FFFF))
+        guard code >> 24 < kinds, key < keys, let write = codec.version(of: code, in: record.value)
         else { return nil }
         // Unsafe: the buffer is written before it is read.
-        let isNamed: Bool = withUnsafeTemporaryAllocation(byteCount: Self.keyBytes, alignment: 8) { buffer in
+        let isNamed = withUnsafeTemporaryAllocation(byteCount: Self.keyBytes, alignment: 8) { buffer in
             writeText(key, into: buffer)
             return buffer.elementsEqual(record.key)
         }
@@ -90,14 +90,14 @@ package struct EtcdShape: Sendable {
     }
 
     func put(_ key: Int, write: UInt32) -> [UInt8] {
-        var writer: ProtobufWriter = ProtobufWriter(capacity: recordBytes + 16)
+        var writer = ProtobufWriter(capacity: recordBytes + 16)
         writePut(key, write: write, to: &writer)
         return writer.bytes
     }
 
     /// Kubernetes's update: a put if the key's mod revision is `revision` (0: absent), else a read of the key.
     func compareAndSet(_ key: Int, write: UInt32, revision: UInt64) -> [UInt8] {
-        var writer: ProtobufWriter = ProtobufWriter(capacity: recordBytes + 128)
+        var writer = ProtobufWriter(capacity: recordBytes + 128)
         writer.write(1) { compare in
             // The target MOD.
             compare.write(2, number: 2)
@@ -110,7 +110,7 @@ package struct EtcdShape: Sendable {
     }
 
     func get(_ key: Int) -> [UInt8] {
-        var writer: ProtobufWriter = ProtobufWriter(capacity: Self.keyBytes + 2)
+        var writer = ProtobufWriter(capacity: Self.keyBytes + 2)
         writeKey(key, as: 1, to: &writer)
         return writer.bytes
     }
@@ -118,9 +118,9 @@ package struct EtcdShape: Sendable {
     /// A page from `key` to the end of its kind.
     /// - Parameter revision: 0 for the newest.
     func page(from key: Int, revision: UInt64) -> [UInt8] {
-        let range: (start: [UInt8], end: [UInt8]) = range(of: kind(of: key))
-        let start: [UInt8] = key < kinds ? range.start : text(key)
-        var writer: ProtobufWriter = ProtobufWriter(capacity: 80)
+        let range = range(of: kind(of: key))
+        let start = key < kinds ? range.start : text(key)
+        var writer = ProtobufWriter(capacity: 80)
         writer.write(1, count: start.count) { $0.copyBytes(from: start) }
         writer.write(2, count: range.end.count) { $0.copyBytes(from: range.end) }
         writer.write(3, number: UInt64(Self.pageKeys))

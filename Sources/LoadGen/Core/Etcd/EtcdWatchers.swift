@@ -41,8 +41,8 @@ struct EtcdWatchers {
     /// The messages that create the watchers of a stream.
     func requests(of stream: Int) throws -> [[UInt8]] {
         try members(of: stream).map { (watcher: Int) -> [UInt8] in
-            let range: (start: [UInt8], end: [UInt8]) = shape.range(of: watcher % shape.kinds)
-            var request: Etcdserverpb_WatchRequest = Etcdserverpb_WatchRequest()
+            let range = shape.range(of: watcher % shape.kinds)
+            var request = Etcdserverpb_WatchRequest()
             request.createRequest.key = Data(range.start)
             request.createRequest.rangeEnd = Data(range.end)
             request.createRequest.startRevision = Int64(clamping: start &+ 1)
@@ -60,36 +60,36 @@ struct EtcdWatchers {
     mutating func receive(
         _ message: UnsafeRawBufferPointer, on stream: Int, deliver: (UInt32) -> Void
     ) throws(LoadGenError) {
-        let notice: EtcdWatchNotice = try EtcdWatchNotice(message)
+        let notice = try EtcdWatchNotice(message)
         guard !notice.isCanceled else {
-            let reason: String = String(decoding: notice.reason.prefix(200), as: UTF8.self)
+            let reason = String(decoding: notice.reason.prefix(200), as: UTF8.self)
             throw .cluster("the server canceled a watch: \(reason.isEmpty ? "its revision is compacted" : reason)")
         }
         if notice.isCreated {
             // Servers confirm in the order of the requests.
-            let next: Int = members(of: stream).lowerBound + ids[stream].count
+            let next = members(of: stream).lowerBound + ids[stream].count
             guard members(of: stream).contains(next), ids[stream].updateValue(next, forKey: notice.watch) == nil else {
                 throw .cluster("the server confirmed a watch twice")
             }
             unconfirmed -= 1
         }
-        let watcher: Int? = ids[stream][notice.watch]
-        var reader: ProtobufReader = ProtobufReader(message)
-        while let field: UInt64 = try reader.next() {
+        let watcher = ids[stream][notice.watch]
+        var reader = ProtobufReader(message)
+        while let field = try reader.next() {
             guard field == EtcdWatchNotice.eventField else { continue }
             guard let watcher else { throw .cluster("the server sent events of a watch that it has not confirmed") }
-            if let write: UInt32 = accept(try EtcdEvent(reader.content), by: watcher) { deliver(write) }
+            if let write = accept(try EtcdEvent(reader.content), by: watcher) { deliver(write) }
         }
     }
 
     private mutating func accept(_ event: EtcdEvent, by watcher: Int) -> UInt32? {
-        guard event.isPut, let record: EtcdRecord = event.record, let found = shape.identify(record),
+        guard event.isPut, let record = event.record, let found = shape.identify(record),
             shape.kind(of: found.key) == watcher % shape.kinds
         else {
             findings.note("watcher \(watcher) got an event that is no write of its keys")
             return nil
         }
-        let last: UInt64 = watchers[watcher].revision
+        let last = watchers[watcher].revision
         guard record.modRevision > last else {
             findings.note("watcher \(watcher) got revision \(record.modRevision) after \(last)")
             return nil
@@ -112,7 +112,7 @@ struct EtcdWatchers {
     /// Compares what each watcher got with what was written. Call it when no write is in flight and no event is due.
     mutating func audit() {
         for (index, watcher) in watchers.enumerated() {
-            let due: RevisionDigest = written[index % shape.kinds]
+            let due = written[index % shape.kinds]
             guard watcher.received != due else { continue }
             findings.note(
                 "watcher \(index) got \(watcher.received.count) events, which are not those of the \(due.count) "

@@ -23,14 +23,14 @@ struct KafkaConnection: Sendable {
         }
         self.address = address
         let isName: Bool = (try? NIOCore.SocketAddress(ipAddress: address.host, port: 0)) == nil
-        let reads: AdaptiveRecvByteBufferAllocator = AdaptiveRecvByteBufferAllocator(
+        let reads = AdaptiveRecvByteBufferAllocator(
             minimum: 1024, initial: 2048, maximum: Self.readBytesMax)
         channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .connectTimeout(Self.connectTime)
             .channelOption(.recvAllocator, value: reads)
             .channelInitializer { (channel: any Channel) in
                 channel.eventLoop.makeCompletedFuture {
-                    if let context: NIOSSLContext = access.context {
+                    if let context = access.context {
                         try channel.pipeline.syncOperations.addHandler(
                             NIOSSLClientHandler(context: context, serverHostname: isName ? address.host : nil))
                     }
@@ -42,7 +42,7 @@ struct KafkaConnection: Sendable {
             for api in try await ask(ApiVersionsRequest()).apis where api.minVersion <= api.maxVersion {
                 versions[api.key] = api.minVersion...api.maxVersion
             }
-            if let credentials: Credentials = access.credentials { try await signIn(credentials) }
+            if let credentials = access.credentials { try await signIn(credentials) }
         } catch {
             close()
             throw error
@@ -50,12 +50,12 @@ struct KafkaConnection: Sendable {
     }
 
     private func signIn(_ credentials: Credentials) async throws {
-        var handshake: SaslHandshakeRequest = SaslHandshakeRequest()
+        var handshake = SaslHandshakeRequest()
         handshake.mechanism = "PLAIN"
         guard try await ask(handshake).errorCode == .none else {
             throw LoadGenError.usage("\(address) does not offer SASL PLAIN; use a certificate, or no credentials")
         }
-        var request: SaslAuthenticateRequest = SaslAuthenticateRequest()
+        var request = SaslAuthenticateRequest()
         switch credentials {
         case .password(let user, let password): request.authBytes = Array("\0\(user)\0\(password)".utf8)
         case .token(let token): request.authBytes = Array("\0token\0\(token)".utf8)
@@ -74,11 +74,11 @@ struct KafkaConnection: Sendable {
 
     /// Sends a request in the newest version that both sides know, without waiting for earlier ones.
     func send<Request: KafkaRequest>(_ request: Request) throws -> EventLoopFuture<Request.Response> {
-        guard let served: ClosedRange<Int16> = versions[Request.key.rawValue], served.overlaps(Request.versions) else {
+        guard let served = versions[Request.key.rawValue], served.overlaps(Request.versions) else {
             throw LoadGenError.usage("\(address) serves no version of \(Request.key.name) that LoadGen knows")
         }
-        let version: Int16 = min(served.upperBound, Request.versions.upperBound)
-        let exchange: KafkaExchanges.Exchange = KafkaExchanges.Exchange(
+        let version = min(served.upperBound, Request.versions.upperBound)
+        let exchange = KafkaExchanges.Exchange(
             frame: try KafkaFrame.request(request, version: version, correlationID: 0, clientID: "LoadGen"),
             answer: channel.eventLoop.makePromise())
         channel.writeAndFlush(exchange).cascadeFailure(to: exchange.answer)
@@ -131,11 +131,11 @@ private final class KafkaExchanges: ChannelDuplexHandler {
         var bytes: ByteBuffer = unwrapInboundIn(data)
         while bytes.readableBytes > 0 {
             let missing: Int = (frameBytes ?? KafkaFrame.lengthBytes) - received.readableBytes
-            guard let chunk: ByteBuffer = bytes.readSlice(length: min(missing, bytes.readableBytes)) else { return }
+            guard let chunk = bytes.readSlice(length: min(missing, bytes.readableBytes)) else { return }
             received.writeImmutableBuffer(chunk)
             guard chunk.readableBytes == missing else { return }
             if frameBytes == nil {
-                let length: Int = Int(received.readInteger(as: Int32.self) ?? 0)
+                let length = Int(received.readInteger(as: Int32.self) ?? 0)
                 guard (Self.correlationBytes...Self.frameBytesMax).contains(length), !waiting.isEmpty else {
                     return end(context, "does not answer in Kafka's protocol; check the port, and whether it needs TLS")
                 }

@@ -34,7 +34,7 @@ package struct KafkaDriver: BatchClient {
 
     /// Asks the first broker that answers.
     private func metadata(_ topics: [String]) async throws -> MetadataResponse {
-        var request: MetadataRequest = MetadataRequest()
+        var request = MetadataRequest()
         request.topics = topics.map { MetadataRequest.Topic(name: $0) }
         request.allowAutoTopicCreation = false
         var failure: any Error = LoadGenError.usage("no broker's address is given")
@@ -47,13 +47,13 @@ package struct KafkaDriver: BatchClient {
     private func ask<Request: KafkaRequest>(
         _ request: Request, at address: SocketAddress
     ) async throws -> Request.Response {
-        let connection: KafkaConnection = try await KafkaConnection(to: address, access: access)
+        let connection = try await KafkaConnection(to: address, access: access)
         defer { connection.close() }
         return try await connection.ask(request)
     }
 
     private static func address(of broker: Int32, in metadata: MetadataResponse) throws -> SocketAddress {
-        guard let found: MetadataResponse.Broker = metadata.brokers.first(where: { $0.nodeID == broker }),
+        guard let found = metadata.brokers.first(where: { $0.nodeID == broker }),
             let port: UInt16 = UInt16(exactly: found.port)
         else { throw LoadGenError.cluster("no broker is known to lead") }
         return try SocketAddress(host: found.host, port: port)
@@ -88,21 +88,21 @@ package struct KafkaDriver: BatchClient {
 
     /// Returns a connection to a partition's leader, and the first offset that the leader has.
     func leader(_ topic: String, _ partition: UInt32) async throws -> (connection: KafkaConnection, first: Int64) {
-        let what: String = "find the leader of \(topic)-\(partition)"
-        var request: ListOffsetsRequest = ListOffsetsRequest()
+        let what = "find the leader of \(topic)-\(partition)"
+        var request = ListOffsetsRequest()
         request.topics = [ListOffsetsRequest.Topic()]
         request.topics[0].name = topic
         request.topics[0].partitions = [ListOffsetsRequest.Partition()]
         request.topics[0].partitions[0].index = Int32(clamping: partition)
         request.topics[0].partitions[0].timestamp = ListOffsetsRequest.earliest
         return try await retrying(what) {
-            let known: MetadataResponse = try await metadata([topic])
+            let known = try await metadata([topic])
             try Self.check(known.topics.first?.errorCode ?? .unknownTopicOrPartition, what)
-            let leader: Int32 = known.topics.first?.partitions.first { $0.index == partition }?.leaderID ?? -1
-            let connection: KafkaConnection = try await KafkaConnection(
+            let leader = known.topics.first?.partitions.first { $0.index == partition }?.leaderID ?? -1
+            let connection = try await KafkaConnection(
                 to: try Self.address(of: leader, in: known), access: access)
             do {
-                let found: ListOffsetsResponse.Partition? = try await connection.ask(request).topics.first?
+                let found = try await connection.ask(request).topics.first?
                     .partitions.first
                 try Self.check(found?.errorCode ?? .unknownServerError, what)
                 return (connection, found?.offset ?? 0)
@@ -114,7 +114,7 @@ package struct KafkaDriver: BatchClient {
     }
 
     private func askController<Request: KafkaRequest>(_ request: Request) async throws -> Request.Response {
-        let known: MetadataResponse = try await metadata([])
+        let known = try await metadata([])
         return try await ask(request, at: try Self.address(of: known.controllerID, in: known))
     }
 
@@ -123,7 +123,7 @@ package struct KafkaDriver: BatchClient {
     ///   - topic: a name that nobody else uses.
     ///   - replicas: nil for one on each broker, at most three.
     package func create(_ topic: String, partitions: UInt32, replicas: Int?, settings: [String: String]) async throws {
-        var request: CreateTopicsRequest = CreateTopicsRequest()
+        var request = CreateTopicsRequest()
         request.timeoutMs = Self.timeoutMs
         request.topics = [CreateTopicsRequest.Topic()]
         request.topics[0].name = topic
@@ -131,10 +131,10 @@ package struct KafkaDriver: BatchClient {
         let brokers = try await metadata([]).brokers.count
         request.topics[0].replicationFactor = Int16(clamping: replicas ?? min(brokers, Self.replicasUsual))
         request.topics[0].configs = settings.map { CreateTopicsRequest.Config(name: $0.key, value: $0.value) }
-        var isRepeated: Bool = false
+        var isRepeated = false
         try await retrying("create \(topic)") {
             defer { isRepeated = true }
-            let found: CreateTopicsResponse.Topic? = try await askController(request).topics.first
+            let found = try await askController(request).topics.first
             if isRepeated, found?.errorCode == .topicAlreadyExists { return }
             try Self.check(found?.errorCode ?? .unknownServerError, "create \(topic)", found?.errorMessage)
         }
@@ -145,12 +145,12 @@ package struct KafkaDriver: BatchClient {
     }
 
     package func remove(_ topic: String) async throws {
-        var request: DeleteTopicsRequest = DeleteTopicsRequest()
+        var request = DeleteTopicsRequest()
         request.timeoutMs = Self.timeoutMs
         request.names = [topic]
         request.topics = [DeleteTopicsRequest.Topic(name: topic, id: .zero)]
         try await retrying("remove \(topic)", endsWhenInterrupted: false) {
-            let found: DeleteTopicsResponse.Topic? = try await askController(request).topics.first
+            let found = try await askController(request).topics.first
             if found?.errorCode == .unknownTopicOrPartition { return }
             try Self.check(found?.errorCode ?? .unknownServerError, "remove \(topic)", found?.errorMessage)
         }
@@ -160,16 +160,16 @@ package struct KafkaDriver: BatchClient {
         topic: String, partition: UInt32, following start: UInt64?,
         _ body: @escaping @Sendable ([UInt8]) throws -> UInt64?
     ) async throws {
-        let what: String = "read \(topic)-\(partition)"
-        var position: Int64? = start.map { Int64(clamping: $0) }
+        let what = "read \(topic)-\(partition)"
+        var position = start.map { Int64(clamping: $0) }
         // Each attempt that gets further has the whole time-out again.
-        var isAtEnd: Bool = false
+        var isAtEnd = false
         while !isAtEnd {
             isAtEnd = try await retrying(what) {
-                let (connection, first): (KafkaConnection, Int64) = try await leader(topic, partition)
+                let (connection, first) = try await leader(topic, partition)
                 defer { connection.close() }
-                let begin: Int64 = position ?? first
-                var offset: Int64 = begin
+                let begin = position ?? first
+                var offset = begin
                 defer { position = offset }
                 do {
                     try await read(topic, partition, from: &offset, on: connection, follows: start != nil, body)
@@ -186,8 +186,8 @@ package struct KafkaDriver: BatchClient {
         _ topic: String, _ partition: UInt32, from offset: inout Int64, on connection: KafkaConnection, follows: Bool,
         _ body: ([UInt8]) throws -> UInt64?
     ) async throws {
-        let what: String = "read \(topic)-\(partition)"
-        var request: FetchRequest = FetchRequest()
+        let what = "read \(topic)-\(partition)"
+        var request = FetchRequest()
         request.minBytes = 1
         if follows { request.maxWaitMs = Self.followWaitMs }
         request.maxBytes = Self.fetchBytes
@@ -230,11 +230,11 @@ package struct KafkaDriver: BatchClient {
     /// - Returns: the whole batches and the offset behind them; nil if there is none.
     package static func wholeBatches(_ records: [UInt8]) -> (bytes: [UInt8], end: Int64)? {
         // A batch begins with its base offset (8 bytes) and the length of the rest (4). See Formats/record-batch.md.
-        let (lengthAt, restAt, lastDeltaAt, headerBytes): (Int, Int, Int, Int) = (8, 12, 23, 61)
+        let (lengthAt, restAt, lastDeltaAt, headerBytes) = (8, 12, 23, 61)
         func number(_ at: Int, bytes: Int) -> Int64 { records[at..<at + bytes].reduce(0) { $0 << 8 | Int64($1) } }
         var (count, end): (Int, Int64) = (0, 0)
         while records.count - count >= headerBytes {
-            let size: Int = restAt + Int(number(count + lengthAt, bytes: 4))
+            let size = restAt + Int(number(count + lengthAt, bytes: 4))
             guard size >= headerBytes, size <= records.count - count else { break }
             end = number(count, bytes: 8) &+ number(count + lastDeltaAt, bytes: 4) &+ 1
             count += size

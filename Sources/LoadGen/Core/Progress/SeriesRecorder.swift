@@ -52,8 +52,8 @@ package final class SeriesRecorder: Sendable {
     package func begin(
         _ scenario: String, _ live: LiveCounters?, loop: ScenarioResult.Loop? = nil, seconds: Double = .infinity
     ) {
-        let step: Double = ScenarioSeries.step(forSeconds: seconds)
-        let series: ScenarioSeries = ScenarioSeries(scenario: scenario, loop: loop, stepSeconds: step < 1 ? step : nil)
+        let step = ScenarioSeries.step(forSeconds: seconds)
+        let series = ScenarioSeries(scenario: scenario, loop: loop, stepSeconds: step < 1 ? step : nil)
         state.withLock { state in
             let now = MonotonicClock.now()
             finish(&state, now)

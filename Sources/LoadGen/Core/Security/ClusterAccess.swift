@@ -72,7 +72,7 @@ package struct ClusterAccess: Sendable {
             passwordBytes = options.passwordBytes
             context = try options.tls.map { try NIOSSLContext(configuration: $0.configuration) }
             grpcContext = try options.tls.map { (tls: ClientTLS) -> NIOSSLContext in
-                var configuration: TLSConfiguration = tls.configuration
+                var configuration = tls.configuration
                 configuration.applicationProtocols = ["h2"]
                 return try NIOSSLContext(configuration: configuration)
             }

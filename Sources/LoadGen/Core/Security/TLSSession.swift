@@ -69,7 +69,7 @@ final class TLSSession {
         received.moveWriterIndex(forwardBy: count)
         records.context?.fireChannelRead(NIOAny(received))
         records.context?.fireChannelReadComplete()
-        if let plain: ByteBuffer = text.bytes.take(), !plain.withUnsafeReadableBytes(deliver) { return false }
+        if let plain = text.bytes.take(), !plain.withUnsafeReadableBytes(deliver) { return false }
         return failure == nil && text.isActive
     }
 }

@@ -76,7 +76,7 @@ struct GRPCSession {
     /// Begins a call and returns its stream.
     /// - Parameter isUnary: the call has one message each way.
     mutating func open(_ path: String, isUnary: Bool) throws -> Int {
-        let id: Int = nextStream
+        let id = nextStream
         guard id <= Int32.max else { throw LoadGenError.failed("a connection has run out of streams; measure shorter") }
         nextStream += 2
         streams[id] = Stream(sendWindow: newStreamWindow, isUnary: isUnary)
@@ -95,12 +95,12 @@ struct GRPCSession {
 
     /// Appends the frames that the server's windows allow.
     mutating func drain(into bytes: inout [UInt8]) {
-        var done: Int = 0
+        var done = 0
         while done < waiting.count, let stream = streams[waiting[done].stream] {
-            let (id, rest): (Int, ArraySlice<UInt8>) = waiting[done]
-            let count: Int = min(rest.count, Self.frameBytesMax, sendWindow, stream.sendWindow)
+            let (id, rest) = waiting[done]
+            let count = min(rest.count, Self.frameBytesMax, sendWindow, stream.sendWindow)
             guard count > 0 else { break }
-            let isLast: Bool = count == rest.count
+            let isLast = count == rest.count
             write(.data, flags: isLast && stream.isUnary ? Self.endStream : 0, on: id, rest.prefix(count))
             sendWindow -= count
             streams[id]?.sendWindow -= count
@@ -114,14 +114,14 @@ struct GRPCSession {
     /// Reads all whole frames, and calls `deliver` with each answer and its stream.
     /// - Returns: the number of bytes that it has consumed.
     mutating func receive(_ bytes: UnsafeRawBufferPointer, deliver: (Int, Answer) throws -> Void) throws -> Int {
-        var start: Int = 0
+        var start = 0
         while bytes.count - start >= Self.frameHeadBytes {
-            let length: Int = Self.number(bytes[start..<start + 3])
+            let length = Self.number(bytes[start..<start + 3])
             guard length <= Self.frameBytesMax else { throw Self.malformed("a frame of \(length) bytes") }
-            let end: Int = start + Self.frameHeadBytes + length
+            let end = start + Self.frameHeadBytes + length
             guard end <= bytes.count else { break }
             let payload: UnsafeRawBufferPointer = .init(rebasing: bytes[start + Self.frameHeadBytes..<end])
-            let id: Int = Self.number(bytes[start + 5..<start + 9]) & 0x7FFF_FFFF
+            let id = Self.number(bytes[start + 5..<start + 9]) & 0x7FFF_FFFF
             if let type = FrameType(rawValue: bytes[start + 3]) {
                 try handle(type, flags: bytes[start + 4], on: id, payload, deliver)
             }
@@ -139,16 +139,16 @@ struct GRPCSession {
             credit(payload.count, on: id)
             try receiveData(try Self.content(payload, flags: flags & Self.padded), on: id, deliver)
         case .headers:
-            let refusal: Answer? = try refusal(flags: flags, payload)
+            let refusal = try refusal(flags: flags, payload)
             guard flags & Self.endStream != 0 else { return }
-            let stream: Stream? = streams.removeValue(forKey: id)
+            let stream = streams.removeValue(forKey: id)
             if let refusal {
                 waiting.removeAll { $0.stream == id }
                 return try deliver(id, refusal)
             }
             // Unsafe: the answer is used only during the call.
             try (stream?.received ?? []).withUnsafeBytes { (bytes: UnsafeRawBufferPointer) in
-                guard stream?.isUnary == true, let message: UnsafeRawBufferPointer = Self.message(in: bytes, at: 0)
+                guard stream?.isUnary == true, let message = Self.message(in: bytes, at: 0)
                 else { throw LoadGenError.cluster("the server ended a call without an answer") }
                 try deliver(id, .message(message))
             }
@@ -156,8 +156,8 @@ struct GRPCSession {
             for start in stride(from: 0, to: payload.count - 5, by: 6) {
                 // Only the initial window of streams matters here.
                 guard Self.number(payload[start..<start + 2]) == 4 else { continue }
-                let window: Int = Self.number(payload[start + 2..<start + 6])
-                let change: Int = window - newStreamWindow
+                let window = Self.number(payload[start + 2..<start + 6])
+                let change = window - newStreamWindow
                 for open in Array(streams.keys) { streams[open]?.sendWindow += change }
                 newStreamWindow = window
             }
@@ -165,12 +165,12 @@ struct GRPCSession {
         case .ping where flags & Self.acknowledgement == 0:
             write(.ping, flags: Self.acknowledgement, on: 0, payload)
         case .windowUpdate:
-            let bytes: Int = Self.number(payload.prefix(4)) & 0x7FFF_FFFF
+            let bytes = Self.number(payload.prefix(4)) & 0x7FFF_FFFF
             if id == 0 { sendWindow &+= bytes } else { streams[id]?.sendWindow &+= bytes }
         case .reset where streams[id] != nil:
             throw LoadGenError.cluster("the server reset a call with HTTP/2 error \(Self.number(payload.prefix(4)))")
         case .goAway:
-            let code: Int = Self.number(payload.dropFirst(4).prefix(4))
+            let code = Self.number(payload.dropFirst(4).prefix(4))
             throw LoadGenError.cluster("the server ended the connection with HTTP/2 error \(code)")
         case .settings, .ping, .reset: break
         }
@@ -186,14 +186,14 @@ struct GRPCSession {
         }
         if !isUnary, heldBytes == 0 {
             // Most messages of a stream lie within one frame, and need no copy.
-            let used: Int = try Self.deliverMessages(in: content, on: id, deliver)
+            let used = try Self.deliverMessages(in: content, on: id, deliver)
             streams.values[index].received.append(contentsOf: UnsafeRawBufferPointer(rebasing: content[used...]))
             return
         }
         streams.values[index].received.append(contentsOf: content)
         guard !isUnary else { return }
         // Unsafe: the messages are used only during the call.
-        let used: Int = try streams.values[index].received.withUnsafeBytes {
+        let used = try streams.values[index].received.withUnsafeBytes {
             try Self.deliverMessages(in: $0, on: id, deliver)
         }
         streams.values[index].received.removeFirst(used)
@@ -203,8 +203,8 @@ struct GRPCSession {
     private static func deliverMessages(
         in bytes: UnsafeRawBufferPointer, on id: Int, _ deliver: (Int, Answer) throws -> Void
     ) throws -> Int {
-        var used: Int = 0
-        while let message: UnsafeRawBufferPointer = message(in: bytes, at: used) {
+        var used = 0
+        while let message = message(in: bytes, at: used) {
             try deliver(id, .message(message))
             used += messageHeadBytes + message.count
         }
@@ -213,27 +213,27 @@ struct GRPCSession {
 
     /// The message whose head is at `offset`, if it is whole.
     private static func message(in bytes: UnsafeRawBufferPointer, at offset: Int) -> UnsafeRawBufferPointer? {
-        let start: Int = offset + messageHeadBytes
+        let start = offset + messageHeadBytes
         guard start <= bytes.count else { return nil }
-        let end: Int = start + number(bytes[offset + 1..<start])
+        let end = start + number(bytes[offset + 1..<start])
         return end <= bytes.count ? UnsafeRawBufferPointer(rebasing: bytes[start..<end]) : nil
     }
 
     /// Decodes a header block. Nil unless it ends its call with another status than OK.
     private mutating func refusal(flags: UInt8, _ payload: UnsafeRawBufferPointer) throws -> Answer? {
         guard flags & Self.endHeaders != 0 else { throw Self.malformed("headers that are longer than a frame") }
-        let block: UnsafeRawBufferPointer = try Self.content(payload, flags: flags)
-        let endsCall: Bool = flags & Self.endStream != 0
+        let block = try Self.content(payload, flags: flags)
+        let endsCall = flags & Self.endStream != 0
         if !block.isEmpty, block.elementsEqual(endsCall ? knownBlocks.trailers : knownBlocks.headers) { return nil }
         headerBuffer.clear()
         headerBuffer.writeBytes(block)
-        let headers: HPACKHeaders = try decoder.decodeHeaders(from: &headerBuffer)
+        let headers = try decoder.decodeHeaders(from: &headerBuffer)
         // Each such byte is a whole field from the table (RFC 7541, 6.1). Any other block may have changed the table.
-        let isIndexed: Bool = block.allSatisfy { $0 > 0x80 && $0 < 0xFF }
+        let isIndexed = block.allSatisfy { $0 > 0x80 && $0 < 0xFF }
         if !isIndexed { knownBlocks = ([], []) }
-        let status: String = endsCall ? headers.first(name: "grpc-status") ?? "none" : "0"
+        let status = endsCall ? headers.first(name: "grpc-status") ?? "none" : "0"
         guard status == "0" else {
-            let message: String = headers.first(name: "grpc-message") ?? "no message"
+            let message = headers.first(name: "grpc-message") ?? "no message"
             return .refusal(status: status, reason: "gRPC status \(status): \(message)")
         }
         if isIndexed, endsCall { knownBlocks.trailers = Array(block) }
@@ -270,7 +270,7 @@ struct GRPCSession {
     }
 
     private mutating func write(_ type: FrameType, flags: UInt8 = 0, on id: Int, _ payload: some Collection<UInt8>) {
-        let lengthAndType: UInt32 = UInt32(payload.count) << 8 | UInt32(type.rawValue)
+        let lengthAndType = UInt32(payload.count) << 8 | UInt32(type.rawValue)
         withUnsafeBytes(of: lengthAndType.bigEndian) { output.append(contentsOf: $0) }
         output.append(flags)
         withUnsafeBytes(of: UInt32(id).bigEndian) { output.append(contentsOf: $0) }
@@ -279,9 +279,9 @@ struct GRPCSession {
 
     /// A frame's payload without its padding and priority.
     private static func content(_ payload: UnsafeRawBufferPointer, flags: UInt8) throws -> UnsafeRawBufferPointer {
-        let isPadded: Bool = flags & padded != 0
-        let start: Int = (isPadded ? 1 : 0) + (flags & priority != 0 ? 5 : 0)
-        let end: Int = payload.count - (isPadded ? Int(payload.first ?? 0) : 0)
+        let isPadded = flags & padded != 0
+        let start = (isPadded ? 1 : 0) + (flags & priority != 0 ? 5 : 0)
+        let end = payload.count - (isPadded ? Int(payload.first ?? 0) : 0)
         guard start <= end else { throw malformed("a frame that is shorter than its padding") }
         return UnsafeRawBufferPointer(rebasing: payload[start..<end])
     }

@@ -63,7 +63,7 @@ struct KeyspaceEndpoint: Sendable {
         guard let call = try? encode(request), let response = try? await client.execute(call, timeout: timeout),
             let body = try? await response.body.collect(upTo: Self.answerBytesMax)
         else { return .unknown }
-        let answer: Answer? = try? JSONDecoder().decode(Answer.self, from: Data(body.readableBytesView))
+        let answer = try? JSONDecoder().decode(Answer.self, from: Data(body.readableBytesView))
         if case .read(let keys) = request, keys.count == 1, let found = Self.found(keys[0], response, body) {
             return found
         }
@@ -77,7 +77,7 @@ struct KeyspaceEndpoint: Sendable {
         case .transaction where answer.succeeded == false: break
         default: return .done(revision: revision)
         }
-        let records: [Answer.Record] = answer.records ?? (answer.results ?? []).flatMap { $0.records ?? [] }
+        let records = answer.records ?? (answer.results ?? []).flatMap { $0.records ?? [] }
         return .found(
             records.map { KeyspaceHistory.Record($0.key, $0.value ?? "", revision: $0.modRevision) }, revision: revision
         )
@@ -85,7 +85,7 @@ struct KeyspaceEndpoint: Sendable {
 
     /// Opens a watch of all keys, from a revision on.
     func watch(from revision: UInt64, timeout: TimeAmount) async -> Watch {
-        let request: HTTPClientRequest = node.request(.GET, "/v1/watch?prefix=\(prefix)&revision=\(revision)")
+        let request = node.request(.GET, "/v1/watch?prefix=\(prefix)&revision=\(revision)")
         guard let response = try? await client.execute(request, timeout: timeout) else { return .failed }
         if response.status == .ok { return .stream(response.body) }
         guard let body = try? await response.body.collect(upTo: Self.answerBytesMax),
@@ -113,14 +113,14 @@ struct KeyspaceEndpoint: Sendable {
         case .renew(let id): return node.request(.POST, "/v1/leases/\(id)/renew")
         case .revoke(let id): return node.request(.DELETE, "/v1/leases/\(id)")
         case .transaction(let writes):
-            let steps: [Transaction.Step] = writes.map(Self.step)
+            let steps = writes.map(Self.step)
             if steps.count == 1, writes[0].expected == nil, steps[0].lease == nil, let value = steps[0].value {
-                var put: HTTPClientRequest = node.request(
+                var put = node.request(
                     .PUT, "/v1/kv/\(steps[0].key)" + (steps[0].ttl.map { "?ttl=\($0)" } ?? ""))
                 put.body = .bytes(ByteBuffer(string: value))
                 return put
             }
-            let comparisons: [Transaction.Comparison] = writes.compactMap { write in
+            let comparisons = writes.compactMap { write in
                 write.expected.map { Transaction.Comparison(key: write.key, modRevision: $0) }
             }
             return try encode(
@@ -130,7 +130,7 @@ struct KeyspaceEndpoint: Sendable {
     }
 
     private static func step(_ write: KeyspaceHistory.Write) -> Transaction.Step {
-        var step: Transaction.Step = Transaction.Step(
+        var step = Transaction.Step(
             op: write.value == nil ? "delete" : "put", key: write.key, value: write.value)
         switch write.lifetime {
         case .forever: break
@@ -145,7 +145,7 @@ struct KeyspaceEndpoint: Sendable {
     }
 
     private func post(_ path: String, json: String) -> HTTPClientRequest {
-        var request: HTTPClientRequest = node.request(.POST, path)
+        var request = node.request(.POST, path)
         request.headers.add(name: "Content-Type", value: "application/json")
         request.body = .bytes(ByteBuffer(string: json))
         return request

@@ -39,7 +39,7 @@ final class KeyspaceWorkload: Sendable {
         self.seed = seed
         self.hasOrder = hasOrder
         pause = .seconds(max(Self.pauseSeconds, seconds * Double(Self.clients) / Double(KeyspaceChecker.callsMax)))
-        var history: KeyspaceHistory = KeyspaceHistory()
+        var history = KeyspaceHistory()
         history.watchers = nodes.map { _ in KeyspaceWatcher(from: 1) }
         recorded = Mutex(history)
     }
@@ -49,12 +49,12 @@ final class KeyspaceWorkload: Sendable {
 
     /// Sends requests and watches until ``stop(settling:)``.
     func run() async throws {
-        var configuration: HTTPClient.Configuration = HTTPClient.Configuration()
+        var configuration = HTTPClient.Configuration()
         configuration.connectionPool.retryConnectionEstablishment = false
         configuration.httpVersion = .http1Only
         configuration.timeout.read = Self.silenceMax
-        let client: HTTPClient = HTTPClient(configuration: configuration)
-        let endpoints: [KeyspaceEndpoint] = nodes.map { KeyspaceEndpoint(client: client, node: $0, prefix: prefix) }
+        let client = HTTPClient(configuration: configuration)
+        let endpoints = nodes.map { KeyspaceEndpoint(client: client, node: $0, prefix: prefix) }
         await withDiscardingTaskGroup { watchers in
             for number in endpoints.indices { watchers.addTask { await self.watch(number, endpoints) } }
             await withDiscardingTaskGroup { clients in
@@ -73,11 +73,11 @@ final class KeyspaceWorkload: Sendable {
     }
 
     private func work(_ number: Int, _ endpoints: [KeyspaceEndpoint]) async {
-        var client: KeyspaceClient = KeyspaceClient(number: number, prefix: prefix, seed: seed, hasOrder: hasOrder)
-        var random: SeededRandom = SeededRandom(seed: seed, stream: 9400 + UInt64(number))
+        var client = KeyspaceClient(number: number, prefix: prefix, seed: seed, hasOrder: hasOrder)
+        var random = SeededRandom(seed: seed, stream: 9400 + UInt64(number))
         while !isStopped.load(ordering: .sequentiallyConsistent), !Interruption.isRequested {
-            let request: KeyspaceHistory.Request = client.next()
-            let node: KeyspaceEndpoint = endpoints[random.below(endpoints.count)]
+            let request = client.next()
+            let node = endpoints[random.below(endpoints.count)]
             client.learn(await call(request, on: node, timeout: Self.requestTimeout), of: request)
             try? await Task.sleep(for: pause)
         }
@@ -87,18 +87,18 @@ final class KeyspaceWorkload: Sendable {
     private func call(
         _ request: KeyspaceHistory.Request, on node: KeyspaceEndpoint, timeout: TimeAmount = silenceMax
     ) async -> KeyspaceHistory.Outcome {
-        let start: UInt64 = MonotonicClock.now()
-        let outcome: KeyspaceHistory.Outcome = await node.perform(request, timeout: timeout)
-        let call: KeyspaceHistory.Call = KeyspaceHistory.Call(request, outcome, start: start, end: MonotonicClock.now())
+        let start = MonotonicClock.now()
+        let outcome = await node.perform(request, timeout: timeout)
+        let call = KeyspaceHistory.Call(request, outcome, start: start, end: MonotonicClock.now())
         recorded.withLock { $0.calls.append(call) }
         return outcome
     }
 
     /// Watches until the task is cancelled.
     private func watch(_ number: Int, _ endpoints: [KeyspaceEndpoint]) async {
-        var turn: Int = number
+        var turn = number
         while !Task.isCancelled {
-            let next: UInt64 = recorded.withLock { $0.watchers[number].next }
+            let next = recorded.withLock { $0.watchers[number].next }
             switch await endpoints[turn % endpoints.count].watch(from: next, timeout: Self.silenceMax) {
             case .stream(let body): try? await read(body, for: number)
             case .compacted(let floor):
@@ -111,10 +111,10 @@ final class KeyspaceWorkload: Sendable {
     }
 
     private func read(_ body: HTTPClientResponse.Body, for number: Int) async throws {
-        var reader: WatchEventReader = WatchEventReader()
-        let end: UInt64 = MonotonicClock.now() + Self.streamNanoseconds
+        var reader = WatchEventReader()
+        let end = MonotonicClock.now() + Self.streamNanoseconds
         for try await bytes in body {
-            let now: UInt64 = MonotonicClock.now()
+            let now = MonotonicClock.now()
             recorded.withLock { reader.read(bytes.readableBytesView, at: now, into: &$0.watchers[number]) }
             if now > end { return }
         }
@@ -122,7 +122,7 @@ final class KeyspaceWorkload: Sendable {
 
     /// Waits until no key has a lease, and then until all watchers have passed that revision.
     private func settle(_ endpoints: [KeyspaceEndpoint]) async {
-        var client: KeyspaceClient = KeyspaceClient(
+        var client = KeyspaceClient(
             number: Self.clients, prefix: prefix, seed: seed, hasOrder: hasOrder)
         var last: (records: [KeyspaceHistory.Record], revision: UInt64)?
         await retry(on: endpoints) { node in
@@ -141,8 +141,8 @@ final class KeyspaceWorkload: Sendable {
 
     /// Tries each node in turn, for as long as the cluster may take to recover from a fault.
     private func retry(on endpoints: [KeyspaceEndpoint], until isDone: (KeyspaceEndpoint) async -> Bool) async {
-        let deadline: UInt64 = MonotonicClock.now() + UInt64(Nemesis.recoverySeconds * 1e9)
-        var turn: Int = 0
+        let deadline = MonotonicClock.now() + UInt64(Nemesis.recoverySeconds * 1e9)
+        var turn = 0
         while MonotonicClock.now() < deadline, !Interruption.isRequested {
             if await isDone(endpoints[turn % endpoints.count]) { return }
             turn += 1

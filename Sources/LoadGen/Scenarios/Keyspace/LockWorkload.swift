@@ -37,7 +37,7 @@ final class LockWorkload: Sendable {
     /// Why these nodes can't serve locks; nil if they can. Servers with etcd's API answer `/version`.
     static func obstacle(on nodes: [NodeProbe], hasOrder: Bool) -> String? {
         guard hasOrder else { return "the hash log keeps no order of keys" }
-        let isOld: Bool = nodes.contains { $0.answer("GET", "/version", json: "", seconds: 2)?.isOK == false }
+        let isOld = nodes.contains { $0.answer("GET", "/version", json: "", seconds: 2)?.isOK == false }
         return isOld ? "a server is too old for them" : nil
     }
 
@@ -53,7 +53,7 @@ final class LockWorkload: Sendable {
 
     /// Contends until ``stop(settling:)``.
     func run(endpoints: [String]) async throws {
-        let client: StrataClient = try ClusterAccess.current.client(endpoints: endpoints)
+        let client = try ClusterAccess.current.client(endpoints: endpoints)
         await withDiscardingTaskGroup { group in
             for _ in 0..<Self.contenders {
                 group.addTask { await self.keepTrying(pausing: self.pause) { try await self.hold(client) } }
@@ -90,11 +90,11 @@ final class LockWorkload: Sendable {
     }
 
     private func hold(_ client: StrataClient) async throws {
-        let requested: UInt64 = MonotonicClock.now()
+        let requested = MonotonicClock.now()
         try await client.withLock(lock, timeToLive: .seconds(Self.leaseSeconds)) { held in
-            let index: Int = self.note(held, requested: requested)
+            let index = self.note(held, requested: requested)
             // The holder may have waited for longer than its lease's first term.
-            let sent: UInt64 = MonotonicClock.now()
+            let sent = MonotonicClock.now()
             if (try? await client.renewLease(held.lease.id)) != nil {
                 self.holdings.withLock { $0[index].renewed = sent }
             }
@@ -106,9 +106,9 @@ final class LockWorkload: Sendable {
     /// Takes the lock with a client of its own, and closes that client. To the cluster this looks like a frozen
     /// process: the lease is neither renewed nor revoked. The holder writes once the lock has passed on.
     private func stall(_ client: StrataClient, endpoints: [String]) async throws {
-        let own: StrataClient = try ClusterAccess.current.client(endpoints: endpoints)
+        let own = try ClusterAccess.current.client(endpoints: endpoints)
         let stalled: Mutex<(held: HeldLock, index: Int)?> = Mutex(nil)
-        let requested: UInt64 = MonotonicClock.now()
+        let requested = MonotonicClock.now()
         // The closed client fails to release the lock. The other contenders report all other errors.
         try? await own.withLock(lock, timeToLive: .seconds(Self.leaseSeconds)) { held in
             let index: Int = self.note(held, requested: requested)
@@ -125,7 +125,7 @@ final class LockWorkload: Sendable {
 
     /// - Returns: the index of the new holding.
     private func note(_ held: HeldLock, requested: UInt64) -> Int {
-        let holding: LockHolding = LockHolding(
+        let holding = LockHolding(
             token: held.fencingToken, requested: requested, acquired: MonotonicClock.now())
         highestToken.max(held.fencingToken, ordering: .sequentiallyConsistent)
         return holdings.withLock { holdings in
@@ -135,14 +135,14 @@ final class LockWorkload: Sendable {
     }
 
     private func write(as held: HeldLock, _ index: Int, with client: StrataClient) async {
-        let start: UInt64 = MonotonicClock.now()
+        let start = MonotonicClock.now()
         var outcome: LockHolding.Write.Outcome = .unknown
         if let result = try? await client.transaction(
             if: [held.isHeld], then: [.put(register, "\(held.fencingToken)")])
         {
             outcome = result.succeeded ? .accepted(revision: result.revision) : .refused
         }
-        let write: LockHolding.Write = LockHolding.Write(outcome, start: start, end: MonotonicClock.now())
+        let write = LockHolding.Write(outcome, start: start, end: MonotonicClock.now())
         holdings.withLock { $0[index].write = write }
     }
 }

@@ -21,12 +21,12 @@ package struct WatchEventReader {
     /// Reads the next bytes, which arrived at `time`.
     package mutating func read(_ bytes: some Sequence<UInt8>, at time: UInt64, into watcher: inout KeyspaceWatcher) {
         rest += bytes
-        let lines: [ArraySlice<UInt8>] = rest.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+        let lines = rest.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
         rest = Array(lines.last ?? [])
         for line in lines.dropLast() {
             if line.isEmpty { dispatch(at: time, into: &watcher) }
             guard let colon = line.firstIndex(of: UInt8(ascii: ":")) else { continue }
-            let value: ArraySlice<UInt8> = line[(colon + 1)...].drop { $0 == UInt8(ascii: " ") }
+            let value = line[(colon + 1)...].drop { $0 == UInt8(ascii: " ") }
             fields[String(decoding: line[..<colon], as: UTF8.self)] = String(decoding: value, as: UTF8.self)
         }
     }
@@ -34,11 +34,11 @@ package struct WatchEventReader {
     /// A change that can't be decoded is left out, so the checker finds it missing.
     private mutating func dispatch(at time: UInt64, into watcher: inout KeyspaceWatcher) {
         defer { fields = [:] }
-        let isPut: Bool = fields["event"] == "put"
+        let isPut = fields["event"] == "put"
         if isPut || fields["event"] == "delete",
             let change = try? JSONDecoder().decode(Change.self, from: Data((fields["data"] ?? "").utf8))
         {
-            let value: String? = isPut ? change.value ?? "" : nil
+            let value = isPut ? change.value ?? "" : nil
             pending.append(KeyspaceWatcher.Event(change.key, value, revision: change.modRevision, time: time))
         }
         guard let revision = fields["id"].flatMap({ UInt64($0) }) else { return }

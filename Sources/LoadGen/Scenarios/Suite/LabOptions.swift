@@ -151,8 +151,8 @@ package struct LabOptions: ParsableArguments {
 
     /// Splits the values of --fault into leader faults and disk faults.
     private func faults(_ kind: SuitePlan.Kind) -> (leader: [LeaderFault], disk: [String]) {
-        let words: [String] = TypedValue.list(fault ?? "").map { text in
-            let word: String = TypedValue.word(text)
+        let words = TypedValue.list(fault ?? "").map { text in
+            let word = TypedValue.word(text)
             return LeaderFault(rawValue: word) == nil ? text : word
         }
         guard kind == .failover else { return ([], words) }
@@ -340,8 +340,8 @@ package struct LabOptions: ParsableArguments {
             resp.append(try SocketAddress(parsing: text))
         }
         guard respEndpoints == nil || !resp.isEmpty else { throw .usage("--resp-endpoints needs at least one address") }
-        var access: AccessOptions = self.access
-        let typed: [String] = addresses + TypedValue.list(respEndpoints ?? "")
+        var access = self.access
+        let typed = addresses + TypedValue.list(respEndpoints ?? "")
         if typed.contains(where: { TypedValue.endpoint($0).isTLS == true }) { access.tls = true }
         // The environment's credentials are meant for Strata.
         ClusterAccess.current = try ClusterAccess(

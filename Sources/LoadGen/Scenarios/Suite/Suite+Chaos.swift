@@ -99,9 +99,9 @@ extension Suite {
 
     /// Adds the keyspace checker's verdict to the report. A history with an anomaly is kept beside the servers' logs.
     private func judge(_ recorded: KeyspaceHistory, faults: [FaultSpan], in cluster: EmbeddedCluster) {
-        var history: KeyspaceHistory = recorded
+        var history = recorded
         history.clockFaults = faults.filter(\.fault.needsFalseClock).map { $0.from...max($0.from, $0.recovered) }
-        let verdict: KeyspaceVerdict = KeyspaceChecker.check(history)
+        let verdict = KeyspaceChecker.check(history)
         progress.say(verdict.line)
         for example in verdict.examples { progress.say("  \(example)") }
         report.checks.append(verdict.check)
@@ -112,7 +112,7 @@ extension Suite {
 
     /// Adds the lock checker's verdict to the report. Holdings with an anomaly are kept beside the servers' logs.
     private func judge(_ locks: LockWorkload, in cluster: EmbeddedCluster) {
-        let verdict: LockVerdict = locks.verdict
+        let verdict = locks.verdict
         progress.say(verdict.line)
         for example in verdict.examples { progress.say("  \(example)") }
         if !verdict.isConclusive, let failure = locks.lastFailure { progress.say("  the last error: \(failure)") }
@@ -165,15 +165,15 @@ final class ChaosLoad {
         let records = suite.recordLogWorkload(seconds: suite.plan.chaosSeconds)
         self.records = records
         writing = Task { try await records.run(endpoints: endpoints) }
-        let hasOrder: Bool = suite.report.identity.engine != "hashlog"
-        let obstacle: String? = LockWorkload.obstacle(on: cluster.nodes.map(\.probe), hasOrder: hasOrder)
+        let hasOrder = suite.report.identity.engine != "hashlog"
+        let obstacle = LockWorkload.obstacle(on: cluster.nodes.map(\.probe), hasOrder: hasOrder)
         if let obstacle { suite.progress.say("chaos without locks: \(obstacle)") }
-        let locks: LockWorkload? =
+        let locks =
             obstacle == nil
             ? LockWorkload(prefix: "locks-\(suite.codec.tagText)/", seconds: suite.plan.chaosSeconds) : nil
         self.locks = locks
         locking = Task { if let locks { try await locks.run(endpoints: endpoints) } }
-        let keyspace: KeyspaceWorkload = KeyspaceWorkload(
+        let keyspace = KeyspaceWorkload(
             nodes: cluster.nodes.map(\.probe), prefix: "keyspace-\(suite.codec.tagText)/", seed: seed,
             seconds: suite.plan.chaosSeconds, hasOrder: hasOrder)
         self.keyspace = keyspace

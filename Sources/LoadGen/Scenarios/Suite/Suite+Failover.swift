@@ -26,7 +26,7 @@ extension Suite {
         try Blocking.run { try await clients.value }
         try Blocking.run { try await writing.value }
         recordLog = records
-        let verdict: SessionVerdict = try Blocking.run {
+        let verdict = try Blocking.run {
             try await counting.value
             return try await sessions.verdict(endpoints: endpoints)
         }

@@ -98,16 +98,16 @@ package struct SuitePlan: Hashable, Sendable {
     /// - Parameter isEmbedded: whether LoadGen starts the cluster.
     package func expectedSeconds(isEmbedded: Bool) -> Double? {
         let frame: Double = isEmbedded ? 5 : 2
-        let writes: Double = warmupSeconds + writeSeconds
-        let rows: Double = isHeadlineOnly ? 0 : Double(Suite.brokerSteps) * (rowWarmupSeconds + rowSeconds)
+        let writes = warmupSeconds + writeSeconds
+        let rows = isHeadlineOnly ? 0 : Double(Suite.brokerSteps) * (rowWarmupSeconds + rowSeconds)
         // What was ingested is read back.
-        let topics: Double = 1.5 * (warmupSeconds + ingestSeconds) + rows
-        let faults: Double = Double(trials) * (settleSeconds + 1.2)
+        let topics = 1.5 * (warmupSeconds + ingestSeconds) + rows
+        let faults = Double(trials) * (settleSeconds + 1.2)
         let preparation = workload.map { $0.mix.reads ? Double($0.keys) / 20_000 : 2 } ?? 0
         switch kind {
         case .main, .quick:
             let reads: Double = (kind == .main ? 2 : 1) * (warmupSeconds + readSeconds)
-            let hasFaults: Bool = isEmbedded && injectsFaults && nodes > 2
+            let hasFaults = isEmbedded && injectsFaults && nodes > 2
             return frame + (kind == .main ? 6 : 1) + topics + writes + reads + (hasFaults ? faults : 0)
         case .broker: return frame + topics
         case .failover: return frame + faults

@@ -21,7 +21,7 @@ enum KeyDistribution: Hashable, Sendable {
 
     /// Nil for anything but ``form``.
     init?(parsing text: String) {
-        let parts: [String] = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map {
+        let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map {
             TypedValue.word(String($0))
         }
         let number = parts.count > 1 ? parts[1] : nil

@@ -37,7 +37,7 @@ package struct KeyValueMix: Hashable, Sendable {
     /// Nil for anything but ``form``.
     init?(parsing text: String) {
         for part in TypedValue.list(text) {
-            let words: [String] = part.split(separator: "=", omittingEmptySubsequences: false).map {
+            let words = part.split(separator: "=", omittingEmptySubsequences: false).map {
                 TypedValue.word(String($0))
             }
             guard words.count == 2 else { return nil }

@@ -25,7 +25,7 @@ package struct KubernetesPlan: Hashable, Sendable {
     }
 
     package func shape(clients: Int, codec: KeyValueCodec) -> EtcdShape {
-        var shape: EtcdShape = EtcdShape(keys: keys, clients: clients, codec: codec)
+        var shape = EtcdShape(keys: keys, clients: clients, codec: codec)
         shape.watchers = watchers
         shape.wantsPrevious = true
         return shape
@@ -62,7 +62,7 @@ package struct KubernetesOptions: ParsableArguments {
             "partitions": options.partitions != nil, "trials": options.trials != nil, "no-failover": options.noFailover,
             "resp-endpoints": options.respEndpoints != nil,
         ]
-        if let name: String = useless.first(where: \.value)?.key {
+        if let name = useless.first(where: \.value)?.key {
             throw .usage("kubernetes has no use for --\(name): leave it out")
         }
         if suite.valueSizes.count > 1 { throw .usage("kubernetes takes one --value-size, not a range") }
@@ -71,7 +71,7 @@ package struct KubernetesOptions: ParsableArguments {
         suite.warmupSeconds = warmup ?? suite.warmupSeconds
         suite.valueBytes = options.valueSize?.upperBound ?? KubernetesPlan.valueBytes
         if options.endpoints == nil { suite.serverArguments += ["--history", "on"] }
-        var plan: KubernetesPlan = KubernetesPlan(isQuick: options.quick)
+        var plan = KubernetesPlan(isQuick: options.quick)
         plan.keys = keys ?? plan.keys
         plan.watchers = watchers ?? plan.watchers
         if let rate { plan.rate = try RateOptions.rate(rate, of: "rate") }

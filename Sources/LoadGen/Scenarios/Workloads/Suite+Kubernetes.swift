@@ -6,13 +6,13 @@ import LoadCore
 
 extension Suite {
     func measure(_ workload: KubernetesPlan) throws(LoadGenError) {
-        let shape: EtcdShape = workload.shape(clients: plan.clients, codec: codec)
-        let load: EtcdLoad = try EtcdLoad(shape, endpoints: target.etcdEndpoints)
+        let shape = workload.shape(clients: plan.clients, codec: codec)
+        let load = try EtcdLoad(shape, endpoints: target.etcdEndpoints)
         if target.cluster == nil {
             progress.say("this run writes keys that begin with \(shape.prefix), and deletes them at its end")
         }
         defer { if target.cluster == nil { removeKeys(of: load) } }
-        let loading: LiveCounters = LiveCounters()
+        let loading = LiveCounters()
         progress.begin("load", "\(NumberText.grouped(UInt64(shape.keys))) objects", seconds: 2, live: loading)
         try load.createKeys(live: loading)
         try load.watch()
@@ -21,7 +21,7 @@ extension Suite {
     }
 
     private func update(_ load: EtcdLoad, _ workload: KubernetesPlan) throws(LoadGenError) {
-        let live: LiveCounters = LiveCounters()
+        let live = LiveCounters()
         progress.begin(
             "kubernetes_update",
             "\(NumberText.counted(plan.clients, "client")), \(NumberText.counted(workload.watchers, "watcher"))",
@@ -32,10 +32,10 @@ extension Suite {
             check("kubernetes_answers", load.wrongAnswers, "every answer agreed with the acknowledged writes")
             check("kubernetes_events", load.wrongEvents, "every watcher got each write once, in order")
         }
-        let outcome: EtcdOutcome = try load.run(
+        let outcome = try load.run(
             workload.phase(warmupSeconds: plan.warmupSeconds, windowSeconds: plan.writeSeconds, seed: plan.seed),
             live: live)
-        let rows: [ScenarioResult] = Self.rows(of: outcome, load.shape, rate: workload.rate)
+        let rows = Self.rows(of: outcome, load.shape, rate: workload.rate)
         add(rows[0], firstError: outcome.firstError)
         report.scenarios += rows.dropFirst()
         for row in rows.dropFirst() where row.counts.error > 0 { checkOutcomes(row, outcome.firstError) }
@@ -52,8 +52,8 @@ extension Suite {
                 tally, scenario: "kubernetes_\(operation)", operation: operation, title: title, clients: clients,
                 offered: offered, operationBytes: records * shape.recordBytes, seconds: outcome.windowSeconds)
         }
-        let listed: Int = shape.keys / shape.kinds
-        let rows: [ScenarioResult] = [
+        let listed = shape.keys / shape.kinds
+        let rows = [
             row(
                 "update",
                 "compare-and-set over etcd's API, \(NumberText.grouped(UInt64(shape.keys))) objects of "
@@ -74,22 +74,22 @@ extension Suite {
     }
 
     private func readBack(_ load: EtcdLoad) throws(LoadGenError) {
-        let live: LiveCounters = LiveCounters()
+        let live = LiveCounters()
         progress.begin("verify", "reading back every object", seconds: 2, live: live)
         try restartNodes()
         let (begun, before): (UInt64, Int) = (MonotonicClock.now(), load.wrongAnswers.count)
         try load.readBack(live: live)
-        var result: VerificationResult = VerificationResult(afterRestart: target.cluster != nil)
+        var result = VerificationResult(afterRestart: target.cluster != nil)
         result.keysChecked = UInt64(load.shape.keys)
         result.keysLost = UInt64(load.wrongAnswers.count - before)
-        if before == 0, let example: String = load.wrongAnswers.first { result.note(example) }
+        if before == 0, let example = load.wrongAnswers.first { result.note(example) }
         result.seconds = MonotonicClock.seconds(from: begun, to: MonotonicClock.now())
         report.verification = result
         checkVerification(result)
     }
 
     private func check(_ name: String, _ findings: EtcdFindings, _ success: String) {
-        let detail: String = findings.first.map { "\(findings.count) wrong; first: \($0)" } ?? success
+        let detail = findings.first.map { "\(findings.count) wrong; first: \($0)" } ?? success
         report.checks.append(Check(name, passed: findings.count == 0, detail: detail, isAboutData: true))
     }
 

@@ -25,7 +25,7 @@ package struct BackupCommand: AsyncParsableCommand {
         let path = folder
         let manifest = try await broker.withClient { client in
             let folder = try BackupFolder.create(path, PosixFileSystem())
-            let progress: BackupProgress = BackupProgress(report: { StandardError.write(line: $0) })
+            let progress = BackupProgress(report: { StandardError.write(line: $0) })
             return try await ClusterCopy(client: client, folder: folder, progress: progress).run()
         }
         let records = manifest.groups.count { $0.format == "partition" }

@@ -31,7 +31,7 @@ final class BackupProgress: Sendable {
 
     /// Notes received bytes, so that one large group shows progress too.
     func add(bytes: Int, now: ContinuousClock.Instant = .now) {
-        let line: String? = state.withLock { (state) -> String? in
+        let line = state.withLock { (state) -> String? in
             state.bytes += bytes
             guard now >= state.nextReport, state.allGroups > 0 else { return nil }
             state.nextReport = now + Self.interval

@@ -8,7 +8,7 @@ enum EscapedText {
 
     /// If the bytes are not UTF-8, all beyond ASCII are escaped.
     static func text(of bytes: [UInt8]) -> String {
-        var text: String = ""
+        var text = ""
         func escape(_ byte: UInt8) { text += (byte < 16 ? "\\x0" : "\\x") + String(byte, radix: 16, uppercase: true) }
         func append(_ scalar: Unicode.Scalar) {
             if let name = named.first(where: { $0.byte == scalar.value }) { return text += "\\\(name.letter)" }
@@ -18,7 +18,7 @@ enum EscapedText {
             default: text.unicodeScalars.append(scalar)
             }
         }
-        if let valid: String = String(validating: bytes, as: UTF8.self) {
+        if let valid = String(validating: bytes, as: UTF8.self) {
             valid.unicodeScalars.forEach(append)
         } else {
             for byte in bytes { if byte < 0x80 { append(Unicode.Scalar(byte)) } else { escape(byte) } }
@@ -29,13 +29,13 @@ enum EscapedText {
     static func bytes(of text: String) throws(CommandError) -> [UInt8] {
         var bytes: [UInt8] = []
         var rest: ArraySlice<UInt8> = Array(text.utf8)[...]
-        while let byte: UInt8 = rest.popFirst() {
+        while let byte = rest.popFirst() {
             guard byte == UInt8(ascii: "\\") else {
                 bytes.append(byte)
                 continue
             }
-            let letter: Unicode.Scalar = Unicode.Scalar(rest.popFirst() ?? 0)
-            let digits: [Int] = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
+            let letter = Unicode.Scalar(rest.popFirst() ?? 0)
+            let digits = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
             if let name = named.first(where: { $0.letter == letter }) {
                 bytes.append(name.byte)
             } else if letter == "x", digits.count == 2 {

@@ -26,11 +26,11 @@ struct EventStreamParser {
             if line.isEmpty {
                 if !event.data.isEmpty { events.append(event) }
                 event = Event()
-            } else if let value: [UInt8] = value(after: "data: ") {
+            } else if let value = value(after: "data: ") {
                 event.data = value
-            } else if let value: [UInt8] = value(after: "event: ") {
+            } else if let value = value(after: "event: ") {
                 event.name = String(decoding: value, as: UTF8.self)
-            } else if let value: [UInt8] = value(after: "id: ") {
+            } else if let value = value(after: "id: ") {
                 event.id = String(decoding: value, as: UTF8.self)
             }
             line = []

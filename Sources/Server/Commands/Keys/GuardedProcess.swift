@@ -20,7 +20,7 @@ final class GuardedProcess: Sendable {
     /// The signals that would end this program. One that is ignored, as under `nohup`, stays ignored for both.
     static var signalsToPassOn: [UnixSignal] {
         [UnixSignal.sighup, .sigint, .sigquit, .sigterm, .sigusr1, .sigusr2].filter { signal in
-            var action: sigaction = sigaction()
+            var action = sigaction()
             sigaction(signal.rawValue, nil, &action)
             // Unsafe: C function pointers can be compared only by their bits.
             return unsafeBitCast(action.__sigaction_handler.sa_handler, to: Int.self)
@@ -59,14 +59,14 @@ final class GuardedProcess: Sendable {
     func run(adding variables: [String: String], killingAfter grace: Duration) async throws -> Int32 {
         try Task.checkCancellation()
         var pid: pid_t = 0
-        let failure: Int32 = try state.withLock { state in
+        let failure = try state.withLock { state in
             guard state == .waiting else { throw CancellationError() }
-            let failure: Int32 = spawn(&pid, adding: variables)
+            let failure = spawn(&pid, adding: variables)
             state = failure == 0 ? .running(pid) : .ended
             return failure
         }
         guard failure == 0 else {
-            let reason: String = String(cString: strerror(failure)).lowercased()
+            let reason = String(cString: strerror(failure)).lowercased()
             StandardError.write(line: "\(ProgramName.server): '\(arguments[0])' can't be run: \(reason)")
             return failure == ENOENT ? 127 : 126
         }
@@ -95,7 +95,7 @@ final class GuardedProcess: Sendable {
     private static func end(of pid: pid_t) async {
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             Thread.detachNewThread {
-                var end: siginfo_t = siginfo_t()
+                var end = siginfo_t()
                 while waitid(P_PID, id_t(pid), &end, WEXITED | WNOWAIT) < 0, errno == EINTR {}
                 continuation.resume()
             }
@@ -106,28 +106,28 @@ final class GuardedProcess: Sendable {
     private func spawn(_ pid: inout pid_t, adding variables: [String: String]) -> Int32 {
         // If this signal is ignored, the system discards the exit status.
         signal(SIGCHLD, SIG_DFL)
-        var actions: posix_spawn_file_actions_t = posix_spawn_file_actions_t()
+        var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
         for own in Self.openDescriptors.subtracting(inherited) { posix_spawn_file_actions_addclose(&actions, own) }
 
-        var attributes: posix_spawnattr_t = posix_spawnattr_t()
+        var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }
-        var signals: sigset_t = sigset_t()
+        var signals = sigset_t()
         sigemptyset(&signals)
         posix_spawnattr_setsigmask(&attributes, &signals)
         sigaddset(&signals, SIGPIPE)
         posix_spawnattr_setsigdefault(&attributes, &signals)
-        let grouping: Int32 = sharesTerminal ? 0 : POSIX_SPAWN_SETPGROUP
+        let grouping = sharesTerminal ? 0 : POSIX_SPAWN_SETPGROUP
         posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | grouping))
 
         // Unsafe: the C strings are freed after the call. The environment is copied as bytes, which need not be UTF-8.
-        let line: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) } + [nil]
-        var environment: [UnsafeMutablePointer<CChar>?] = variables.map { strdup("\($0.key)=\($0.value)") }
-        var entry: UnsafeMutablePointer<UnsafeMutablePointer<CChar>?> = environ
-        while let text: UnsafeMutablePointer<CChar> = entry.pointee {
-            let name: String = String(String(cString: text).prefix { $0 != "=" })
+        let line = arguments.map { strdup($0) } + [nil]
+        var environment = variables.map { strdup("\($0.key)=\($0.value)") }
+        var entry = environ
+        while let text = entry.pointee {
+            let name = String(String(cString: text).prefix { $0 != "=" })
             if variables[name] == nil { environment.append(strdup(text)) }
             entry += 1
         }

@@ -37,19 +37,19 @@ package struct GetCommand: AsyncParsableCommand {
     package func validate() throws { try KeyOptions.check(key: key) }
 
     package func run() async throws {
-        var step: JSONText = JSONText()
+        var step = JSONText()
         step.write("op", "get")
         step.write("key", bytes: try options.bytes(of: key))
         if let revision { step.write("revision", revision) }
-        var body: JSONText = JSONText()
+        var body = JSONText()
         body.write("then", [step])
-        let answer: KeyDocument = try await options.ask(
+        let answer = try await options.ask(
             "POST", "/v1/txn", query: ["consistency=\(consistency)"], body: Array(body.finished().readableBytesView),
             isRead: true)
-        guard let record: KeyDocument = answer.objects("results").first?.objects("records").first else {
+        guard let record = answer.objects("results").first?.objects("records").first else {
             throw CommandError.failed("there is no key \(TypedValue.quoted(key))")
         }
-        let value: [UInt8] = record.bytes("value") ?? []
+        let value = record.bytes("value") ?? []
         let printed: [UInt8] =
             switch format {
             case .text: isatty(STDOUT_FILENO) == 1 ? Self.forTerminal(value) : value
@@ -60,11 +60,11 @@ package struct GetCommand: AsyncParsableCommand {
     }
 
     private static func forTerminal(_ value: [UInt8]) -> [UInt8] {
-        let lineEnd: UInt8 = UInt8(ascii: "\n")
-        let lines: [ArraySlice<UInt8>] = value.dropLast(value.last == lineEnd ? 1 : 0)
+        let lineEnd = UInt8(ascii: "\n")
+        let lines = value.dropLast(value.last == lineEnd ? 1 : 0)
             .split(separator: lineEnd, omittingEmptySubsequences: false)
         return lines.flatMap { line in
-            let text: String = String(validating: line, as: UTF8.self)?.printable ?? EscapedText.text(of: Array(line))
+            let text = String(validating: line, as: UTF8.self)?.printable ?? EscapedText.text(of: Array(line))
             return Array(text.utf8) + [lineEnd]
         }
     }
@@ -107,12 +107,12 @@ package struct SetCommand: AsyncParsableCommand {
     }
 
     package func run() async throws {
-        var query: [String] = [try options.parameter("key", key)]
+        var query = [try options.parameter("key", key)]
         if let ttl { query.append("ttl=" + (try Self.timeToLive(ttl))) }
         if let lease { query.append("lease=\(lease)") }
-        var headers: HTTPHeaders = KeyOptions.condition(revision: ifRevision)
+        var headers = KeyOptions.condition(revision: ifRevision)
         if ifAbsent { headers.add(name: "If-None-Match", value: "*") }
-        let answer: KeyDocument = try await options.ask("PUT", query: query, headers: headers, body: content())
+        let answer = try await options.ask("PUT", query: query, headers: headers, body: content())
         StandardOutput.write("revision \(answer.number("revision") ?? 0)")
     }
 
@@ -131,8 +131,8 @@ package struct SetCommand: AsyncParsableCommand {
     private func content() async throws -> [UInt8] {
         if let value { return Array(value.utf8) }
         if isatty(STDIN_FILENO) == 1 { StandardError.write(line: "Type the value, and end it with Ctrl-D.") }
-        let bytesMax: Int = KeyValueLimits.valueBytesMax
-        guard let bytes: [UInt8] = try await StandardInput(isRaw: true).all(bytesMax: bytesMax) else {
+        let bytesMax = KeyValueLimits.valueBytesMax
+        guard let bytes = try await StandardInput(isRaw: true).all(bytesMax: bytesMax) else {
             throw CommandError.failed("standard input has more than \(bytesMax) bytes; store a shorter value")
         }
         return bytes
@@ -174,11 +174,11 @@ package struct DeleteCommand: AsyncParsableCommand {
     }
 
     package func run() async throws {
-        var query: [String] = all ? ["all=true"] : try range.query(options)
+        var query = all ? ["all=true"] : try range.query(options)
         if let key { query.append(try options.parameter("key", key)) }
-        let answer: KeyDocument = try await options.ask(
+        let answer = try await options.ask(
             "DELETE", query: query, headers: KeyOptions.condition(revision: ifRevision))
-        let count: UInt64? = answer.number("deleted")
+        let count = answer.number("deleted")
         StandardOutput.write("\(count.map { "\($0)" } ?? "all") key\(count == 1 ? "" : "s") deleted")
     }
 }
@@ -222,19 +222,19 @@ package struct ScanCommand: AsyncParsableCommand {
     }
 
     package func run() async throws {
-        let query: [String] =
+        let query =
             try range.query(options) + [
                 "consistency=\(consistency)", "keysOnly=\(keysOnly)", "revision=\(revision ?? 0)",
             ]
         if count {
-            let answer: KeyDocument = try await options.ask("GET", query: query + ["countOnly=true"])
+            let answer = try await options.ask("GET", query: query + ["countOnly=true"])
             StandardOutput.write("\(answer.number("count") ?? 0)")
             return
         }
         try await OutputBuffer.around { output in
             var left: UInt64 = limit ?? .max
             var cursor: String? = ""
-            while let start: String = cursor, left > 0 {
+            while let start = cursor, left > 0 {
                 let page: KeyDocument = try await options.ask(
                     "GET", query: query + ["limit=\(min(left, Self.pageRecords))", "cursor=\(start)"])
                 let records: [KeyDocument] = page.objects("records")

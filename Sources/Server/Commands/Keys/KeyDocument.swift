@@ -10,7 +10,7 @@ struct KeyDocument: Sendable {
     private let fields: [JSONValue.Field]
 
     init?(_ json: [UInt8]) {
-        guard let value: JSONValue = try? JSONReader.read(json) else { return nil }
+        guard let value = try? JSONReader.read(json) else { return nil }
         self.init(value: value)
     }
 
@@ -38,8 +38,8 @@ struct KeyDocument: Sendable {
 
     /// A record or an event as one line, with its line end. Text and hex have tabs between the fields.
     func line(in format: RecordFormat) -> [UInt8] {
-        var columns: [String] = text("type").map { ["\(number("modRevision") ?? 0)", $0] } ?? []
-        let content: [[UInt8]] = [bytes("key"), bytes("value")].compactMap(\.self)
+        var columns = text("type").map { ["\(number("modRevision") ?? 0)", $0] } ?? []
+        let content = [bytes("key"), bytes("value")].compactMap(\.self)
         switch format {
         case .text: columns += content.map(EscapedText.text)
         case .hex: columns += content.map(Self.hex)
@@ -55,16 +55,16 @@ struct KeyDocument: Sendable {
     }
 
     private var json: JSONText {
-        var object: JSONText = JSONText()
-        if let type: String = text("type") { object.write("type", type) }
+        var object = JSONText()
+        if let type = text("type") { object.write("type", type) }
         for name: StaticString in ["key", "value"] {
-            if let bytes: [UInt8] = bytes("\(name)") { object.write(name, bytes: bytes) }
+            if let bytes = bytes("\(name)") { object.write(name, bytes: bytes) }
         }
         for name: StaticString in ["modRevision", "createRevision", "version", "expires"] {
-            if let number: UInt64 = number("\(name)") { object.write(name, number) }
+            if let number = number("\(name)") { object.write(name, number) }
         }
-        if let lease: String = text("lease") { object.write("lease", lease) }
-        if let previous: KeyDocument = self["previous"].flatMap(KeyDocument.init(value:)) {
+        if let lease = text("lease") { object.write("lease", lease) }
+        if let previous = self["previous"].flatMap(KeyDocument.init(value:)) {
             object.write("previous", object: previous.json)
         }
         return object

@@ -35,12 +35,12 @@ struct KeyOptions: ParsableArguments {
         _ method: String, _ path: String = "/v1/kv", query: [String] = [], headers: HTTPHeaders = [:],
         body: [UInt8]? = nil, isRead: Bool = false
     ) async throws -> KeyDocument {
-        let request: HTTPCall.Request = HTTPCall.Request(
+        let request = HTTPCall.Request(
             method: method, path: path, query: query.joined(separator: "&"), headers: headers,
             body: body.map { ByteBuffer(bytes: $0) }, isRead: isRead)
         let deadline: ContinuousClock.Instant = .now + BrokerOptions.timeout
         while true {
-            let call: HTTPCall = try await HTTPCall.toAny(of: node.endpoint, security: node.security)
+            let call = try await HTTPCall.toAny(of: node.endpoint, security: node.security)
             let (status, content): (HTTPResponseStatus, [UInt8]) = try await call.send(request) { response in
                 (
                     response.status,
@@ -48,7 +48,7 @@ struct KeyOptions: ParsableArguments {
                 )
             }
             if status == .ok {
-                guard let document: KeyDocument = KeyDocument(content) else { throw call.unreadable }
+                guard let document = KeyDocument(content) else { throw call.unreadable }
                 return document
             }
             guard status == .serviceUnavailable, ContinuousClock.now < deadline else {

@@ -43,12 +43,12 @@ package struct LockCommand: AsyncParsableCommand {
     }
 
     package func run() async throws {
-        let timeToLive: Duration = try Self.duration(ttl, of: "--ttl")
+        let timeToLive = try Self.duration(ttl, of: "--ttl")
         guard timeToLive >= .seconds(1) else { throw CommandError.usage("--ttl must be at least 1s") }
-        let timeout: Duration? = try wait.map { try Self.duration($0, of: "--wait") }
-        let child: GuardedProcess = GuardedProcess(command)
-        let signals: UnixSignalsSequence = await UnixSignalsSequence(trapping: GuardedProcess.signalsToPassOn)
-        let work: Task<Int32, any Error> = Task {
+        let timeout = try wait.map { try Self.duration($0, of: "--wait") }
+        let child = GuardedProcess(command)
+        let signals = await UnixSignalsSequence(trapping: GuardedProcess.signalsToPassOn)
+        let work = Task {
             try await broker.withClient { try await hold(with: $0, timeToLive, timeout, child) }
         }
         let relay: Task<Int32?, Never> = Task {
@@ -58,7 +58,7 @@ package struct LockCommand: AsyncParsableCommand {
             }
             return nil
         }
-        let outcome: Result<Int32, any Error> = await work.result
+        let outcome = await work.result
         relay.cancel()
         // As a shell reports a command that a signal has ended.
         if let signal: Int32 = await relay.value { Glibc.exit(128 + signal) }
@@ -71,7 +71,7 @@ package struct LockCommand: AsyncParsableCommand {
     ) async throws -> Int32 {
         do {
             return try await client.withLock(name, timeToLive: timeToLive, waitingAtMost: timeout) { lock in
-                let variables: [String: String] = [
+                let variables = [
                     "LOCK_TOKEN": "\(lock.fencingToken)", "LOCK_KEY": String(decoding: lock.key, as: UTF8.self),
                 ]
                 return try await child.run(adding: variables, killingAfter: lock.lease.stoppingTime)
@@ -80,7 +80,7 @@ package struct LockCommand: AsyncParsableCommand {
             StandardError.write(line: "\(ProgramName.server): \(error)")
             return Self.busyStatus
         } catch let error as ClientError where error.reason == .leaseEnded {
-            let effect: String = child.wasStarted ? "may not have finished under the lock" : "did not run"
+            let effect = child.wasStarted ? "may not have finished under the lock" : "did not run"
             throw CommandError.failed("\(error); the command \(effect)")
         }
     }

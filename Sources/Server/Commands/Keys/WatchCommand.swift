@@ -65,21 +65,21 @@ package struct WatchCommand: AsyncParsableCommand {
     }
 
     package func run() async throws {
-        var query: [String] = try range.query(options) + ["previous=\(previous)"]
+        var query = try range.query(options) + ["previous=\(previous)"]
         if let key { query.append(try options.parameter("key", key)) }
         if let revision { query.append("revision=\(revision)") }
-        let request: HTTPCall.Request = HTTPCall.Request(
+        let request = HTTPCall.Request(
             method: "GET", path: "/v1/watch", query: query.joined(separator: "&"), readTimeout: Self.silenceMax)
         try await OutputBuffer.around { try await follow(request, to: $0) }
     }
 
     private func follow(_ first: HTTPCall.Request, to output: OutputBuffer) async throws {
-        var request: HTTPCall.Request = first
-        var progress: Progress = Progress(eventsLeft: maxEvents ?? .max)
+        var request = first
+        var progress = Progress(eventsLeft: maxEvents ?? .max)
         var deadline: ContinuousClock.Instant = .now + BrokerOptions.timeout
         while progress.eventsLeft > 0, !Task.isCancelled {
-            let call: HTTPCall = try await HTTPCall.toAny(of: options.node.endpoint, security: options.node.security)
-            if let id: String = progress.eventID { request.headers = ["Last-Event-ID": id] }
+            let call = try await HTTPCall.toAny(of: options.node.endpoint, security: options.node.security)
+            if let id = progress.eventID { request.headers = ["Last-Event-ID": id] }
             var end: End
             do {
                 (progress, end) = try await call.send(request) { [progress] response in
@@ -107,21 +107,21 @@ package struct WatchCommand: AsyncParsableCommand {
         _ response: HTTPClientResponse, of call: HTTPCall, from start: Progress, to output: OutputBuffer
     ) async throws -> (Progress, End) {
         guard response.status == .ok else {
-            let content: ByteBuffer = try await response.body.collect(upTo: HTTPCall.answerBytesMax)
-            let error: CommandError = call.keyRefusal(response.status, Array(content.readableBytesView))
-            let isPassing: Bool = response.status.code >= 500 || response.status == .tooManyRequests
+            let content = try await response.body.collect(upTo: HTTPCall.answerBytesMax)
+            let error = call.keyRefusal(response.status, Array(content.readableBytesView))
+            let isPassing = response.status.code >= 500 || response.status == .tooManyRequests
             return (start, isPassing ? .interrupted(error, hadBegun: false) : .failed(error))
         }
-        var progress: Progress = start
+        var progress = start
         progress.hasBegun = false
-        var parser: EventStreamParser = EventStreamParser()
-        var chunks: HTTPClientResponse.Body.AsyncIterator = response.body.makeAsyncIterator()
-        while let chunk: ByteBuffer = try? await chunks.next() {
-            guard let events: [EventStreamParser.Event] = parser.events(in: chunk.readableBytesView) else {
+        var parser = EventStreamParser()
+        var chunks = response.body.makeAsyncIterator()
+        while let chunk = try? await chunks.next() {
+            guard let events = parser.events(in: chunk.readableBytesView) else {
                 return (progress, .failed(call.unreadable))
             }
             for event in events {
-                if let end: End = take(event, of: call, &progress, output) { return (progress, end) }
+                if let end = take(event, of: call, &progress, output) { return (progress, end) }
             }
         }
         return (progress, .interrupted(.failed("the connection to \(call.address) was lost"), hadBegun: true))
@@ -130,7 +130,7 @@ package struct WatchCommand: AsyncParsableCommand {
     private func take(
         _ event: EventStreamParser.Event, of call: HTTPCall, _ progress: inout Progress, _ output: OutputBuffer
     ) -> End? {
-        guard let document: KeyDocument = KeyDocument(event.data) else { return .failed(call.unreadable) }
+        guard let document = KeyDocument(event.data) else { return .failed(call.unreadable) }
         if event.name == "end" {
             let error: CommandError = .failed("\(call.address): \(document.text("error") ?? "the watch has ended")")
             let isPassing = document.text("code") == "unavailable"
@@ -141,7 +141,7 @@ package struct WatchCommand: AsyncParsableCommand {
         guard event.name == "put" || event.name == "delete" else { return nil }
         progress.eventsLeft -= 1
         do throws(CommandError) {
-            let isRead: Bool = try output.append { $0 += document.line(in: format) }
+            let isRead = try output.append { $0 += document.line(in: format) }
             return isRead && progress.eventsLeft > 0 ? nil : .done
         } catch {
             return .failed(error)

@@ -74,7 +74,7 @@ final class EtcdCall {
 
     /// Whether there is time for a pause and another attempt.
     var mayWait: Bool {
-        let limit: UInt64 = min(headers.timeout ?? .max, EtcdLimits.holdNanoseconds)
+        let limit = min(headers.timeout ?? .max, EtcdLimits.holdNanoseconds)
         return MonotonicClock.now() - begun + 2 * UInt64(EtcdLimits.holdPauseNanoseconds) < limit
     }
 
@@ -83,7 +83,7 @@ final class EtcdCall {
     /// Watch stream outlasts an election as an open one does.
     func pauseForLeader() -> Bool {
         leaderlessNanoseconds += EtcdLimits.holdPauseNanoseconds
-        let limit: Int64 = Int64(EtcdWatchLimits.leaderlessSecondsMax) * 1_000_000_000
+        let limit = Int64(EtcdWatchLimits.leaderlessSecondsMax) * 1_000_000_000
         return method == .watch && leaderlessNanoseconds <= limit
     }
 

@@ -25,15 +25,15 @@ extension EtcdMethod {
 
     private func operation(_ message: RequestFields, _ session: WriteSequence?) throws(RPCError) -> KeyOperation? {
         let request: KeyspaceRequest
-        var isSerializable: Bool = false
+        var isSerializable = false
         switch self {
         case .range:
-            var range: RangeMessage = try RangeMessage(message)
+            var range = try RangeMessage(message)
             // An answer that holds all keys of its range needs no second walk to count them.
             range.query.countsAll = !range.query.returnsAllKeys
             (request, isSerializable) = (.only(.range(range.query)), range.isSerializable)
         case .put:
-            let put: KeyPut = try KeyPut(message)
+            let put = try KeyPut(message)
             // Such a put needs no more of an answer than its revision.
             if session == nil, put.lease == 0, !put.returnsPrevious, let value = put.value {
                 return .write(.put(key: put.key, value: value), session: nil)
@@ -41,20 +41,20 @@ extension EtcdMethod {
             request = .only(.put(put))
         case .deleteRange: request = .only(try TransactionStep(deleting: message))
         case .txn:
-            let read: (transaction: KeyTransaction, isSerializable: Bool) = try TxnReader.read(message)
+            let read = try TxnReader.read(message)
             (request, isSerializable) = (.transaction(read.transaction), read.isSerializable)
         case .compact:
-            let revision: Int64 = try Self.numbers(in: message).first
+            let revision = try Self.numbers(in: message).first
             guard revision >= 0 else { throw EtcdError.compacted }
             request = .compact(revision: UInt64(revision))
         case .leaseGrant:
-            let (seconds, id): (Int64, Int64) = try Self.numbers(in: message)
+            let (seconds, id) = try Self.numbers(in: message)
             guard seconds <= KeyspaceLimits.leaseSecondsMax else { throw EtcdError.leaseTooLong }
             request = .grantLease(id: id, seconds: max(seconds, EtcdLimits.leaseSecondsMin))
         case .leaseRevoke: request = .revokeLease(id: try Self.numbers(in: message).first)
         case .leaseKeepAlive: request = .renewLease(id: try Self.numbers(in: message).first)
         case .leaseTimeToLive:
-            let (id, withKeys): (Int64, Int64) = try Self.numbers(in: message)
+            let (id, withKeys) = try Self.numbers(in: message)
             request = .describeLease(id: id, withKeys: withKeys != 0)
         case .leaseLeases: request = .listLeases
         case .watch, .memberList, .alarm, .status, .authenticate: return nil
@@ -64,7 +64,7 @@ extension EtcdMethod {
 
     /// Fields 1 and 2 of a message in which both are numbers.
     static func numbers(in message: RequestFields) throws(RPCError) -> (first: Int64, second: Int64) {
-        var fields: RequestFields = message
+        var fields = message
         var numbers: (first: Int64, second: Int64) = (0, 0)
         while let field: UInt64 = try fields.nextField() {
             switch field {
@@ -78,7 +78,7 @@ extension EtcdMethod {
 
     private static func sequence(_ header: String) throws(RPCError) -> WriteSequence {
         let parts: [Substring] = header.split(separator: ",", maxSplits: 2, omittingEmptySubsequences: false)
-        let numbers: [UInt64] = parts.compactMap { UInt64($0) }
+        let numbers = parts.compactMap { UInt64($0) }
         guard numbers.count == 3 else { throw EtcdError.malformedSession }
         return WriteSequence(client: numbers[0], sequence: numbers[1], acknowledged: numbers[2])
     }

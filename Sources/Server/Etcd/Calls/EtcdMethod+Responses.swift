@@ -15,13 +15,13 @@ extension EtcdMethod {
                 throw EtcdError.rangeTooLarge
             }
             let whole: StepResult = .transaction(succeeded: succeeded, results: results)
-            let result: StepResult = self == .txn ? whole : results.first ?? whole
-            var writer: ProtobufWriter = ProtobufWriter(capacity: result.responseBytes)
+            let result = self == .txn ? whole : results.first ?? whole
+            var writer = ProtobufWriter(capacity: result.responseBytes)
             writer.write(header)
             writer.write(result, endingAt: header.revision)
             return writer.bytes
         }
-        var writer: ProtobufWriter = ProtobufWriter(capacity: EtcdResponseHeader.bytesMax + 40)
+        var writer = ProtobufWriter(capacity: EtcdResponseHeader.bytesMax + 40)
         writer.write(header)
         switch (outcome, request) {
         case (.lease(let lease), .describeLease):

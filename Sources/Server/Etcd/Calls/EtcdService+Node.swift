@@ -39,11 +39,11 @@ extension EtcdService {
         if authenticator.mode == .off || (authenticator.mode == .optional && authenticator.table()?.users == []) {
             return .failure(EtcdError.authenticationIsOff)
         }
-        var origin: RequestOrigin = RequestOrigin(connection, on: connection.listener)
+        var origin = RequestOrigin(connection, on: connection.listener)
         origin.frontEnd = .etcd
         switch await authenticator.signIn(request.name, password: Array(request.password.utf8), from: origin) {
         case .success(let token):
-            var response: Etcdserverpb_AuthenticateResponse = Etcdserverpb_AuthenticateResponse()
+            var response = Etcdserverpb_AuthenticateResponse()
             (response.header, response.token) = (Self.header(node.etcdState()), token)
             return Self.encoded(response)
         case .failure(let refusal):
@@ -53,11 +53,11 @@ extension EtcdService {
     }
 
     private var memberList: Etcdserverpb_MemberListResponse {
-        let scheme: String = authenticator.connections.certificates == nil ? "http://" : "https://"
-        var response: Etcdserverpb_MemberListResponse = Etcdserverpb_MemberListResponse()
+        let scheme = authenticator.connections.certificates == nil ? "http://" : "https://"
+        var response = Etcdserverpb_MemberListResponse()
         response.header = Self.header(node.etcdState())
         for known in node.etcdStatus().members.sorted(by: { $0.member.id < $1.member.id }) {
-            var member: Etcdserverpb_Member = Etcdserverpb_Member()
+            var member = Etcdserverpb_Member()
             (member.id, member.name) = (known.member.id.rawValue, known.member.name)
             member.isLearner = known.role == .learner
             member.clientUrls = [scheme + known.member.address]
@@ -69,7 +69,7 @@ extension EtcdService {
 
     private var nodeStatus: Etcdserverpb_StatusResponse {
         let (state, status): (EtcdNodeState, EtcdNodeStatus) = (node.etcdState(), node.etcdStatus())
-        var response: Etcdserverpb_StatusResponse = Etcdserverpb_StatusResponse()
+        var response = Etcdserverpb_StatusResponse()
         (response.header, response.version) = (Self.header(state), Self.version)
         (response.leader, response.raftTerm) = (state.leader, state.term)
         (response.raftIndex, response.raftAppliedIndex) = (status.commitIndex, status.appliedIndex)
@@ -91,7 +91,7 @@ extension EtcdService {
         }
         guard request.action == .get else { return completion(.failure(EtcdError.alarmsAreAutomatic)) }
         if case .UNRECOGNIZED = request.alarm { return completion(.failure(EtcdError.unknownAlarm)) }
-        let isWanted: Bool = request.alarm == Etcdserverpb_AlarmType.none || request.alarm == .nospace
+        let isWanted = request.alarm == Etcdserverpb_AlarmType.none || request.alarm == .nospace
         let pending: PendingRequests.Request<[UInt64]>? = PendingRequests.shared.begin(.read) { [node] result in
             switch result {
             case .success(let members):
@@ -111,7 +111,7 @@ extension EtcdService {
 
     /// A new etcd has revision 1, and its clients take 0 for a mistake.
     private static func header(_ state: EtcdNodeState) -> Etcdserverpb_ResponseHeader {
-        var header: Etcdserverpb_ResponseHeader = Etcdserverpb_ResponseHeader()
+        var header = Etcdserverpb_ResponseHeader()
         (header.clusterID, header.memberID, header.raftTerm) = (state.clusterID, state.memberID, state.term)
         header.revision = Int64(clamping: max(state.revision, 1))
         return header

@@ -35,9 +35,9 @@ final class JoinedRange {
     /// Adds the page that ``next`` has asked for.
     func add(_ page: RangePage) throws(RPCError) {
         guard var query = next.take() else { return }
-        let bytes: Int = page.records.reduce(0) { $0 + $1.responseBytes }
+        let bytes = page.records.reduce(0) { $0 + $1.responseBytes }
         heldBytes += bytes
-        let heldByNode: Int = service.joinedBytes.add(bytes, ordering: .relaxed).newValue
+        let heldByNode = service.joinedBytes.add(bytes, ordering: .relaxed).newValue
         guard heldBytes <= EtcdLimits.answerBytesMax else { throw EtcdError.answerTooLarge }
         guard heldByNode <= EtcdLimits.joinedBytesMax else { throw EtcdError.tooManyRequests }
         for record in page.records { writer.write(2, record: record) }

@@ -53,8 +53,8 @@ final class LeaseRenewals: KeyClient {
     var wantsMessage: Bool { !isBackedUp && open.count < EtcdLimits.openRenewalsMax }
 
     func receive(_ message: [UInt8]) throws(RPCError) {
-        let lease: Int64 = try EtcdMethod.numbers(in: RequestFields(message)).first
-        let request: KeyTicket = KeyTicket(
+        let lease = try EtcdMethod.numbers(in: RequestFields(message)).first
+        let request = KeyTicket(
             from: self, tag: answered + UInt64(open.count), caller: caller, operation: metrics,
             receivedBytes: message.count)
         open.append((lease, nil))
@@ -75,10 +75,10 @@ final class LeaseRenewals: KeyClient {
 
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         guard let outlet else { return 0 }
-        let place: Int = Int(tag - answered)
+        let place = Int(tag - answered)
         do throws(RPCError) {
             guard case .keyspace(let renewed) = answer else { throw EtcdError.status(of: answer) }
-            let response: [UInt8] = try EtcdMethod.leaseKeepAlive.response(
+            let response = try EtcdMethod.leaseKeepAlive.response(
                 to: .renewLease(id: open[offset: place].lease), renewed.outcome, header: outlet.header(renewed.revision)
             )
             open[offset: place].response = response
@@ -95,8 +95,8 @@ final class LeaseRenewals: KeyClient {
 
     private func sendInOrder() {
         guard let outlet else { return }
-        let wanted: Bool = wantsMessage
-        while let response: [UInt8] = open.first?.response {
+        let wanted = wantsMessage
+        while let response = open.first?.response {
             open.removeFirst()
             answered += 1
             outlet.transport.send(response, [], on: call)

@@ -61,7 +61,7 @@ package final class GatewayCalls {
 
     /// Whether a request's target is one of etcd's and none of Strata's own.
     package static func serves(_ target: String) -> Bool {
-        let path: Substring.UTF8View = Self.path(of: target).utf8
+        let path = Self.path(of: target).utf8
         return path.elementsEqual("/version".utf8) || prefixes.contains { path.starts(with: $0.utf8) }
     }
 
@@ -80,26 +80,26 @@ package final class GatewayCalls {
 
     /// Begins a request, or answers it at once.
     package func begin(_ request: HTTPRequest) {
-        let path: Substring = Self.path(of: request.path ?? "")
+        let path = Self.path(of: request.path ?? "")
         if Self.probes.contains(path) { return answerProbe(path, request) }
-        guard let prefix: String = Self.prefixes.first(where: { path.hasPrefix($0) }) else {
-            let reason: String = "this port has only etcd's /v3/, /version and probes; use the node's --http port"
+        guard let prefix = Self.prefixes.first(where: { path.hasPrefix($0) }) else {
+            let reason = "this port has only etcd's /v3/, /version and probes; use the node's --http port"
             return refuse(RPCError(code: .notFound, message: reason), as: .misdirectedRequest)
         }
-        guard let route: GatewayRoute = GatewayRoute.named(path.dropFirst(prefix.count)) else {
+        guard let route = GatewayRoute.named(path.dropFirst(prefix.count)) else {
             return refuse(RPCError(code: .unimplemented, message: "Strata does not serve this call of etcd's API"))
         }
         guard request.method == .post else {
             return refuse(RPCError(code: .unimplemented, message: "Method Not Allowed; use POST"))
         }
-        let headers: EtcdHeaders = Self.headers(of: request.headerFields)
+        let headers = Self.headers(of: request.headerFields)
         if headers.timeout == nil, request.headerFields.contains(where: { $0.name.canonicalName == "grpc-timeout" }) {
             let message = "Grpc-Timeout must be up to eight digits and one of the units H, M, S, m, u and n, as in 5S"
             return refuse(RPCError(code: .invalidArgument, message: message))
         }
         id = id == .max ? 1 : id + 1
         call = Call(route: route, splitter: JSONSplitter(bytesMax: route.textBytesMax))
-        if let timeout: UInt64 = headers.timeout, timeout < UInt64(Int64.max / 2) {
+        if let timeout = headers.timeout, timeout < UInt64(Int64.max / 2) {
             call?.deadline = loop.assumeIsolated().scheduleTask(in: .nanoseconds(Int64(timeout))) { () -> Void in
                 self.fail(RPCError(code: .deadlineExceeded, message: "context deadline exceeded"))
                 self.flush()
@@ -118,9 +118,9 @@ package final class GatewayCalls {
     }
 
     private static func headers(of fields: HTTPFields) -> EtcdHeaders {
-        var headers: EtcdHeaders = EtcdHeaders()
+        var headers = EtcdHeaders()
         for field: HTTPField in fields {
-            var name: String = field.name.canonicalName
+            var name = field.name.canonicalName
             if name.hasPrefix(metadataPrefix) { name.removeFirst(metadataPrefix.count) }
             switch name {
             case "grpc-timeout": headers.timeout = EtcdHeaders.nanoseconds(ofTimeout: field.value)
@@ -135,11 +135,11 @@ package final class GatewayCalls {
     package func receive(_ body: inout ByteBuffer) {
         defer { countHeldBytes() }
         do throws(RPCError) {
-            while body.readableBytes > 0, wantsBody, let route: GatewayRoute = call?.route {
+            while body.readableBytes > 0, wantsBody, let route = call?.route {
                 // As in etcd, a unary call ignores what follows its object.
                 guard call?.request == nil else { return body.moveReaderIndex(to: body.writerIndex) }
-                guard let text: [UInt8] = try nextObject(of: &body) else { return }
-                let message: [UInt8] = try route.message(fromJSON: text)
+                guard let text = try nextObject(of: &body) else { return }
+                let message = try route.message(fromJSON: text)
                 if route.method.isStream { calls?.receive(message, on: id) } else { call?.request = message }
             }
         } catch {
@@ -153,14 +153,14 @@ package final class GatewayCalls {
 
     /// Ends the body. Call it only while the call ``wantsBody``.
     package func endBody() {
-        guard let method: EtcdMethod = call?.route.method else { return }
+        guard let method = call?.route.method else { return }
         guard call?.splitter.heldBytes == 0 else {
             return fail(RPCError(code: .invalidArgument, message: "unexpected EOF: the body ends inside an object"))
         }
         if method.isStream {
             calls?.endInput(of: id)
         } else {
-            let request: [UInt8] = call?.request.take() ?? []
+            let request = call?.request.take() ?? []
             countHeldBytes()
             calls?.receive(request, on: id)
         }
@@ -190,7 +190,7 @@ package final class GatewayCalls {
 
     private func answerProbe(_ path: Substring, _ request: HTTPRequest) {
         guard request.method == .get || request.method == .head else {
-            let failure: RPCError = RPCError(code: .unimplemented, message: "Method Not Allowed; use GET")
+            let failure = RPCError(code: .unimplemented, message: "Method Not Allowed; use GET")
             return answer(.methodNotAllowed, failure.gatewayBody, [.allow: "GET, HEAD"])
         }
         let isGood = passesProbe(path, query: (request.path ?? "").dropFirst(path.count + 1).split(separator: "&"))
@@ -200,7 +200,7 @@ package final class GatewayCalls {
             let line = ByteBuffer(string: isGood ? "ok\n" : reason + "\n")
             return answer(isGood ? .ok : .serviceUnavailable, line, [.contentType: "text/plain; charset=utf-8"])
         }
-        var text: JSONText = JSONText()
+        var text = JSONText()
         if path == "/version" {
             text.write("etcdserver", EtcdService.version)
             text.write("etcdcluster", EtcdService.clusterVersion)
@@ -226,7 +226,7 @@ package final class GatewayCalls {
     }
 
     private func answer(_ status: HTTPResponse.Status, _ body: ByteBuffer, _ fields: HTTPFields = [:]) {
-        var fields: HTTPFields = fields
+        var fields = fields
         fields[.contentType] = fields[.contentType] ?? "application/json"
         fields[.contentLength] = String(body.readableBytes)
         connection?.write(.head(HTTPResponse(status: status, headerFields: fields)))
@@ -267,19 +267,19 @@ extension GatewayCalls: EtcdTransport {
     }
 
     package func send(_ head: [UInt8], _ body: [UInt8], on call: EtcdCallID) {
-        guard call == id, let route: GatewayRoute = self.call?.route else { return }
+        guard call == id, let route = self.call?.route else { return }
         guard route.method != .range || head.count + body.count <= Self.rangeBytesMax else {
-            let reason: String = "the answer is longer than \(Self.rangeBytesMax) bytes; read the range with a limit"
+            let reason = "the answer is longer than \(Self.rangeBytesMax) bytes; read the range with a limit"
             return abandon(call, RPCError(code: .resourceExhausted, message: reason))
         }
-        guard let json: [UInt8] = try? route.json(of: head + body) else {
+        guard let json = try? route.json(of: head + body) else {
             return abandon(call, RPCError(code: .internalError, message: "the answer has no form in JSON; use gRPC"))
         }
         guard route.method.isStream else {
             self.call?.response = ByteBuffer(bytes: json)
             return
         }
-        var line: ByteBuffer = ByteBuffer()
+        var line = ByteBuffer()
         line.reserveCapacity(json.count + 16)
         line.writeStaticString(#"{"result":"#)
         line.writeBytes(json)
@@ -292,7 +292,7 @@ extension GatewayCalls: EtcdTransport {
     }
 
     package func finish(_ call: EtcdCallID, with failure: RPCError?) {
-        guard call == id, let ended: Call = self.call else { return }
+        guard call == id, let ended = self.call else { return }
         if ended.route.method.isStream {
             writeLine(failure?.gatewayLine, status: failure?.httpStatus ?? .ok)
             connection?.write(.end(nil))
@@ -300,7 +300,7 @@ extension GatewayCalls: EtcdTransport {
             refuse(failure)
         } else {
             answer(.ok, ended.response ?? ByteBuffer(staticString: "{}"))
-            if let share: AnyObject = ended.share { connection?.keep(share) }
+            if let share = ended.share { connection?.keep(share) }
         }
         forgetCall()
         connection?.resumeInput()

@@ -11,7 +11,7 @@ struct GatewayRoute: Sendable {
     private let response: any Message.Type
 
     private init?(_ name: String, _ request: any Message.Type, _ response: any Message.Type) {
-        guard let method: EtcdMethod = EtcdMethod.byPath["/etcdserverpb." + name] else { return nil }
+        guard let method = EtcdMethod.byPath["/etcdserverpb." + name] else { return nil }
         self.method = method
         self.request = request
         self.response = response
@@ -57,7 +57,7 @@ struct GatewayRoute: Sendable {
 
     /// The request message that a JSON object describes.
     func message(fromJSON text: [UInt8]) throws(RPCError) -> [UInt8] {
-        var options: JSONDecodingOptions = JSONDecodingOptions()
+        var options = JSONDecodingOptions()
         options.ignoreUnknownFields = true
         let text = try GatewayJSON.prepared(text, for: request.protoMessageName)
         let message: [UInt8]
@@ -75,7 +75,7 @@ struct GatewayRoute: Sendable {
 
     /// The JSON object of a response message.
     func json(of message: [UInt8]) throws -> [UInt8] {
-        var options: JSONEncodingOptions = JSONEncodingOptions()
+        var options = JSONEncodingOptions()
         options.preserveProtoFieldNames = true
         return try response.init(serializedBytes: message).jsonUTF8Bytes(options: options)
     }

@@ -28,13 +28,13 @@ struct JSONSplitter {
     /// Reads up to the end of the next object and returns it; nil if the input ends first.
     mutating func next(from input: inout ByteBuffer) throws(Failure) -> [UInt8]? {
         if depth == 0 {
-            let blanks: Int = input.readableBytesView.prefix { $0 == 0x20 || $0 == 0x09 || $0 == 0x0A || $0 == 0x0D }
+            let blanks = input.readableBytesView.prefix { $0 == 0x20 || $0 == 0x09 || $0 == 0x0A || $0 == 0x0D }
                 .count
             input.moveReaderIndex(forwardBy: blanks)
             guard let first: UInt8 = input.peekInteger() else { return nil }
             guard first == UInt8(ascii: "{") else { throw .notAnObject }
         }
-        var count: Int = 0
+        var count = 0
         for byte: UInt8 in input.readableBytesView {
             count += 1
             try scan(byte)

@@ -34,7 +34,7 @@ extension RPCError {
 
     /// The body of a unary call's answer.
     var gatewayBody: ByteBuffer {
-        var text: JSONText = JSONText()
+        var text = JSONText()
         text.write("error", message)
         text.write("code", Int64(code.rawValue))
         text.write("message", message)
@@ -43,14 +43,14 @@ extension RPCError {
 
     /// The last line of a stream.
     var gatewayLine: ByteBuffer {
-        var error: JSONText = JSONText()
+        var error = JSONText()
         error.write("code", Int64(code.rawValue))
         error.write("grpc_code", Int64(code.rawValue))
         error.write("http_code", Int64(httpStatus.code))
         error.write("message", message)
-        var text: JSONText = JSONText()
+        var text = JSONText()
         text.write("error", object: error)
-        var line: ByteBuffer = text.finished()
+        var line = text.finished()
         line.writeString("\n")
         return line
     }

@@ -66,7 +66,7 @@ final class WatchOpening {
     /// etcd.
     /// - Parameter done: runs on the event loop, perhaps inside the call.
     func begin(for caller: Caller, in shared: WatchLoop, done: @escaping () -> Void) {
-        let isConfirmed: Bool = caller.user != nil || creation.query.from == nil && shared.node.hasLeader
+        let isConfirmed = caller.user != nil || creation.query.from == nil && shared.node.hasLeader
         open(isConfirmed ? .linearizable : .stale, caller, shared.keys, done)
     }
 

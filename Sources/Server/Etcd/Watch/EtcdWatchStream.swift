@@ -81,7 +81,7 @@ final class EtcdWatchStream {
         }
         switch request {
         case .create(let creation)?:
-            if !acceptsNoHistory, let failure: RPCError = shared.node.historyFailure { return end(failure) }
+            if !acceptsNoHistory, let failure = shared.node.historyFailure { return end(failure) }
             requests.append(begin(creation, bytes: message.count))
         case .cancel(let id)?: requests.append(.cancel(id: id))
         case .progress?: requests.append(.progress)
@@ -131,7 +131,7 @@ final class EtcdWatchStream {
     func answer() {
         isAttended = false
         outbox.drain()
-        while isOpen, let request: Request = requests.first, outbox.isFree(), answer(request) {
+        while isOpen, let request = requests.first, outbox.isFree(), answer(request) {
             _ = requests.popFirst()
         }
         while isOpen, progress.isDue, outbox.isFree() { advanceProgress() }
@@ -148,7 +148,7 @@ final class EtcdWatchStream {
         guard isOpen, outbox.isFree() else { return }
         // Room that the flush has made goes to the requests first, or a busy stream would never answer them.
         if hasAnswerReady { return attend() }
-        while recallCount < EtcdWatchLimits.recallsMax, let watch: EtcdWatch = toRecall.popFirst() {
+        while recallCount < EtcdWatchLimits.recallsMax, let watch = toRecall.popFirst() {
             guard watch.isOpen else { continue }
             watch.recall()
             recallCount += 1
@@ -172,8 +172,8 @@ final class EtcdWatchStream {
     // MARK: Requests
 
     private func begin(_ creation: WatchCreation, bytes: Int) -> Request {
-        if let problem: String = creation.problem { return .refuse(reason: problem) }
-        let opening: WatchOpening = WatchOpening(creation)
+        if let problem = creation.problem { return .refuse(reason: problem) }
+        let opening = WatchOpening(creation)
         admission.enqueue(bytes: bytes) { [weak self, caller, shared] in
             opening.begin(for: caller, in: shared) { self?.attend() }
         }
@@ -193,13 +193,13 @@ final class EtcdWatchStream {
     private func answer(_ request: Request) -> Bool {
         switch request {
         case .create(let opening):
-            guard let result: Result<KeyWatch, any Error> = opening.result else { return false }
+            guard let result = opening.result else { return false }
             confirm(opening.creation, result)
         case .refuse(let reason): refuse(reason)
         case .cancel(let id):
             // etcd does not answer for an ID that it does not know.
             guard isInUse(id) else { break }
-            if let watch: EtcdWatch = watches[id] { remove(watch) }
+            if let watch = watches[id] { remove(watch) }
             compactedIDs.remove(id)
             outbox.send(WatchResponse(id: id, revision: revision, isCanceled: true))
         case .progress: progress.ask()
@@ -214,7 +214,7 @@ final class EtcdWatchStream {
         guard watches.count < EtcdWatchLimits.watchesMax else { return refuse(Self.tooManyWatches) }
         switch result {
         case .success(let source):
-            let watch: EtcdWatch = EtcdWatch(id: id(for: creation), creation, source: source)
+            let watch = EtcdWatch(id: id(for: creation), creation, source: source)
             watches[watch.id] = watch
             toPull.append(watch)
             progress.add(watch)
@@ -223,7 +223,7 @@ final class EtcdWatchStream {
         case .failure(let error):
             switch WatchFailure(error) {
             case .compacted(let floor):
-                let id: Int64 = self.id(for: creation)
+                let id = self.id(for: creation)
                 outbox.send(WatchResponse(id: id, revision: revision, isCreated: true))
                 sendCanceled(id, served: (creation.query.from ?? 1) - 1, floor: floor)
             case .refused(let reason): refuse(reason)
@@ -260,7 +260,7 @@ final class EtcdWatchStream {
     private func pull(_ watch: EtcdWatch) { watch.source.next { self.receive($0, for: watch) } }
 
     private func receive(_ next: KeyWatch.Next, for watch: EtcdWatch) {
-        let wasRecalled: Bool = watch.endRecall()
+        let wasRecalled = watch.endRecall()
         if wasRecalled { recallCount -= 1 }
         attend()
         guard watch.isOpen else { return }
@@ -282,15 +282,15 @@ final class EtcdWatchStream {
             return toRecall.append(watch)
         }
         toPull.append(watch)
-        let through: UInt64 = min(batch.revision, progress.limit)
-        var events: [KeyEvent] = batch.events
-        if through < batch.revision, let late: Int = events.firstIndex(where: { $0.record.modRevision > through }) {
+        let through = min(batch.revision, progress.limit)
+        var events = batch.events
+        if through < batch.revision, let late = events.firstIndex(where: { $0.record.modRevision > through }) {
             watch.source.rewind(to: events[late].record.modRevision)
             events = Array(events[..<late])
         }
         progress.serve(watch, through: through)
         guard !events.isEmpty else { return }
-        let encoded: EncodedEvents = shared.encode(events, for: watch.selection)
+        let encoded = shared.encode(events, for: watch.selection)
         guard !encoded.parts.isEmpty else { return sendNoticeIfDue(to: watch) }
         watch.noteEventsSent()
         progress.tell(through)

@@ -63,11 +63,11 @@ final class EtcdWatches: Sendable {
 
     /// Call it on `loop`.
     func part(on loop: any EventLoop) -> WatchLoop {
-        let id: ObjectIdentifier = ObjectIdentifier(loop)
-        if let known: NIOLoopBound<WatchLoop> = loops.withLock({ $0[id] }) { return known.value }
-        let part: WatchLoop = WatchLoop(
+        let id = ObjectIdentifier(loop)
+        if let known = loops.withLock({ $0[id] }) { return known.value }
+        let part = WatchLoop(
             on: loop, keys: layer.requests(on: loop), heldBytesMax: heldBytesMax, node: node)
-        let bound: NIOLoopBound<WatchLoop> = NIOLoopBound(part, eventLoop: loop)
+        let bound = NIOLoopBound(part, eventLoop: loop)
         loops.withLock { $0[id] = bound }
         return part
     }

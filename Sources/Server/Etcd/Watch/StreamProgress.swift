@@ -42,7 +42,7 @@ struct StreamProgress {
 
     /// Notes that all events of a watch through a revision are on their way.
     mutating func serve(_ watch: EtcdWatch, through revision: UInt64) {
-        let wasAwaited: Bool = awaits(watch)
+        let wasAwaited = awaits(watch)
         watch.serve(through: revision)
         if wasAwaited, !awaits(watch) { behind -= 1 }
     }
@@ -50,18 +50,18 @@ struct StreamProgress {
     /// Begins or ends a round, or gives it a later goal.
     /// - Returns: the answers to send. As in etcd, there are none without a watch, or while one starts in the future.
     mutating func advance(_ watches: [Int64: EtcdWatch], applied: UInt64) -> (revision: UInt64, count: Int)? {
-        let newest: UInt64 = max(applied, told)
+        let newest = max(applied, told)
         guard answering > 0 else {
             answering = exchange(&asked, with: 0)
             aim(at: newest, stopping: false, watches)
             return nil
         }
-        let needed: UInt64 = watches.values.reduce(told) { max($0, $1.beforeStart) }
+        let needed = watches.values.reduce(told) { max($0, $1.beforeStart) }
         if needed > goal, needed <= newest {
             aim(at: needed, stopping: true, watches)
             return nil
         }
-        let count: Int = exchange(&answering, with: 0)
+        let count = exchange(&answering, with: 0)
         guard needed <= goal, goal > 0, !watches.isEmpty else { return nil }
         tell(goal)
         return (goal, count)

@@ -15,8 +15,8 @@ enum WatchFailure {
 
     /// - Parameter error: a `WatchEnd` or an `AccessRefusal`.
     init(_ error: any Error) {
-        if let refusal: AccessRefusal = error as? AccessRefusal {
-            let reason: String = WatchResponse.reason(EtcdError.status(of: refusal))
+        if let refusal = error as? AccessRefusal {
+            let reason = WatchResponse.reason(EtcdError.status(of: refusal))
             switch refusal.reason {
             case .denied: self = .refused(reason: reason)
             case .unauthenticated: self = .signedOut(reason: reason)
@@ -30,8 +30,8 @@ enum WatchFailure {
         case .refused(let refusal): self = .refused(reason: refusal.description)
         case .failed(let failure):
             // Go's client gives up after etcd's "no leader", which only a stream with `hasleader` has asked for.
-            let status: RPCError = EtcdError.status(of: failure)
-            let isLeaderless: Bool = status.message == EtcdError.noLeader.message
+            let status = EtcdError.status(of: failure)
+            let isLeaderless = status.message == EtcdError.noLeader.message
             self = .endsStream(isLeaderless ? RPCError(code: .unavailable, message: "\(failure)") : status)
         case .closed: self = .endsStream(EtcdError.stopped)
         }

@@ -44,14 +44,14 @@ final class WatchLoop {
     /// The node as it was earlier in this pass.
     var node: WatchedNode {
         if let knownNode { return knownNode }
-        let found: WatchedNode = findNode()
+        let found = findNode()
         knownNode = found
         scheduleEnd()
         return found
     }
 
     func header(revision: UInt64) -> EtcdResponseHeader {
-        let node: WatchedNode = self.node
+        let node = self.node
         return EtcdResponseHeader(
             clusterID: node.clusterID, memberID: node.memberID, revision: revision, term: node.term)
     }
@@ -60,12 +60,12 @@ final class WatchLoop {
 
     /// - Parameter events: all changes of the selection's range in some revisions, at least one.
     func encode(_ events: [KeyEvent], for selection: WatchSelection) -> EncodedEvents {
-        let run: Run = Run(
+        let run = Run(
             selection: selection, first: events[0].record.modRevision,
             last: events[events.count - 1].record.modRevision)
-        if let known: EncodedEvents = encoded[run] { return known }
+        if let known = encoded[run] { return known }
         if encodedBytes >= EtcdWatchLimits.sharedBytesMax { forgetEncoded() }
-        let new: EncodedEvents = EncodedEvents(events, for: selection)
+        let new = EncodedEvents(events, for: selection)
         encoded[run] = new
         encodedBytes += new.byteCount
         scheduleEnd()
@@ -100,7 +100,7 @@ final class WatchLoop {
 
     private func endPass() {
         while !due.isEmpty {
-            let attended: [EtcdWatchStream] = exchange(&due, with: [])
+            let attended = exchange(&due, with: [])
             for stream in attended { stream.answer() }
             for stream in attended { stream.flush() }
             for stream in attended { stream.pull() }

@@ -45,8 +45,8 @@ final class WatchOutbox {
     /// Sends what waits, as far as there is room.
     func drain() {
         while !waiting.isEmpty, hasCapacity() {
-            let message: Message = waiting.removeFirst()
-            if let events: EncodedEvents = message.events { shared.release(events) }
+            let message = waiting.removeFirst()
+            if let events = message.events { shared.release(events) }
             transmit(message.head, message.body)
         }
     }
@@ -70,8 +70,8 @@ final class WatchOutbox {
 
     func close() {
         transport = nil
-        while let message: Message = waiting.popFirst() {
-            if let events: EncodedEvents = message.events { shared.release(events) }
+        while let message = waiting.popFirst() {
+            if let events = message.events { shared.release(events) }
         }
     }
 
@@ -82,7 +82,7 @@ final class WatchOutbox {
     }
 
     private func send(_ response: WatchResponse, _ body: [UInt8], of events: EncodedEvents?) {
-        let head: [UInt8] = response.encoded(under: shared.header(revision: response.revision))
+        let head = response.encoded(under: shared.header(revision: response.revision))
         if isFree() { return transmit(head, body) }
         if let events { shared.hold(events) }
         waiting.append(Message(head: head, body: body, events: events))

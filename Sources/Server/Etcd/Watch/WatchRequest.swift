@@ -24,9 +24,9 @@ struct WatchCreation {
     private var unknownFilter: Int64?
 
     fileprivate init(_ message: RequestFields) throws(RPCError) {
-        var reader: RequestFields = message
+        var reader = message
         var (key, end): ([UInt8], [UInt8]) = ([], [])
-        while let field: UInt64 = try reader.nextField() {
+        while let field = try reader.nextField() {
             switch field {
             case 1: key = try reader.bytes()
             case 2: end = try reader.bytes()
@@ -62,7 +62,7 @@ struct WatchCreation {
     var startsBeforeHistory: Bool { start < 0 }
 
     var query: WatchQuery {
-        let first: UInt64? = start == 0 ? nil : UInt64(max(start, 1))
+        let first = start == 0 ? nil : UInt64(max(start, 1))
         return WatchQuery(selection.range, from: first, returnsPrevious: selection.returnsPrevious)
     }
 }
@@ -75,9 +75,9 @@ enum WatchRequest {
 
     /// Nil if the message asks for nothing that is known. As in etcd, that is no error.
     static func read(_ message: [UInt8]) throws(RPCError) -> WatchRequest? {
-        var reader: RequestFields = RequestFields(message)
+        var reader = RequestFields(message)
         var request: WatchRequest?
-        while let field: UInt64 = try reader.nextField() {
+        while let field = try reader.nextField() {
             switch field {
             case 1: request = .create(try WatchCreation(reader.message()))
             case 2: request = .cancel(id: try watchID(in: reader.message()))

@@ -32,7 +32,7 @@ struct WatchResponse {
     }
 
     func encoded(under header: EtcdResponseHeader) -> [UInt8] {
-        var writer: ProtobufWriter = ProtobufWriter(capacity: EtcdResponseHeader.bytesMax + 16)
+        var writer = ProtobufWriter(capacity: EtcdResponseHeader.bytesMax + 16)
         writer.write(header)
         writer.write(2, integer: id)
         writer.write(3, flag: isCreated)
@@ -53,11 +53,11 @@ final class EncodedEvents {
     private var holders: Int = 0
 
     init(_ events: [KeyEvent], for selection: WatchSelection) {
-        let partBytesMax: Int = selection.allowsFragments ? EtcdWatchLimits.fragmentBytesMax : .max
+        let partBytesMax = selection.allowsFragments ? EtcdWatchLimits.fragmentBytesMax : .max
         var parts: [[UInt8]] = []
-        var (first, bytes): (Int, Int) = (0, 0)
+        var (first, bytes) = (0, 0)
         for place in events.indices where selection.includes(events[place]) {
-            let size: Int = ProtobufWriter.fieldSize(length: Self.size(of: events[place]))
+            let size = ProtobufWriter.fieldSize(length: Self.size(of: events[place]))
             if bytes > 0, size > partBytesMax - bytes {
                 parts.append(Self.encode(events[first..<place], for: selection, bytes: bytes))
                 (first, bytes) = (place, 0)
@@ -82,20 +82,20 @@ final class EncodedEvents {
     }
 
     private static func encode(_ events: ArraySlice<KeyEvent>, for selection: WatchSelection, bytes: Int) -> [UInt8] {
-        var writer: ProtobufWriter = ProtobufWriter(capacity: bytes)
+        var writer = ProtobufWriter(capacity: bytes)
         for event in events where selection.includes(event) {
             writer.begin(11, length: size(of: event))
             writer.write(1, flag: event.kind == .delete)
             writer.write(2, record: event.record)
-            if let previous: KeyRecord = event.previous { writer.write(3, record: previous) }
+            if let previous = event.previous { writer.write(3, record: previous) }
         }
         return writer.bytes
     }
 
     /// The size of an `mvccpb.Event`, without its tag and length.
     private static func size(of event: KeyEvent) -> Int {
-        let previous: Int = event.previous.map { ProtobufWriter.fieldSize(length: ProtobufWriter.size(of: $0)) } ?? 0
-        let kind: Int = event.kind == .delete ? 2 : 0
+        let previous = event.previous.map { ProtobufWriter.fieldSize(length: ProtobufWriter.size(of: $0)) } ?? 0
+        let kind = event.kind == .delete ? 2 : 0
         return kind + ProtobufWriter.fieldSize(length: ProtobufWriter.size(of: event.record)) + previous
     }
 }

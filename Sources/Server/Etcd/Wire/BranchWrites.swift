@@ -31,8 +31,8 @@ struct BranchWrites {
             }
         }
         for case .transaction(let nested) in steps {
-            let success: BranchWrites = try BranchWrites(nested.success)
-            let failure: BranchWrites = try BranchWrites(nested.failure)
+            let success = try BranchWrites(nested.success)
+            let failure = try BranchWrites(nested.failure)
             for key in success.puts.union(failure.puts) { try put(key) }
             for span in success.deleted + failure.deleted { delete(span) }
         }
@@ -40,15 +40,15 @@ struct BranchWrites {
     }
 
     private mutating func put(_ key: [UInt8]) throws(RPCError) {
-        let place: Int = firstSpan(endingAfter: key)
-        let isDeleted: Bool = place < deleted.count && !key.lexicographicallyPrecedes(deleted[place].from)
+        let place = firstSpan(endingAfter: key)
+        let isDeleted = place < deleted.count && !key.lexicographicallyPrecedes(deleted[place].from)
         guard !isDeleted, puts.insert(key).inserted else { throw EtcdError.duplicateKey }
     }
 
     private mutating func delete(_ span: Span) {
-        var merged: Span = span
-        let first: Int = firstSpan(endingAfter: span.from)
-        var end: Int = first
+        var merged = span
+        let first = firstSpan(endingAfter: span.from)
+        var end = first
         while end < deleted.count, deleted[end].from.lexicographicallyPrecedes(span.to) {
             if deleted[end].from.lexicographicallyPrecedes(merged.from) { merged.from = deleted[end].from }
             if merged.to.lexicographicallyPrecedes(deleted[end].to) { merged.to = deleted[end].to }
@@ -60,7 +60,7 @@ struct BranchWrites {
     private func firstSpan(endingAfter key: [UInt8]) -> Int {
         var (low, high): (Int, Int) = (0, deleted.count)
         while low < high {
-            let middle: Int = (low + high) / 2
+            let middle = (low + high) / 2
             if key.lexicographicallyPrecedes(deleted[middle].to) { high = middle } else { low = middle + 1 }
         }
         return low

@@ -9,13 +9,13 @@ struct RangeMessage {
     private(set) var isSerializable: Bool = false
 
     init(_ message: RequestFields) throws(RPCError) {
-        var fields: RequestFields = message
+        var fields = message
         var (key, end): ([UInt8], [UInt8]) = ([], [])
         var (order, target): (Int64, Int64) = (0, 0)
-        var (keysOnly, countOnly): (Bool, Bool) = (false, false)
+        var (keysOnly, countOnly) = (false, false)
         var (mod, create): ((min: Int64, max: Int64), (min: Int64, max: Int64)) = ((0, 0), (0, 0))
         query = RangeQuery(.key([]))
-        while let field: UInt64 = try fields.nextField() {
+        while let field = try fields.nextField() {
             switch field {
             case 1: key = try fields.bytes()
             case 2: end = try fields.bytes()
@@ -57,7 +57,7 @@ struct RangeMessage {
 
     /// A bound of 0 is none. Bounds that admit nothing become a revision that no key has.
     private static func revisions(_ bounds: (min: Int64, max: Int64)) -> ClosedRange<UInt64> {
-        let least: Int64 = max(bounds.min, 0)
+        let least = max(bounds.min, 0)
         if bounds.max == 0 { return UInt64(least)...UInt64.max }
         return bounds.max < least ? UInt64.max...UInt64.max : UInt64(least)...UInt64(bounds.max)
     }
@@ -66,11 +66,11 @@ struct RangeMessage {
 extension KeyPut {
     /// Reads a `PutRequest`.
     init(_ message: RequestFields) throws(RPCError) {
-        var fields: RequestFields = message
+        var fields = message
         var (name, content): ([UInt8], [UInt8]) = ([], [])
         var leaseID: Int64 = 0
-        var (wantsPrevious, keepsValue, keepsLease): (Bool, Bool, Bool) = (false, false, false)
-        while let field: UInt64 = try fields.nextField() {
+        var (wantsPrevious, keepsValue, keepsLease) = (false, false, false)
+        while let field = try fields.nextField() {
             switch field {
             case 1: name = try fields.bytes()
             case 2: content = try fields.bytes()
@@ -94,10 +94,10 @@ extension KeyPut {
 extension TransactionStep {
     /// Reads a `DeleteRangeRequest`.
     init(deleting message: RequestFields) throws(RPCError) {
-        var fields: RequestFields = message
+        var fields = message
         var (key, end): ([UInt8], [UInt8]) = ([], [])
-        var returnsPrevious: Bool = false
-        while let field: UInt64 = try fields.nextField() {
+        var returnsPrevious = false
+        while let field = try fields.nextField() {
             switch field {
             case 1: key = try fields.bytes()
             case 2: end = try fields.bytes()

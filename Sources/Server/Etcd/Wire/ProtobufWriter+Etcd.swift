@@ -39,7 +39,7 @@ extension ProtobufWriter {
     static func size(of record: KeyRecord) -> Int {
         func run(_ count: Int) -> Int { count == 0 ? 0 : fieldSize(length: count) }
         func number(_ value: UInt64) -> Int { value == 0 ? 0 : 1 + size(ofVarint: value) }
-        let revisions: Int = number(record.createRevision) + number(record.modRevision) + number(record.version)
+        let revisions = number(record.createRevision) + number(record.modRevision) + number(record.version)
         return run(record.key.count) + run(record.value.count) + revisions + number(UInt64(bitPattern: record.lease))
     }
 }

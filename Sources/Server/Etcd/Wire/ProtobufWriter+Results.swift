@@ -6,7 +6,7 @@ extension ProtobufWriter {
     /// Writes the fields that follow the header of a step's response.
     /// - Parameter revision: that of the store after the outermost transaction.
     mutating func write(_ result: StepResult, endingAt revision: UInt64) {
-        var current: UInt64 = result.hasWritten ? revision - min(revision, 1) : revision
+        var current = result.hasWritten ? revision - min(revision, 1) : revision
         write(result, current: &current, last: revision)
     }
 
@@ -31,9 +31,9 @@ extension ProtobufWriter {
         case .transaction(let succeeded, let results):
             write(2, flag: succeeded)
             for part in results {
-                let field: UInt8 = part.responseField
+                let field = part.responseField
                 if field != StepResult.transactionField, part.hasWritten { current = last }
-                let header: EtcdResponseHeader = EtcdResponseHeader(
+                let header = EtcdResponseHeader(
                     revision: field == StepResult.transactionField ? 0 : current)
                 write(3) { operation in
                     operation.write(field) { response in
@@ -53,7 +53,7 @@ extension StepResult {
 
     /// An upper bound of the size of the step's response, with its header.
     var responseBytes: Int {
-        var bytes: Int = EtcdResponseHeader.bytesMax + 24
+        var bytes = EtcdResponseHeader.bytesMax + 24
         switch self {
         case .range(let page): for record in page.records { bytes += record.responseBytes }
         case .put(_, let previous): bytes += previous?.responseBytes ?? 0

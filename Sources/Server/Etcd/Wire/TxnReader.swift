@@ -10,8 +10,8 @@ struct TxnReader {
 
     /// - Returns: the transaction, and whether all its operations are ranges that accept old data.
     static func read(_ message: RequestFields) throws(RPCError) -> (transaction: KeyTransaction, isSerializable: Bool) {
-        var reader: TxnReader = TxnReader()
-        let whole: KeyTransaction = try reader.transaction(message, depth: 1, entriesMax: EtcdLimits.operationsMax)
+        var reader = TxnReader()
+        let whole = try reader.transaction(message, depth: 1, entriesMax: EtcdLimits.operationsMax)
         try BranchWrites.check(whole.success)
         try BranchWrites.check(whole.failure)
         return (whole, reader.steps > 0 && reader.steps == reader.serializableRanges)
@@ -21,10 +21,10 @@ struct TxnReader {
         _ message: RequestFields, depth: Int, entriesMax: Int
     ) throws(RPCError) -> KeyTransaction {
         guard depth <= KeyspaceLimits.depthMax else { throw EtcdError.tooManyOperations }
-        let entriesLeft: Int = entriesMax - (try longestList(of: message, atMost: entriesMax))
-        var fields: RequestFields = message
-        var whole: KeyTransaction = KeyTransaction(then: [])
-        while let field: UInt64 = try fields.nextField() {
+        let entriesLeft = entriesMax - (try longestList(of: message, atMost: entriesMax))
+        var fields = message
+        var whole = KeyTransaction(then: [])
+        while let field = try fields.nextField() {
             switch field {
             case 1: whole.comparisons.append(try KeyComparison(try fields.message()))
             case 2: whole.success.append(try step(try fields.message(), depth: depth, entriesMax: entriesLeft))
@@ -36,9 +36,9 @@ struct TxnReader {
     }
 
     private mutating func longestList(of message: RequestFields, atMost limit: Int) throws(RPCError) -> Int {
-        var fields: RequestFields = message
-        var (comparisons, success, failure): (Int, Int, Int) = (0, 0, 0)
-        while let field: UInt64 = try fields.nextField() {
+        var fields = message
+        var (comparisons, success, failure) = (0, 0, 0)
+        while let field = try fields.nextField() {
             switch field {
             case 1: comparisons += 1
             case 2: success += 1
@@ -55,7 +55,7 @@ struct TxnReader {
     private mutating func step(_ message: RequestFields, depth: Int, entriesMax: Int) throws(RPCError)
         -> TransactionStep
     {
-        var fields: RequestFields = message
+        var fields = message
         var (kind, request): (UInt64, RequestFields) = (0, message)
         while let field: UInt64 = try fields.nextField() {
             if field <= 4 { (kind, request) = (field, try fields.message()) }
@@ -63,7 +63,7 @@ struct TxnReader {
         steps += 1
         switch kind {
         case 1:
-            let range: RangeMessage = try RangeMessage(request)
+            let range = try RangeMessage(request)
             if range.isSerializable { serializableRanges += 1 }
             return .range(range.query)
         case 2: return .put(try KeyPut(request))
@@ -78,7 +78,7 @@ struct TxnReader {
 extension KeyComparison {
     /// Reads a `Compare`. If its operand is of another kind than its target, the operand is 0 or empty.
     fileprivate init(_ message: RequestFields) throws(RPCError) {
-        var fields: RequestFields = message
+        var fields = message
         var (result, kind): (Int64, Int64) = (0, 0)
         var (key, end): ([UInt8], [UInt8]) = ([], [])
         var operand: (kind: Int64, number: Int64, value: [UInt8]) = (0, 0, [])
@@ -98,7 +98,7 @@ extension KeyComparison {
         guard result >= 0, result <= 3, kind >= 0, kind <= 4 else { throw EtcdError.unknownComparison }
         if operand.kind != kind { operand = (kind, 0, []) }
         var relation: Relation = result == 0 ? .equal : result == 1 ? .greater : result == 2 ? .less : .notEqual
-        var number: UInt64 = UInt64(max(operand.number, 0))
+        var number = UInt64(max(operand.number, 0))
         if kind < 3, operand.number < 0 {
             // Versions and revisions are above any negative number, so the comparison always holds, or never.
             number = relation == .greater || relation == .notEqual ? UInt64.max : 0

@@ -56,7 +56,7 @@ extension Caller {
         if case .anyone = identity { return request }
         switch request {
         case .transaction:
-            let accesses: KeyAccesses = request.accesses
+            let accesses = request.accesses
             for range in accesses.written { try require(.write, keys: range) }
             for range in accesses.read { try require(.read, keys: range) }
             if accesses.read.isEmpty, accesses.written.isEmpty { try requireSomeKey() }
@@ -64,9 +64,9 @@ extension Caller {
         case .revokeLease(let id, let within):
             try require(.write, some: .key)
             for range in within ?? [] { try require(.write, keys: range) }
-            let grants: Grants = grants
+            let grants = grants
             guard within == nil, !grants.allows(.write, keys: .all) else { break }
-            let own: [Permission] = grants.permissions.filter { $0.action == .write && $0.kind == .key }
+            let own = grants.permissions.filter { $0.action == .write && $0.kind == .key }
             return .revokeLease(id: id, within: own.map { $0.isPrefix ? .prefix($0.pattern) : .key($0.pattern) })
         case .describeLease, .listLeases: try requireSomeKey()
         case .compact, .setHistory: try requireAdministrator()
@@ -78,14 +78,14 @@ extension Caller {
     func visiblePart(of answer: KeyspaceAnswer, to request: KeyspaceRequest) throws(AccessRefusal) -> KeyspaceAnswer {
         _ = try permitted(request)
         guard case .lease(var lease) = answer.outcome else { return answer }
-        let grants: Grants = grants
+        let grants = grants
         lease.keys.removeAll { !grants.allows(.read, .key($0)) }
         return KeyspaceAnswer(revision: answer.revision, now: answer.now, outcome: .lease(lease))
     }
 
     /// Whether the caller may still read all that a write has read.
     func mayStillRead(_ request: KeyspaceRequest) -> Bool {
-        let grants: Grants = grants
+        let grants = grants
         return grants.isAdministrator || request.accesses.read.allSatisfy { grants.allows(.read, keys: $0) }
     }
 
@@ -134,7 +134,7 @@ extension KeyRange {
         switch self {
         case .key(let key): return Resource.key(key).auditName
         case .span(let from, let to):
-            let shared: Int = self == .prefix(from) ? from.count : zip(from, to ?? []).prefix { $0 == $1 }.count
+            let shared = self == .prefix(from) ? from.count : zip(from, to ?? []).prefix { $0 == $1 }.count
             return Resource.key(Array(from.prefix(shared))).auditName + "*"
         }
     }

@@ -66,7 +66,7 @@ package final class PasswordHasher: Sendable {
                     from: password, salt: salt, outputByteCount: cost.digest.count, rounds: cost.rounds,
                     blockSize: cost.blockSize, parallelism: cost.parallelism)
                 // Unsafe: a key shows its bytes in no other way, and they are copied at once.
-                let digest: [UInt8]? = key?.withUnsafeBytes { Array($0) }
+                let digest = key?.withUnsafeBytes { Array($0) }
                 continuation.resume(returning: digest)
             }
         }

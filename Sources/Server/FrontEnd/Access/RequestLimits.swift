@@ -95,7 +95,7 @@ package final class RequestLimits: Sendable {
     /// Nanoseconds until every bucket of this client has room.
     func timeUntilWithinRates(host: String, user: String?, withBytes: Bool = true) -> UInt64 {
         guard hasRates else { return 0 }
-        let now: UInt64 = now()
+        let now = now()
         return state.withLock {
             max(
                 $0.client.timeUntilWithinRates(host, withBytes: withBytes, now: now),

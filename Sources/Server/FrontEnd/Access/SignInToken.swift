@@ -20,7 +20,7 @@ struct SignInToken {
 
     /// Nil if the cipher fails.
     init?(user: String, password: [UInt8], hash: PasswordHash, atSeconds now: UInt64) {
-        let expiry: UInt64 = now &+ Self.lifeSeconds
+        let expiry = now &+ Self.lifeSeconds
         var content: [UInt8] = (0..<8).map { UInt8(truncatingIfNeeded: expiry >> (56 - 8 * $0)) }
         content += password
         content.append(1)
@@ -44,8 +44,8 @@ struct SignInToken {
         guard let box = try? ChaChaPoly.SealedBox(combined: sealed),
             let opened = try? ChaChaPoly.open(box, using: Self.key(hash))
         else { return nil }
-        let content: [UInt8] = Array(opened)
-        let expiry: UInt64 = content.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+        let content = Array(opened)
+        let expiry = content.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
         guard now < expiry, let end = content.lastIndex(of: 1), end >= 8 else { return nil }
         return Array(content[8..<end])
     }
@@ -62,9 +62,9 @@ extension Authenticator {
     package func signIn(_ user: String, password: [UInt8], from origin: RequestOrigin) async -> Result<
         String, AccessRefusal
     > {
-        let result: Result<Caller, AccessRefusal> = await attempt(.password(user: user, password), from: origin)
+        let result = await attempt(.password(user: user, password), from: origin)
         do throws(AccessRefusal) {
-            let caller: Caller = try result.get()
+            let caller = try result.get()
             // etcd's clients sign in for each new stream, and give up their watches if that is refused.
             _ = caller.admitIfWithinRates(bytes: nil, isUrgent: false)
             guard case .user(_, _, .password(let hash)) = caller.identity,
@@ -79,7 +79,7 @@ extension Authenticator {
     /// The password for which a ``SignInToken`` stands. Other credentials stay as they are.
     func opening(_ credentials: Credentials, with table: AccessTable) -> Credentials {
         guard case .token(let text) = credentials, let token = SignInToken(parsing: text) else { return credentials }
-        let hash: PasswordHash = table.user(named: token.user)?.password ?? hasher.decoy
+        let hash = table.user(named: token.user)?.password ?? hasher.decoy
         guard let password = token.password(for: hash, atSeconds: clock.seconds()) else { return .malformed }
         return .password(user: token.user, password)
     }

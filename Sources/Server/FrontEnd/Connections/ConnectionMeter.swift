@@ -20,7 +20,7 @@ package final class ConnectionMeter: ChannelDuplexHandler {
 
     /// Counts a connection for another front end from now on, because its first byte has shown its protocol.
     package static func move(on channel: any Channel, to metrics: ConnectionMetrics) throws {
-        let meter: ConnectionMeter = try channel.pipeline.syncOperations.handler(type: ConnectionMeter.self)
+        let meter = try channel.pipeline.syncOperations.handler(type: ConnectionMeter.self)
         meter.metrics.closed.increment()
         meter.metrics = metrics
         metrics.opened.increment()

@@ -45,7 +45,7 @@ final class ConfirmedReads {
 
     /// - Parameter key: empty for a request about keys with revisions.
     func serve(_ read: OpenRequest, key: UnsafeRawBufferPointer) {
-        if let request: KeyspaceRequest = read.keyspace?.request { return serve(read, request) }
+        if let request = read.keyspace?.request { return serve(read, request) }
         guard findsCapacity(read, key: key), !store.withValueInMemory(of: key, { release($0, to: read, key: key) })
         else {
             return
@@ -124,9 +124,9 @@ final class ConfirmedReads {
 
     private func serve(_ read: OpenRequest, _ request: KeyspaceRequest) {
         guard findsCapacity(read, key: .noKey) else { return }
-        if let answer: KeyspaceAnswer = store.answerInMemory(request) { return release(answer, to: read, request) }
-        let client: any KeyClient = read.request.client
-        let batch: RequestBatch = open.beginBatch()
+        if let answer = store.answerInMemory(request) { return release(answer, to: read, request) }
+        let client = read.request.client
+        let batch = open.beginBatch()
         batch.append(read)
         guard evaluations[ObjectIdentifier(client)]?.running ?? 0 < Self.evaluationsMax else {
             evaluations[ObjectIdentifier(client)]?.waiting.append(batch)
@@ -134,7 +134,7 @@ final class ConfirmedReads {
         }
         evaluations[ObjectIdentifier(client), default: (0, CircularBuffer(initialCapacity: 1))].running += 1
         let done = open.mailbox.callback { [self] (result: Result<KeyspaceAnswer, RequestError>) in
-            if let read: OpenRequest = batch.take(0) {
+            if let read = batch.take(0) {
                 switch result {
                 case .success(let answer): release(answer, to: read, request)
                 case .failure(let error): open.answer(read, with: .failed(error))
@@ -142,15 +142,15 @@ final class ConfirmedReads {
             }
             finishEvaluation(of: client)
         }
-        let deadline: UInt64 = read.deadline
+        let deadline = read.deadline
         store.read(request, unless: { MonotonicClock.now() >= deadline }, completion: done)
     }
 
     private func finishEvaluation(of client: any KeyClient) {
-        let id: ObjectIdentifier = ObjectIdentifier(client)
+        let id = ObjectIdentifier(client)
         evaluations[id]?.running -= 1
         while evaluations[id]?.running ?? 0 < Self.evaluationsMax, let batch = evaluations[id]?.waiting.popFirst() {
-            if let read: OpenRequest = batch.take(0) { serve(read, key: .noKey) }
+            if let read = batch.take(0) { serve(read, key: .noKey) }
         }
         if evaluations[id]?.running == 0 { evaluations[id] = nil }
     }
@@ -158,7 +158,7 @@ final class ConfirmedReads {
     // MARK: Permissions
 
     private func release(_ answer: KeyspaceAnswer, to read: OpenRequest, _ request: KeyspaceRequest) {
-        let caller: Caller = read.request.caller
+        let caller = read.request.caller
         guard caller.isUser else { return open.answer(read, with: .keyspace(answer)) }
         let answerIfAllowed: () -> Void = { [open] in
             do throws(AccessRefusal) {
@@ -168,7 +168,7 @@ final class ConfirmedReads {
             }
         }
         if !read.isCheckedAgain || caller.isConfirmed { return answerIfAllowed() }
-        let bytes: Int = request.byteCount + answer.encoded.count
+        let bytes = request.byteCount + answer.encoded.count
         guard users.hasCapacity(for: UsersWait.bytesMax / 2 + bytes) else {
             return users.enqueue(read, bytes: request.byteCount) { [self] in serve(read, request) }
         }

@@ -329,7 +329,7 @@ extension OpenRequest {
         switch applied.keyspaceAnswer {
         case .failure(let error): return .failed(error)
         case .success(let answer):
-            guard request.caller.isUser, let written: KeyspaceRequest = keyspace?.request,
+            guard request.caller.isUser, let written = keyspace?.request,
                 !request.caller.mayStillRead(written)
             else { return .keyspace(answer) }
             // A refusal would say that nothing was stored.

@@ -38,7 +38,7 @@ package final class KeyWatch: Sendable {
         self.mailbox = mailbox
         needsConfirmation = caller.needsConfirmation(for: consistency)
         guard let period else { return }
-        let task: RepeatedTask = loop.scheduleRepeatedTask(initialDelay: period, delay: period) { [weak self] _ in
+        let task = loop.scheduleRepeatedTask(initialDelay: period, delay: period) { [weak self] _ in
             if let self, !wasActive.exchange(false, ordering: .relaxed) { requestProgress() }
         }
         timer.withLock { $0 = task }
@@ -89,9 +89,9 @@ package final class KeyWatch: Sendable {
 
     /// Waits until the rates have room for the batch.
     private func pace(_ batch: WatchBatch, since begun: UInt64?, _ completion: @escaping (Next) -> Void) {
-        let limits: RequestLimits = caller.authenticator.limits
-        let paid: UInt64 = counted.load(ordering: .relaxed)
-        let last: UInt64 = batch.events.last?.record.modRevision ?? 0
+        let limits = caller.authenticator.limits
+        let paid = counted.load(ordering: .relaxed)
+        let last = batch.events.last?.record.modRevision ?? 0
         guard limits.countsBytes, last > paid, !isClosed.load(ordering: .relaxed),
             let refusal: AccessRefusal = limits.admit(
                 requests: 0, bytes: batch.byteCount(after: paid), host: caller.origin.host, user: caller.user)
@@ -99,7 +99,7 @@ package final class KeyWatch: Sendable {
             counted.store(max(paid, last), ordering: .relaxed)
             return confirm(batch, completion)
         }
-        let now: UInt64 = caller.authenticator.clock.now()
+        let now = caller.authenticator.clock.now()
         guard now - (begun ?? now) < RateTable.debtNanosecondsMax else { return fail(refusal, completion) }
         loop.assumeIsolated().scheduleTask(in: Self.pacingPause) { self.pace(batch, since: begun ?? now, completion) }
     }

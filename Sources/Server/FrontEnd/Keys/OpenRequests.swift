@@ -134,7 +134,7 @@ final class OpenRequests {
             let id = request.operation?.nameFailure(outcome, why: refusal.message, given: request.sender.id)
             answer = .refused(refusal, id: id)
         }
-        if open.isWrite, let change: KeyspaceRequest = open.keyspace?.request { request.caller.record(change, answer) }
+        if open.isWrite, let change = open.keyspace?.request { request.caller.record(change, answer) }
         let sent = request.client.accept(answer, to: request.tag)
         if answered != nil, answered?.last !== request.client { answered?.append(request.client) }
         if request.caller.isChecked, request.operation != nil, outcome == .ok { request.caller.count(bytes: sent) }

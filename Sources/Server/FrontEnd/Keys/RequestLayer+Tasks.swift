@@ -16,7 +16,7 @@ extension RequestLayer {
         caller: Caller, operation: OperationMetrics? = nil, receivedBytes: Int = 0, timeout: UInt64? = nil,
         on loop: any EventLoop
     ) async throws -> KeyspaceAnswer {
-        let trace: InstrumentationContext? = InstrumentationContext.current
+        let trace = InstrumentationContext.current
         return try await withCheckedThrowingContinuation { continuation in
             loop.execute { [self] in
                 let asked = KeyTicket(

@@ -19,7 +19,7 @@ package struct RecordPreview: Hashable, Sendable {
 
         /// Cuts text between characters: up to three continuation bytes (10xxxxxx) follow a first byte.
         package init(_ whole: ArraySlice<UInt8>) {
-            var end: Int = whole.startIndex + min(whole.count, Self.bytesMax)
+            var end = whole.startIndex + min(whole.count, Self.bytesMax)
             for _ in 0..<3 where end < whole.endIndex && whole[end] & 0xC0 == 0x80 { end -= 1 }
             self.init(head: Array(whole[..<end]), size: UInt64(whole.count))
         }
@@ -77,30 +77,30 @@ package struct RecordPreview: Hashable, Sendable {
         defer { reads.subtract(1, ordering: .relaxed) }
         guard reads.add(1, ordering: .relaxed).newValue <= readsMax else { throw RequestError.tooManyReads }
         let deadline: ContinuousClock.Instant = .now + .milliseconds(milliseconds)
-        let offsets: PartitionOffsets = try await PendingRequests.shared.run(.read, within: milliseconds) {
+        let offsets = try await PendingRequests.shared.run(.read, within: milliseconds) {
             broker.offsets(topic: topic, partition: partition, from: .any, completion: $0)
         }.get()
         var found: [RecordPreview] = []
-        var end: UInt64 = offsets.highWatermark
-        var bytes: Int = 0
+        var end = offsets.highWatermark
+        var bytes = 0
         while end > offsets.logStartOffset, found.count < recordsMax, bytes < readBytesMax {
-            let left: Int64 = Int64((deadline - .now) / .milliseconds(1))
+            let left = Int64((deadline - .now) / .milliseconds(1))
             guard left > 0 else { throw RequestError.unavailable("the records were not read in time; try again") }
-            let last: UInt64 = end - 1
-            let result: Result<FetchedBatches, RequestError> = await PendingRequests.shared.run(.read, within: left) {
+            let last = end - 1
+            let result = await PendingRequests.shared.run(.read, within: left) {
                 broker.fetch(
                     topic: topic, partition: partition, offset: last, maxBytes: 1, waitMilliseconds: 0, from: .any,
                     completion: $0)
             }
             // Retention has removed the older records meanwhile.
             if case .failure(.invalid(.offsetOutOfRange, _)) = result { break }
-            let fetched: FetchedBatches = try result.get()
+            let fetched = try result.get()
             guard fetched.partitionID == offsets.partitionID else {
                 throw RequestError.unavailable("the topic was deleted and created again; try again")
             }
-            let wanted: Range<UInt64> = offsets.logStartOffset..<end
-            let count: Int = recordsMax - found.count
-            let tail: Tail = try await besideEventLoops { try Tail(of: fetched.bytes, in: wanted, count: count) }
+            let wanted = offsets.logStartOffset..<end
+            let count = recordsMax - found.count
+            let tail = try await besideEventLoops { try Tail(of: fetched.bytes, in: wanted, count: count) }
             found += tail.records.reversed()
             bytes += tail.bytes
             end = min(last, tail.start)
@@ -118,11 +118,11 @@ package struct RecordPreview: Hashable, Sendable {
             bytes = stored.count
             start = wanted.lowerBound
             do throws(RecordsError) {
-                guard let batch: RecordBatchView = try RecordBatchView.batches(in: stored).first else { return }
+                guard let batch = try RecordBatchView.batches(in: stored).first else { return }
                 start = UInt64(clamping: batch.baseOffset)
                 guard !batch.isControl else { return }
-                var reader: RecordReader = try batch.reader()
-                while let record: Record = try reader.next() {
+                var reader = try batch.reader()
+                while let record = try reader.next() {
                     bytes += (record.key?.count ?? 0) + (record.value?.count ?? 0)
                     for header in record.headers {
                         bytes += MemoryLayout<RecordHeader>.stride + header.key.utf8.count + (header.value?.count ?? 0)

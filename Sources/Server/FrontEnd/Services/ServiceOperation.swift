@@ -168,8 +168,8 @@ extension Caller {
         for topic in offsets.topics {
             try require(.read, .topic(topic.name))
             // The coordinator goes by the id where there is one. The refusal must not tell that topic's name.
-            if topic.id != 0, let name: String = topicName(topic.id), !allows(.read, .topic(name)) {
-                let refusal: AccessRefusal = AccessRefusal(
+            if topic.id != 0, let name = topicName(topic.id), !allows(.read, .topic(name)) {
+                let refusal = AccessRefusal(
                     .denied, "the topic id is that of another topic; leave it out")
                 throw refuse(refusal, "read", Resource.topic(name).auditName)
             }

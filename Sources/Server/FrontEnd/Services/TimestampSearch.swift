@@ -41,8 +41,8 @@ package struct TimestampSearch: Sendable {
     package func newest(in offsets: PartitionOffsets) async throws -> Match? {
         // With the index complete, the scan can begin at a time that few records reach.
         _ = try await skip(olderThan: .max, from: offsets.logStartOffset, below: offsets.highWatermark)
-        let range: Range<UInt64> = min(offsets.logStartOffset, offsets.highWatermark)..<offsets.highWatermark
-        let known: Int64? = index?.newestIndexedTime(topic: topic, partition: partition, in: range)
+        let range = min(offsets.logStartOffset, offsets.highWatermark)..<offsets.highWatermark
+        let known = index?.newestIndexedTime(topic: topic, partition: partition, in: range)
         return try await scan(offsets, from: known ?? .min, findsNewest: true)
     }
 
@@ -56,7 +56,7 @@ package struct TimestampSearch: Sendable {
             next = try await skip(olderThan: time, from: next, below: offsets.highWatermark)
             guard next < offsets.highWatermark else { return found }
             for batch in try await batches(at: next) where next < offsets.highWatermark {
-                if let match: Match = Self.match(in: batch, from: next, at: time, findsNewest: findsNewest) {
+                if let match = Self.match(in: batch, from: next, at: time, findsNewest: findsNewest) {
                     guard findsNewest, match.timestamp < .max else { return match }
                     (found, time) = (match, match.timestamp + 1)
                 }
@@ -68,9 +68,9 @@ package struct TimestampSearch: Sendable {
     /// Returns the first offset from `offset` on that the index can't rule out.
     private func skip(olderThan time: Int64, from offset: UInt64, below limit: UInt64) async throws -> UInt64 {
         guard let index else { return offset }
-        var next: UInt64 = offset
+        var next = offset
         while next < limit {
-            let from: UInt64 = next
+            let from = next
             next = try await pending.run(.read, until: end) {
                 index.skipRecords(olderThan: time, topic: topic, partition: partition, from: from, completion: $0)
             }.get()
@@ -81,12 +81,12 @@ package struct TimestampSearch: Sendable {
 
     /// Returns at least one batch.
     private func batches(at offset: UInt64) async throws -> [RecordBatchView] {
-        let fetched: FetchedBatches = try await pending.run(.read, until: end) {
+        let fetched = try await pending.run(.read, until: end) {
             broker.fetch(
                 topic: topic, partition: partition, offset: offset, maxBytes: Self.fetchBytes, waitMilliseconds: 0,
                 from: replica, completion: $0)
         }.get()
-        let batches: [RecordBatchView] = RecordBatchView.split(fetched.bytes).batches
+        let batches = RecordBatchView.split(fetched.bytes).batches
         guard !batches.isEmpty else {
             throw RequestError.storage("the record batch at offset \(offset) of \(topic)-\(partition) can't be read")
         }
@@ -97,13 +97,13 @@ package struct TimestampSearch: Sendable {
     private static func match(
         in batch: RecordBatchView, from start: UInt64, at time: Int64, findsNewest: Bool
     ) -> Match? {
-        let newest: Int64 = batch.newestTimestamp
+        let newest = batch.newestTimestamp
         guard newest >= time else { return nil }
         guard var reader = try? batch.readerWithoutHeaders() else {
             return Match(offset: start, timestamp: newest, leaderEpoch: batch.leaderEpoch)
         }
         var found: Match?
-        while let record: Record = try? reader.next() {
+        while let record = try? reader.next() {
             guard record.offset >= start, record.timestamp >= time else { continue }
             if let found, found.timestamp >= record.timestamp { continue }
             found = Match(offset: record.offset, timestamp: record.timestamp, leaderEpoch: batch.leaderEpoch)

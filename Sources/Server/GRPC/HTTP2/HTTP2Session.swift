@@ -88,8 +88,8 @@ final class HTTP2Session {
     /// Queues the server's settings and the connection's window.
     init() {
         // The library calls back only inside this object's methods, and is deleted with it.
-        let this: UnsafeMutableRawPointer = Unmanaged.passUnretained(self).toOpaque()
-        let result: Int32 = nghttp2_session_server_new2(&session, Self.callbacks, this, Self.options)
+        let this = Unmanaged.passUnretained(self).toOpaque()
+        let result = nghttp2_session_server_new2(&session, Self.callbacks, this, Self.options)
         precondition(result == 0, "no memory for an HTTP/2 session")
         var settings: [nghttp2_settings_entry] = [
             (NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, GRPCServerSettings.windowBytes),
@@ -117,7 +117,7 @@ final class HTTP2Session {
     func receive(_ bytes: ByteBuffer, for delegate: any HTTP2SessionDelegate) {
         guard !isRefused else { return }
         self.delegate = delegate
-        let result: Int = bytes.withUnsafeReadableBytes {
+        let result = bytes.withUnsafeReadableBytes {
             nghttp2_session_mem_recv(session, $0.baseAddress?.assumingMemoryBound(to: UInt8.self), $0.count)
         }
         self.delegate = nil
@@ -136,13 +136,13 @@ final class HTTP2Session {
         output = ByteBufferAllocator().buffer(capacity: min(unsentBytes, Self.batchBytes) + 512)
         while output.readableBytes < Self.batchBytes, !isRefused {
             var frame: UnsafePointer<UInt8>?
-            let count: Int = nghttp2_session_mem_send(session, &frame)
+            let count = nghttp2_session_mem_send(session, &frame)
             if count < 0 { refuse(.internalError) }
             guard count > 0 else { break }
             output.writeBytes(UnsafeRawBufferPointer(start: frame, count: count))
         }
         self.delegate = nil
-        let frames: ByteBuffer = exchange(&output, with: ByteBuffer())
+        let frames = exchange(&output, with: ByteBuffer())
         return frames.readableBytes > 0 ? frames : refusal.take()
     }
 
@@ -191,8 +191,8 @@ extension HTTP2Session {
     /// Reads nothing more, and sends only a GOAWAY.
     func refuse(_ code: HTTP2Code, _ reason: String = "") {
         guard !exchange(&isRefused, with: true) else { return }
-        var frame: ByteBuffer = ByteBuffer()
-        let lengthAndType: UInt32 = UInt32(8 + reason.utf8.count) << 8 | NGHTTP2_GOAWAY.rawValue
+        var frame = ByteBuffer()
+        let lengthAndType = UInt32(8 + reason.utf8.count) << 8 | NGHTTP2_GOAWAY.rawValue
         frame.writeMultipleIntegers(lengthAndType, UInt8(0), UInt32(0), newestStream, code.rawValue)
         frame.writeString(reason)
         refusal = frame
@@ -206,14 +206,14 @@ extension HTTP2Session {
     /// - Parameter fields: nil for ``ResponseFields/response``.
     func respond(on stream: HTTP2Stream, with fields: ResponseFields? = nil) {
         guard !exchange(&stream.hasSentHeaders, with: true) else { return }
-        var provider: nghttp2_data_provider = nghttp2_data_provider()
+        var provider = nghttp2_data_provider()
         provider.read_callback = { _, id, _, length, flags, _, this in
             owner(this).measureData(of: id, atMost: length, flags: flags)
         }
         if let fields {
             fields.withPairs { check(nghttp2_submit_response(session, stream.id, $0, $1, &provider)) }
         } else {
-            let pairs: UnsafeBufferPointer<nghttp2_nv> = Self.responsePairs
+            let pairs = Self.responsePairs
             check(nghttp2_submit_response(session, stream.id, pairs.baseAddress, pairs.count, &provider))
         }
     }
@@ -223,7 +223,7 @@ extension HTTP2Session {
     @discardableResult
     func send(_ head: [UInt8], _ body: [UInt8] = [], on stream: HTTP2Stream) -> Int {
         respond(on: stream)
-        let bytes: Int = stream.outbox.append(head, body)
+        let bytes = stream.outbox.append(head, body)
         unsentBytes += bytes
         if exchange(&stream.isDeferred, with: false) { check(nghttp2_session_resume_data(session, stream.id)) }
         return bytes
@@ -253,7 +253,7 @@ extension HTTP2Session {
     /// Drops the queued messages of which the client has seen nothing.
     /// - Returns: their bytes.
     func dropMessages(of stream: HTTP2Stream) -> Int {
-        let bytes: Int = stream.outbox.dropWholeMessages()
+        let bytes = stream.outbox.dropWholeMessages()
         unsentBytes -= bytes
         return bytes
     }
@@ -261,7 +261,7 @@ extension HTTP2Session {
     /// Drops all that a stream has queued, after its reset. It is closed only when the socket takes that frame.
     /// - Returns: the bytes.
     func dropOutbox(of stream: HTTP2Stream) -> Int {
-        let bytes: Int = exchange(&stream.outbox, with: Outbox()).byteCount
+        let bytes = exchange(&stream.outbox, with: Outbox()).byteCount
         unsentBytes -= bytes
         return bytes
     }
@@ -311,7 +311,7 @@ extension HTTP2Session {
 
     private static func makeOptions() -> OpaquePointer? {
         var options: OpaquePointer?
-        let result: Int32 = nghttp2_option_new(&options)
+        let result = nghttp2_option_new(&options)
         precondition(result == 0, "no memory for HTTP/2's options")
         nghttp2_option_set_no_auto_window_update(options, 1)
         nghttp2_option_set_no_closed_streams(options, 1)
@@ -323,7 +323,7 @@ extension HTTP2Session {
 
     private static func makeCallbacks() -> OpaquePointer? {
         var table: OpaquePointer?
-        let result: Int32 = nghttp2_session_callbacks_new(&table)
+        let result = nghttp2_session_callbacks_new(&table)
         precondition(result == 0, "no memory for HTTP/2's callbacks")
         nghttp2_session_callbacks_set_on_begin_frame_callback(table) { _, head, this in
             owner(this).run { if let head { $0.beginFrame(head.pointee) } }
@@ -381,21 +381,21 @@ extension HTTP2Session {
     /// The connection's window is refilled as bytes arrive. The windows of the streams bound what is buffered.
     private func receiveData(_ bytes: UnsafeRawBufferPointer, on id: Int32) {
         check(nghttp2_session_consume_connection(session, bytes.count))
-        if let stream: HTTP2Stream = streams[id] { delegate?.streamReceived(bytes, on: stream) }
+        if let stream = streams[id] { delegate?.streamReceived(bytes, on: stream) }
     }
 
     private func endFrame(_ frame: UnsafePointer<nghttp2_frame>) {
-        let head: nghttp2_frame_hd = frame.pointee.hd
+        let head = frame.pointee.hd
         switch UInt32(head.type) {
         case NGHTTP2_HEADERS.rawValue:
             if frame.pointee.headers.cat == NGHTTP2_HCAT_REQUEST { openStream(head.stream_id) }
             if head.endsStream { fallthrough }
         case NGHTTP2_DATA.rawValue:
-            guard let stream: HTTP2Stream = streams[head.stream_id] else { return }
+            guard let stream = streams[head.stream_id] else { return }
             stream.isInputOpen = !head.endsStream
             delegate?.frameEnded(on: stream)
         case NGHTTP2_PING.rawValue:
-            let data: UInt64 = withUnsafeBytes(of: frame.pointee.ping.opaque_data) { $0.loadUnaligned(as: UInt64.self) }
+            let data = withUnsafeBytes(of: frame.pointee.ping.opaque_data) { $0.loadUnaligned(as: UInt64.self) }
             delegate?.pingReceived(data.bigEndian, isAnswer: UInt32(head.flags) & NGHTTP2_FLAG_ACK.rawValue != 0)
         default: break
         }
@@ -408,19 +408,19 @@ extension HTTP2Session {
             return check(nghttp2_submit_rst_stream(session, 0, id, code.rawValue))
         }
         if Self.needsIncrementalStreams { check(strata_nghttp2_make_incremental(session, id)) }
-        let stream: HTTP2Stream = HTTP2Stream(id: id)
+        let stream = HTTP2Stream(id: id)
         (streams[id], newestStream) = (stream, id)
         delegate?.streamOpened(stream, with: headers)
     }
 
     /// Says how long the stream's next DATA frame is. ``writeData(_:of:after:)`` follows at once.
     private func measureData(of id: Int32, atMost length: Int, flags: UnsafeMutablePointer<UInt32>?) -> Int {
-        guard let stream: HTTP2Stream = streams[id], stream.outbox.byteCount > 0 else {
+        guard let stream = streams[id], stream.outbox.byteCount > 0 else {
             streams[id]?.isDeferred = true
             return Int(NGHTTP2_ERR_DEFERRED.rawValue)
         }
         flags?.pointee |= NGHTTP2_DATA_FLAG_NO_COPY.rawValue
-        if stream.outbox.byteCount <= length, let trailers: Trailers = stream.trailers.take() {
+        if stream.outbox.byteCount <= length, let trailers = stream.trailers.take() {
             flags?.pointee |= NGHTTP2_DATA_FLAG_EOF.rawValue | NGHTTP2_DATA_FLAG_NO_END_STREAM.rawValue
             if case .omitted = trailers { flags?.pointee &= ~NGHTTP2_DATA_FLAG_NO_END_STREAM.rawValue }
             submit(trailers, on: stream)
@@ -430,7 +430,7 @@ extension HTTP2Session {
 
     /// - Parameter head: the nine bytes with which a frame begins.
     private func writeData(_ count: Int, of id: Int32, after head: UnsafePointer<UInt8>?) -> Int32 {
-        guard let stream: HTTP2Stream = streams[id] else { return NGHTTP2_ERR_CALLBACK_FAILURE.rawValue }
+        guard let stream = streams[id] else { return NGHTTP2_ERR_CALLBACK_FAILURE.rawValue }
         output.writeBytes(UnsafeRawBufferPointer(start: head, count: 9))
         stream.outbox.move(count, to: &output)
         stream.hasSentData = true
@@ -440,7 +440,7 @@ extension HTTP2Session {
     }
 
     private func noteSent(_ head: nghttp2_frame_hd) {
-        if UInt32(head.type) == NGHTTP2_GOAWAY.rawValue, let data: UInt64 = pingAfterGoAway.take() { ping(data) }
+        if UInt32(head.type) == NGHTTP2_GOAWAY.rawValue, let data = pingAfterGoAway.take() { ping(data) }
         guard UInt32(head.type) == NGHTTP2_HEADERS.rawValue, head.endsStream,
             let stream: HTTP2Stream = streams[head.stream_id]
         else { return }
@@ -455,7 +455,7 @@ extension HTTP2Session {
     }
 
     private func closeStream(_ id: Int32) {
-        guard let stream: HTTP2Stream = streams.removeValue(forKey: id) else { return }
+        guard let stream = streams.removeValue(forKey: id) else { return }
         unsentBytes -= stream.outbox.byteCount
         if !stream.hasEnded { delegate?.streamCancelled(stream) }
         delegate?.streamClosed(stream)

@@ -36,7 +36,7 @@ struct HeaderBlock {
     /// The bytes are valid only during `body`.
     func forEach(_ body: (_ name: FieldBytes, _ value: FieldBytes) -> Void) {
         bytes.withUnsafeBufferPointer { all in
-            var start: Int = 0
+            var start = 0
             for length in lengths {
                 let (middle, end): (Int, Int) = (start + length.name, start + length.name + length.value)
                 body(

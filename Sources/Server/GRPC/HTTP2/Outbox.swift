@@ -21,7 +21,7 @@ struct Outbox {
 
     /// - Returns: the bytes that were added.
     mutating func append(_ head: [UInt8], _ body: [UInt8]) -> Int {
-        let message: Message = Message(head: head, body: body)
+        let message = Message(head: head, body: body)
         if first == nil { first = message } else { newer.append(message) }
         byteCount += message.byteCount
         return message.byteCount
@@ -37,11 +37,11 @@ struct Outbox {
 
     /// Moves the oldest bytes, at most ``byteCount``.
     mutating func move(_ count: Int, to output: inout ByteBuffer) {
-        var left: Int = count
+        var left = count
         byteCount -= count
-        while left > 0, let message: Message = first {
-            let part: Range<Int> = writtenOfFirst..<min(message.byteCount, writtenOfFirst + left)
-            let prefixBytes: Int = MessageReader.prefixBytes
+        while left > 0, let message = first {
+            let part = writtenOfFirst..<min(message.byteCount, writtenOfFirst + left)
+            let prefixBytes = MessageReader.prefixBytes
             // The bytes are copied before each closure ends.
             withUnsafeBytes(of: (UInt64(message.byteCount - prefixBytes) << 24).bigEndian) {
                 Self.copy(part, of: UnsafeRawBufferPointer(rebasing: $0[..<prefixBytes]), at: 0, to: &output)

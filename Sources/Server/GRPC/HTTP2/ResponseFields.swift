@@ -23,13 +23,13 @@ struct ResponseFields {
     }
 
     func adding(_ metadata: Metadata) -> ResponseFields {
-        var result: ResponseFields = self
+        var result = self
         for (key, value) in metadata { result.fields.append((key, value.encoded())) }
         return result
     }
 
     func adding(_ status: Status) -> ResponseFields {
-        var result: ResponseFields = self
+        var result = self
         result.fields.append(("grpc-status", String(status.code.rawValue)))
         if !status.message.isEmpty { result.fields.append(("grpc-message", Self.percentEncoded(status.message))) }
         return result
@@ -60,7 +60,7 @@ struct ResponseFields {
 extension ResponseFields {
     /// The pairs are valid only during `body`. The library copies them.
     func withPairs(_ body: (UnsafePointer<nghttp2_nv>?, _ count: Int) -> Void) {
-        var text: [UInt8] = self.text
+        var text = self.text
         text.withUnsafeMutableBufferPointer { text in
             pairs(in: text, flags: NGHTTP2_NV_FLAG_NONE.rawValue).withUnsafeBufferPointer {
                 body($0.baseAddress, $0.count)
@@ -72,7 +72,7 @@ extension ResponseFields {
     func lastingPairs() -> UnsafeBufferPointer<nghttp2_nv> {
         let lastingText: UnsafeMutableBufferPointer<UInt8> = .allocate(capacity: text.count)
         _ = lastingText.initialize(fromContentsOf: text)
-        let flags: UInt32 = NGHTTP2_NV_FLAG_NO_COPY_NAME.rawValue | NGHTTP2_NV_FLAG_NO_COPY_VALUE.rawValue
+        let flags = NGHTTP2_NV_FLAG_NO_COPY_NAME.rawValue | NGHTTP2_NV_FLAG_NO_COPY_VALUE.rawValue
         let lasting: UnsafeMutableBufferPointer<nghttp2_nv> = .allocate(capacity: fields.count)
         _ = lasting.initialize(fromContentsOf: pairs(in: lastingText, flags: flags))
         return UnsafeBufferPointer(lasting)
@@ -89,7 +89,7 @@ extension ResponseFields {
     }
 
     private func pairs(in text: UnsafeMutableBufferPointer<UInt8>, flags: UInt32) -> [nghttp2_nv] {
-        guard var next: UnsafeMutablePointer<UInt8> = text.baseAddress else { return [] }
+        guard var next = text.baseAddress else { return [] }
         return fields.map { field in
             let (name, value): (Int, Int) = (field.name.utf8.count, field.value.utf8.count)
             defer { next += name + value }

@@ -25,7 +25,7 @@ enum CallRoute {
     }()
 
     init(path: FieldBytes) {
-        let count: Int = path.bytes.count
+        let count = path.bytes.count
         self = .service
         guard count < Self.byLength.count, let start = path.bytes.baseAddress else { return }
         // Both have `count` bytes.
@@ -90,7 +90,7 @@ struct CallHeaders {
 
 extension HeaderBlock {
     var path: String {
-        var path: String = ""
+        var path = ""
         forEach { name, value in if name.equals(":path") { path = value.text } }
         return path
     }
@@ -110,7 +110,7 @@ extension EtcdHeaders {
         self.init()
         (timeout, requestID) = (call.timeout, call.requestID)
         headers.forEach { name, value in
-            let isUsual: Bool =
+            let isUsual =
                 name.bytes.first == UInt8(ascii: ":") || name.starts(with: "grpc-") || name.equals("te")
                 || name.equals("content-type") || name.equals("user-agent") || name.equals("client-api-version")
             if !isUsual { note(name.text, value.text) }

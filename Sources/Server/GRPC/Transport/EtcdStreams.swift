@@ -97,7 +97,7 @@ extension EtcdStreams {
             }
             calls.receive(message, on: stream.id)
         }
-        guard let buffered: Int = stream.call.etcd?.messages.bufferedBytes else { return }
+        guard let buffered = stream.call.etcd?.messages.bufferedBytes else { return }
         connection.hold(buffered, for: stream)
         if stream.isInputOpen {
             guard calls.wantsMessage(on: stream.id) else { return }
@@ -113,7 +113,7 @@ extension EtcdStreams {
 
     /// The number of the message for which the call waits. A stream may be silent between two messages.
     func awaitedMessage(on stream: HTTP2Stream) -> UInt64? {
-        guard let messages: MessageReader = stream.call.etcd?.messages, calls?.wantsMessage(on: stream.id) == true
+        guard let messages = stream.call.etcd?.messages, calls?.wantsMessage(on: stream.id) == true
         else { return nil }
         return messages.isInMessage || !stream.carriesEtcdStream ? messages.messageCount : nil
     }
@@ -140,7 +140,7 @@ extension EtcdStreams {
     /// Resets the streams that are not read. Go's clients resume a watch after INTERNAL_ERROR, but not after CANCEL.
     func tick() {
         guard unsent.count > 0 else { return }
-        let secondsMax: Int = unsent.isOverBudget ? OutputBudget.holdSecondsMax : Self.stallSecondsMax
+        let secondsMax = unsent.isOverBudget ? OutputBudget.holdSecondsMax : Self.stallSecondsMax
         for stream in session.streams.values where stream.unsentBytes > 0 {
             guard case .etcd = stream.call.route,
                 stream.call.noteStall(tickSeconds: ConnectionControl.tickSeconds) >= secondsMax
@@ -201,7 +201,7 @@ extension EtcdStreams {
 
 extension EtcdStreams: EtcdTransport {
     func capacity(forCall call: EtcdCallID) -> AnswerCapacity {
-        guard let stream: HTTP2Stream = openStream(call) else { return .gone }
+        guard let stream = openStream(call) else { return .gone }
         if !stream.carriesEtcdStream {
             guard unaryBytes >= Self.unaryBytesMax else { return .free }
             unaryIsFull = true
@@ -215,12 +215,12 @@ extension EtcdStreams: EtcdTransport {
     }
 
     func send(_ head: [UInt8], _ body: [UInt8], on call: EtcdCallID) {
-        guard let stream: HTTP2Stream = openStream(call) else { return }
+        guard let stream = openStream(call) else { return }
         if writeBytes >= 2 * Self.writeBytesMax, stream.carriesWrite, head.count + body.count > Self.smallAnswerBytesMax
         {
             return finish(call, with: Self.answerDropped)
         }
-        let bytes: Int = session.send(head, body, on: stream)
+        let bytes = session.send(head, body, on: stream)
         count(bytes, of: stream, left: stream.unsentBytes)
         guard !stream.carriesEtcdStream else { return }
         if longAnswer == nil, bytes >= Self.unaryBytesMax / 2 {
@@ -233,25 +233,25 @@ extension EtcdStreams: EtcdTransport {
     func keep(_ share: AnyObject, untilSent call: EtcdCallID) { openStream(call)?.call.keep(share) }
 
     func finish(_ call: EtcdCallID, with failure: RPCError?) {
-        guard let stream: HTTP2Stream = openStream(call) else { return }
+        guard let stream = openStream(call) else { return }
         _ = stream.call.etcd.take()
         guard let failure else { return connection.succeed(stream) }
         if stream.unsentBytes > Self.streamBytesMax / 2 {
-            let dropped: Int = session.dropMessages(of: stream)
+            let dropped = session.dropMessages(of: stream)
             release(dropped, of: stream, left: stream.unsentBytes)
         }
         connection.finish(stream, with: failure)
     }
 
     func resumeInput(of call: EtcdCallID) {
-        connection.later { [self] in if let stream: HTTP2Stream = openStream(call) { deliver(on: stream) } }
+        connection.later { [self] in if let stream = openStream(call) { deliver(on: stream) } }
     }
 
     /// Writing can close streams, of which ``EtcdCalls`` must not be told inside its own call. So it follows that call.
     func flush() { connection.flushLater() }
 
     private func openStream(_ call: EtcdCallID) -> HTTP2Stream? {
-        guard let stream: HTTP2Stream = session.streams[call], stream.call.etcd?.hasEnded != nil else { return nil }
+        guard let stream = session.streams[call], stream.call.etcd?.hasEnded != nil else { return nil }
         return stream
     }
 }

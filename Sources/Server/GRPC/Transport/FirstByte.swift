@@ -20,7 +20,7 @@ final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
     init(_ setup: @escaping Setup) { self.setup = setup }
 
     func handlerAdded(context: ChannelHandlerContext) {
-        let channel: any Channel = context.channel
+        let channel = context.channel
         deadline = context.eventLoop.scheduleTask(in: ConnectionLimits.requestTimeMax) { channel.close(promise: nil) }
     }
 
@@ -31,9 +31,9 @@ final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         received.setOrWriteImmutableBuffer(unwrapInboundIn(data))
-        guard let bytes: ByteBuffer = received else { return }
+        guard let bytes = received else { return }
         let start: [UInt8] = Array(bytes.readableBytesView.prefix(Self.preface.count))
-        guard !start.isEmpty, start != [Self.preface[0]], let setup: Setup = setup.take() else { return }
+        guard !start.isEmpty, start != [Self.preface[0]], let setup = setup.take() else { return }
         received = nil
         do {
             try setup(start == Self.preface ? nil : start[0], context.pipeline.syncOperations)

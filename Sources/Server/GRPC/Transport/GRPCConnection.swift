@@ -117,7 +117,7 @@ extension GRPCConnection {
         if session.isRefused { return context.close(promise: nil) }
         guard session.isOver, !exchange(&isClosing, with: true) else { return }
         // Closing would discard what the socket has not accepted yet.
-        let channel: any Channel = context.channel
+        let channel = context.channel
         context.writeAndFlush(wrapOutboundOut(ByteBuffer())).whenComplete { _ in channel.close(promise: nil) }
     }
 
@@ -170,16 +170,16 @@ extension GRPCConnection {
 
 extension GRPCConnection: HTTP2SessionDelegate {
     func streamOpened(_ stream: HTTP2Stream, with headers: HeaderBlock) {
-        let call: CallHeaders = CallHeaders(headers)
+        let call = CallHeaders(headers)
         stream.call.noteOpened(at: lastRead)
         if gate.beginStream(on: accepted) { stream.call.noteUnauthenticated() }
-        if let rejection: ResponseFields = call.rejection {
+        if let rejection = call.rejection {
             guard call.needsExplanation else { return finish(stream, with: rejection) }
             return session.answer(stream, with: rejection, text: CallHeaders.notGRPC)
         }
         switch (call.route, etcdService) {
         case (.key(let method), _):
-            let bytesMax: Int =
+            let bytesMax =
                 method == .pipeline ? KeyPipeline.requestBytesMax : requestBytesMax(isBulk: method == .put)
             if keys == nil { keys = KeyStreams(self, keyMethods) }
             keys?.begin(KeyCall(method, call, trace: keyMethods.trace(in: headers), bytesMax: bytesMax), on: stream)
@@ -309,7 +309,7 @@ extension GRPCConnection {
 
     /// Sets a stream's part of the budget for unfinished messages. A message that arrives in one frame takes no lock.
     func hold(_ bytes: Int, for stream: HTTP2Stream) {
-        let change: Int = stream.call.setUnfinishedBytes(bytes)
+        let change = stream.call.setUnfinishedBytes(bytes)
         if change != 0 { gate.changeUnfinishedBytes(by: change, of: accepted) }
     }
 
@@ -327,8 +327,8 @@ extension GRPCConnection {
 
     /// Ends a call that has not reached the request layer, or whose messages can't be read.
     func fail(_ stream: HTTP2Stream, _ error: RPCError) {
-        var error: RPCError = error
-        if let call: KeyCall = stream.call.key, let operation = call.method.metrics(in: keyMethods.operations) {
+        var error = error
+        if let call = stream.call.key, let operation = call.method.metrics(in: keyMethods.operations) {
             operation.record(since: call.begun, RequestOutcome(error))
             error = operation.named(error, given: call.requestID)
         }
@@ -363,7 +363,7 @@ extension GRPCConnection {
     private func beginServiceCall(_ headers: HeaderBlock, on stream: HTTP2Stream) {
         let (path, id): (String, Int32) = (headers.path, stream.id)
         guard !GRPCRules.streamingPaths.contains(path) || admitStreamingCall(on: stream) else { return }
-        let bytesMax: Int =
+        let bytesMax =
             path == GRPCServerSettings.peerPath && !gate.limitsMessages(of: accepted)
             ? GRPCServerSettings.peerBytesMax : requestBytesMax(isBulk: false)
         let bound = NIOLoopBound(self, eventLoop: loop)
@@ -375,7 +375,7 @@ extension GRPCConnection {
     }
 
     private func sendOutput(of id: Int32) {
-        guard let stream: HTTP2Stream = session.streams[id], let service = stream.call.service else { return }
+        guard let stream = session.streams[id], let service = stream.call.service else { return }
         for output in service.drainOutput() where stream.call.service != nil {
             switch output {
             case .headers(let metadata):

@@ -37,7 +37,7 @@ final class KeyStreams {
     func begin(_ call: consuming KeyCall, on stream: HTTP2Stream) {
         let (authorization, accepted): (String?, AcceptedConnection) = (call.authorization, connection.accepted)
         call.caller = keys.authenticator.knownCaller(authorization, on: accepted)
-        let isKnown: Bool = call.caller != nil
+        let isKnown = call.caller != nil
         stream.call.begin(call)
         guard !isKnown else { return }
         connection.identify(authorization) { [id = stream.id] in self.identified(id, $0) }
@@ -61,7 +61,7 @@ final class KeyStreams {
             return
         }
         connection.hold(0, for: stream)
-        let id: Int32 = stream.id
+        let id = stream.id
         do throws(RPCError) {
             guard let request = try stream.call.key?.drainRequest(), let call = stream.call.key else { return }
             switch request {

@@ -120,7 +120,7 @@ extension ServiceCall {
 
     /// The client has sent its last byte.
     func endInput() throws(RPCError) {
-        let isCutShort: Bool = change { state in
+        let isCutShort = change { state in
             if !state.messages.isInMessage { state.end = .success(()) }
             return state.messages.isInMessage
         }

@@ -20,20 +20,20 @@ extension JSONText {
         if record.createRevision > 0 { write("createRevision", record.createRevision) }
         if record.version > 0 { write("version", record.version) }
         if record.lease != 0 { write("lease", String(record.lease)) }
-        if let deadline: Int64 = record.deadline { write("expires", deadline) }
+        if let deadline = record.deadline { write("expires", deadline) }
     }
 
     mutating func write(_ page: RangePage, content: RangeQuery.Content) {
-        let records: [JSONText] = page.records.map { record in
-            var element: JSONText = JSONText()
+        let records = page.records.map { record in
+            var element = JSONText()
             element.write(record, withValue: content == .records)
             return element
         }
         write("records", records)
         write("count", Int64(page.count))
-        guard let next: [UInt8] = page.next else { return }
+        guard let next = page.next else { return }
         // The alphabet of RFC 4648 §5 needs no escapes in a query.
-        let cursor: String = Data(next).base64EncodedString()
+        let cursor = Data(next).base64EncodedString()
         write("next", cursor.replacing("+", with: "-").replacing("/", with: "_").replacing("=", with: ""))
     }
 

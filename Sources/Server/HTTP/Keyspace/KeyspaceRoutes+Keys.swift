@@ -8,22 +8,22 @@ import ServerConfig
 
 extension KeyspaceRoutes {
     func read(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let query: QueryParameters = try QueryParameters(
+        let query = try QueryParameters(
             request.uri.query, known: FieldNames.range + FieldNames.page + FieldNames.consistency)
-        let range: KeyRange = try Self.range(of: request, below: Self.keysPath, query) ?? .all
-        let wanted: RangeQuery = try query.page(of: range)
-        let condition: Precondition? = try Precondition.of(request.headers)
+        let range = try Self.range(of: request, below: Self.keysPath, query) ?? .all
+        let wanted = try query.page(of: range)
+        let condition = try Precondition.of(request.headers)
         if case .key = range, wanted.content != .records {
             throw HTTPProblem.badRequest("'keysOnly' and 'countOnly' are for ranges; ask for one key by HEAD")
         }
         // A range has no entity tag.
         if case .span = range, let problem = HeaderRules().problem(of: request.head) { throw problem }
         try await HTTPBody.refuseBody(ofRead: request, context)
-        let (answer, result): (KeyspaceAnswer, StepResult) = try await run(
+        let (answer, result) = try await run(
             KeyTransaction(then: [.range(wanted)]), query, context)
         guard case .range(let page) = result else { throw HTTPProblem.unexpectedAnswer }
         if case .key = range { return Self.response(with: page.records.first, answer, if: condition) }
-        var body: JSONText = JSONText()
+        var body = JSONText()
         body.write("revision", answer.revision)
         body.write("now", answer.now)
         body.write(page, content: wanted.content)
@@ -31,26 +31,26 @@ extension KeyspaceRoutes {
     }
 
     func put(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let query: QueryParameters = try QueryParameters(
+        let query = try QueryParameters(
             request.uri.query, known: FieldNames.key + FieldNames.lifetime + KeyRoute.sessionNames)
         guard case .key(let key)? = try Self.range(of: request, below: Self.keysPath, query) else {
             throw HTTPProblem.badRequest("the key is missing; write /v1/kv/KEY")
         }
-        var put: KeyPut = try query.put(key: key, value: [])
-        let condition: Precondition? = try Precondition.of(request.headers)
+        var put = try query.put(key: key, value: [])
+        let condition = try Precondition.of(request.headers)
         put.value = Array(try await HTTPBody.bytes(of: request, context).readableBytesView)
         let (answer, _): (KeyspaceAnswer, StepResult) = try await write(.put(put), key, if: condition, query, context)
-        var headers: HTTPFields = Self.headers(answer)
+        var headers = Self.headers(answer)
         headers[.eTag] = Precondition.entityTag(answer.revision)
         return .json(.ok, JSONText(success: answer).finished(), headers)
     }
 
     func delete(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let query: QueryParameters = try QueryParameters(
+        let query = try QueryParameters(
             request.uri.query, known: FieldNames.range + ["all"] + KeyRoute.sessionNames)
-        let range: KeyRange? = try Self.range(of: request, below: Self.keysPath, query)
-        let condition: Precondition? = try Precondition.of(request.headers)
-        let isAll: Bool = try query.flag("all")
+        let range = try Self.range(of: request, below: Self.keysPath, query)
+        let condition = try Precondition.of(request.headers)
+        let isAll = try query.flag("all")
         guard range == nil || !isAll else { throw HTTPProblem.badRequest("give 'all' or name keys, not both") }
         try await HTTPBody.refuseInput(of: request, context, beside: query)
         let (answer, result): (KeyspaceAnswer, StepResult)
@@ -62,7 +62,7 @@ extension KeyspaceRoutes {
             let step: TransactionStep = isAll ? .deleteAll : .delete(try query.rangeToDelete())
             (answer, result) = try await run(KeyTransaction(then: [step]), query, context)
         }
-        var body: JSONText = JSONText(success: answer)
+        var body = JSONText(success: answer)
         if case .deleted(let count, _) = result { body.write("deleted", Int64(count)) }
         return .json(.ok, body.finished(), Self.headers(answer))
     }
@@ -72,7 +72,7 @@ extension KeyspaceRoutes {
         _ step: TransactionStep, _ key: [UInt8], if condition: Precondition?, _ query: QueryParameters,
         _ context: HTTPRequestContext
     ) async throws -> (KeyspaceAnswer, StepResult) {
-        let (answer, result): (KeyspaceAnswer, StepResult) = try await run(
+        let (answer, result) = try await run(
             condition?.transaction(guarding: step, on: key) ?? KeyTransaction(then: [step]), query, context)
         if case .range(let page) = result { throw Self.failedPrecondition(page.records.first, answer) }
         return (answer, result)
@@ -82,8 +82,8 @@ extension KeyspaceRoutes {
     private func run(
         _ transaction: KeyTransaction, _ query: QueryParameters, _ context: HTTPRequestContext
     ) async throws -> (KeyspaceAnswer, StepResult) {
-        let answer: KeyspaceAnswer = try await perform(.transaction(transaction), query, context)
-        guard case .transaction(_, let results) = answer.outcome, let result: StepResult = results.first else {
+        let answer = try await perform(.transaction(transaction), query, context)
+        guard case .transaction(_, let results) = answer.outcome, let result = results.first else {
             throw HTTPProblem.unexpectedAnswer
         }
         if case .failed(let failure) = result { throw HTTPProblem(failure) }
@@ -100,8 +100,8 @@ extension KeyspaceRoutes {
     }
 
     private static func failedPrecondition(_ record: KeyRecord?, _ answer: KeyspaceAnswer) -> HTTPProblem {
-        let state: String = record.map { "the key has the revision \($0.modRevision)" } ?? "there is no such key"
-        var problem: HTTPProblem = HTTPProblem(
+        let state = record.map { "the key has the revision \($0.modRevision)" } ?? "there is no such key"
+        var problem = HTTPProblem(
             .preconditionFailed, code: "preconditionFailed",
             "the condition does not hold: \(state); nothing was changed")
         problem.headers = headers(answer)
@@ -112,13 +112,13 @@ extension KeyspaceRoutes {
     private static func response(
         with record: KeyRecord?, _ answer: KeyspaceAnswer, if condition: Precondition?
     ) -> Response {
-        var headers: HTTPFields = headers(answer)
+        var headers = headers(answer)
         guard let record else { return .json(.notFound, HTTPProblem(StepFailure.noSuchKey).answer.body, headers) }
         headers[.eTag] = Precondition.entityTag(record.modRevision)
         if record.createRevision > 0 { headers[.createRevision] = String(record.createRevision) }
         if record.version > 0 { headers[.version] = String(record.version) }
         if record.lease != 0 { headers[.lease] = String(record.lease) }
-        if let deadline: Int64 = record.deadline {
+        if let deadline = record.deadline {
             headers[.timeToLive] = String(Int64(clamping: max(0, Int128(deadline) - Int128(answer.now))))
         }
         if let condition, !condition.holds(for: record.modRevision) {

@@ -8,27 +8,27 @@ import UserInput
 
 extension KeyspaceRoutes {
     func grantLease(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let query: QueryParameters = try QueryParameters(request.uri.query, known: KeyRoute.sessionNames)
-        let body: HTTPBody = try await HTTPBody(
+        let query = try QueryParameters(request.uri.query, known: KeyRoute.sessionNames)
+        let body = try await HTTPBody(
             of: request, context, known: ["ttl", "id"], example: #"{"ttl":10}"#, beside: query)
-        guard let seconds: Int64 = try body.timeToLive(in: .seconds(1)) else { throw body.missing("ttl") }
+        guard let seconds = try body.timeToLive(in: .seconds(1)) else { throw body.missing("ttl") }
         return try await answer(.grantLease(id: body.integer("id") ?? 0, seconds: seconds), query, context)
     }
 
     func renewLease(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let query: QueryParameters = try QueryParameters(request.uri.query, known: KeyRoute.sessionNames)
+        let query = try QueryParameters(request.uri.query, known: KeyRoute.sessionNames)
         try await HTTPBody.refuseInput(of: request, context, beside: query)
         return try await answer(.renewLease(id: Self.leaseID(context)), query, context)
     }
 
     func revokeLease(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let query: QueryParameters = try QueryParameters(request.uri.query, known: KeyRoute.sessionNames)
+        let query = try QueryParameters(request.uri.query, known: KeyRoute.sessionNames)
         try await HTTPBody.refuseInput(of: request, context, beside: query)
         return try await answer(.revokeLease(id: Self.leaseID(context)), query, context)
     }
 
     func describeLease(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let query: QueryParameters = try QueryParameters(request.uri.query, known: ["keys"] + FieldNames.consistency)
+        let query = try QueryParameters(request.uri.query, known: ["keys"] + FieldNames.consistency)
         return try await answer(.describeLease(id: Self.leaseID(context), withKeys: query.flag("keys")), query, context)
     }
 
@@ -37,8 +37,8 @@ extension KeyspaceRoutes {
     }
 
     private static func leaseID(_ context: HTTPRequestContext) throws(HTTPProblem) -> Int64 {
-        let text: String = context.parameters.get("id") ?? ""
-        guard let id: Int64 = Int64(text) else {
+        let text = context.parameters.get("id") ?? ""
+        guard let id = Int64(text) else {
             throw .badRequest("\(TypedValue.quoted(text)) is not the ID of a lease; give the field 'id' of its grant")
         }
         return id
@@ -47,15 +47,15 @@ extension KeyspaceRoutes {
     private func answer(
         _ request: KeyspaceRequest, _ query: QueryParameters, _ context: HTTPRequestContext
     ) async throws -> Response {
-        let answer: KeyspaceAnswer = try await perform(request, query, context)
-        var body: JSONText = JSONText(success: answer)
+        let answer = try await perform(request, query, context)
+        var body = JSONText(success: answer)
         if case .leases(let ids) = answer.outcome { body.write("leases", strings: ids.map { String($0) }) }
         if case .lease(let lease) = answer.outcome {
             body.write("id", String(lease.id))
             body.write("ttl", lease.grantedSeconds)
             body.write("remainingMs", lease.remainingMilliseconds)
-            let keys: [JSONText] = lease.keys.map { key in
-                var element: JSONText = JSONText()
+            let keys = lease.keys.map { key in
+                var element = JSONText()
                 element.write("key", bytes: key)
                 return element
             }

@@ -54,7 +54,7 @@ struct KeyspaceRoutes: Sendable {
     private func operation(of request: Request) -> OperationMetrics {
         if request.method == .put { return operations.put }
         if request.method == .delete { return operations.delete }
-        let isOneKey: Bool =
+        let isOneKey =
             request.uri.path.utf8.count > Self.keysPath.utf8.count + 1
             || QueryParameters(request.uri.query)?.names.contains(where: { FieldNames.key.contains($0) }) == true
         return isOneKey ? operations.get : operations.range
@@ -65,13 +65,13 @@ struct KeyspaceRoutes: Sendable {
     static func range(of request: Request, below base: String, _ query: QueryParameters) throws(HTTPProblem)
         -> KeyRange?
     {
-        let path: String.UTF8View = request.uri.path.utf8
+        let path = request.uri.path.utf8
         guard path.starts(with: base.utf8) else { throw .badRequest("the path must begin with \(base)") }
         let rest: Substring.UTF8View = path.dropFirst(base.utf8.count)
-        guard let key: [UInt8] = QueryParameters.decoded(rest.dropFirst(), isPath: true) else {
+        guard let key = QueryParameters.decoded(rest.dropFirst(), isPath: true) else {
             throw .badRequest("the path has a broken percent escape; write % as %25")
         }
-        let named: KeyRange? = try query.range()
+        let named = try query.range()
         guard key.isEmpty else {
             guard named == nil else { throw .badRequest("name the keys in the path or in the query, not in both") }
             return .key(key)
@@ -84,7 +84,7 @@ struct KeyspaceRoutes: Sendable {
     func perform(
         _ request: KeyspaceRequest, _ query: QueryParameters, _ context: HTTPRequestContext
     ) async throws -> KeyspaceAnswer {
-        let answer: KeyspaceAnswer = try await layer.perform(
+        let answer = try await layer.perform(
             request, session: KeyRoute.session(query, nil), consistency: Self.consistency(query),
             caller: context.caller, on: context.channel.eventLoop)
         if case .refused(let refusal) = answer.outcome { throw HTTPProblem(refusal) }
@@ -98,25 +98,25 @@ struct KeyspaceRoutes: Sendable {
     // MARK: Transactions and history
 
     private func transact(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let query: QueryParameters = try QueryParameters(
+        let query = try QueryParameters(
             request.uri.query, known: KeyRoute.sessionNames + FieldNames.consistency)
-        let transaction: KeyTransaction = try TransactionBody.transaction(
+        let transaction = try TransactionBody.transaction(
             await HTTPBody(
                 of: request, context, known: TransactionBody.names, example: TransactionBody.example, beside: query,
                 valuesMax: TransactionBody.valuesMax))
-        let answer: KeyspaceAnswer = try await perform(.transaction(transaction), query, context)
+        let answer = try await perform(.transaction(transaction), query, context)
         guard case .transaction(let succeeded, let results) = answer.outcome else { throw HTTPProblem.unexpectedAnswer }
-        var body: JSONText = JSONText(success: answer)
+        var body = JSONText(success: answer)
         body.write("succeeded", succeeded)
         body.write("now", answer.now)
-        let steps: [TransactionStep] = succeeded ? transaction.success : transaction.failure
+        let steps = succeeded ? transaction.success : transaction.failure
         body.write("results", zip(results, steps).map { JSONText($0, of: $1) })
         return .json(.ok, body.finished())
     }
 
     private func compact(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let query: QueryParameters = try QueryParameters(request.uri.query, known: KeyRoute.sessionNames)
-        let body: HTTPBody = try await HTTPBody(
+        let query = try QueryParameters(request.uri.query, known: KeyRoute.sessionNames)
+        let body = try await HTTPBody(
             of: request, context, known: ["revision"], example: #"{"revision":100}"#, beside: query)
         guard let revision: UInt64 = try body.integer("revision") else { throw body.missing("revision") }
         let answer: KeyspaceAnswer = try await perform(.compact(revision: revision), query, context)
@@ -126,15 +126,15 @@ struct KeyspaceRoutes: Sendable {
     // MARK: Watches
 
     private func watch(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let query: QueryParameters = try QueryParameters(
+        let query = try QueryParameters(
             request.uri.query, known: FieldNames.range + ["revision", "previous"] + FieldNames.consistency)
-        let range: KeyRange = try Self.range(of: request, below: Self.watchPath, query) ?? .all
-        let consistency: ReadConsistency = try Self.consistency(query)
+        let range = try Self.range(of: request, below: Self.watchPath, query) ?? .all
+        let consistency = try Self.consistency(query)
         try await HTTPBody.refuseBody(ofRead: request, context)
         var start: WatchText.Start?
         if let revision: UInt64 = try query.integer("revision", from: 1) { start = WatchText.Start(revision: revision) }
         if let id: String = request.headers[Self.lastEventID], !id.isEmpty { start = try WatchText.start(after: id) }
-        let wanted: WatchQuery = WatchQuery(range, from: start?.revision, returnsPrevious: try query.flag("previous"))
+        let wanted = WatchQuery(range, from: start?.revision, returnsPrevious: try query.flag("previous"))
         let watch: KeyWatch
         do {
             watch = try await layer.watch(

@@ -32,11 +32,11 @@ struct Precondition: Hashable {
         }
         var found: [UInt64] = []
         for element in text.split(separator: ",", omittingEmptySubsequences: false) {
-            var tag: String = String(element.filter { !$0.isWhitespace })
-            let isWeak: Bool = tag.hasPrefix("W/")
+            var tag = String(element.filter { !$0.isWhitespace })
+            let isWeak = tag.hasPrefix("W/")
             if isWeak { tag.removeFirst(2) }
-            let isQuoted: Bool = tag.count >= 2 && tag.first == "\"" && tag.last == "\""
-            let revision: UInt64? = UInt64(isQuoted ? String(tag.dropFirst().dropLast()) : tag)
+            let isQuoted = tag.count >= 2 && tag.first == "\"" && tag.last == "\""
+            let revision = UInt64(isQuoted ? String(tag.dropFirst().dropLast()) : tag)
             guard isQuoted || revision != nil else {
                 throw .badRequest(
                     "\(TypedValue.quoted(text)) is no entity tag; give * or the key's ETag, such as \"7\"")
@@ -54,12 +54,12 @@ struct Precondition: Hashable {
     func transaction(guarding step: TransactionStep, on key: [UInt8]) -> KeyTransaction {
         let read: TransactionStep = .range(RangeQuery(.key(key), content: .keys))
         // All comparisons hold if the key does not match.
-        let differs: [KeyComparison] =
+        let differs =
             revisions?.map { KeyComparison(.key(key), .notEqual, .modRevision($0)) }
             ?? [KeyComparison(.key(key), .equal, .modRevision(0))]
         guard mustMatch else { return KeyTransaction(if: differs, then: [step], else: [read]) }
         if let revisions, revisions.count == 1 {
-            let matches: KeyComparison = KeyComparison(.key(key), .equal, .modRevision(revisions[0]))
+            let matches = KeyComparison(.key(key), .equal, .modRevision(revisions[0]))
             return KeyTransaction(if: [matches], then: [step], else: [read])
         }
         return KeyTransaction(if: differs, then: [read], else: [step])

@@ -32,8 +32,8 @@ extension RequestFields {
     private static var pageRecords: Int { 100 }
 
     func integer<Number: FixedWidthInteger>(_ name: String, from least: Number = 0) throws(HTTPProblem) -> Number? {
-        guard let text: String = try scalar(name) else { return nil }
-        guard let number: Number = Number(text), number >= least else {
+        guard let text = try scalar(name) else { return nil }
+        guard let number = Number(text), number >= least else {
             throw .badRequest(
                 "'\(name)' must be a number from \(least) to \(Number.max), not \(TypedValue.quoted(text))")
         }
@@ -80,12 +80,12 @@ extension RequestFields {
 
     /// The page of `range` that the fields ask for.
     func page(of range: KeyRange) throws(HTTPProblem) -> RangeQuery {
-        var query: RangeQuery = RangeQuery(range, limit: try integer("limit", from: 1) ?? Self.pageRecords)
+        var query = RangeQuery(range, limit: try integer("limit", from: 1) ?? Self.pageRecords)
         query.revision = try integer("revision") ?? 0
         if try flag("keysOnly") { query.content = .keys }
         if try flag("countOnly") { query.content = .count }
-        guard let cursor: String = try scalar("cursor"), !cursor.isEmpty else { return query }
-        guard let start: [UInt8] = Base64.decoded(Array(cursor.utf8)), case .span(_, let to) = range,
+        guard let cursor = try scalar("cursor"), !cursor.isEmpty else { return query }
+        guard let start = Base64.decoded(Array(cursor.utf8)), case .span(_, let to) = range,
             range.contains(start)
         else { throw .badRequest("'cursor' is not of this range; give the field 'next' of the page before") }
         query.range = .span(from: start, to: to)
@@ -96,7 +96,7 @@ extension RequestFields {
 
     /// The time to live in whole `unit`s, rounded up. A bare number counts seconds.
     func timeToLive(in unit: Duration) throws(HTTPProblem) -> Int64? {
-        guard let text: String = try scalar("ttl") else { return nil }
+        guard let text = try scalar("ttl") else { return nil }
         let time: Duration
         do throws(InputError) {
             time = try TypedValue.duration(text, bare: .seconds(1))
@@ -109,10 +109,10 @@ extension RequestFields {
 
     /// A put with the fields' `ttl` and `lease`. Either may be `keep`.
     func put(key: [UInt8], value: [UInt8]) throws(HTTPProblem) -> KeyPut {
-        var put: KeyPut = KeyPut(key: key, value: value)
+        var put = KeyPut(key: key, value: value)
         if try scalar("ttl") == "keep" {
             put.expiry = .unchanged
-        } else if let milliseconds: Int64 = try timeToLive(in: .milliseconds(1)) {
+        } else if let milliseconds = try timeToLive(in: .milliseconds(1)) {
             put.expiry = .after(milliseconds: milliseconds)
         }
         if try scalar("lease") == "keep" {

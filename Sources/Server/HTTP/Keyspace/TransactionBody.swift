@@ -30,11 +30,11 @@ enum TransactionBody {
     }
 
     private static func comparison(_ json: JSONValue) throws(HTTPProblem) -> KeyComparison {
-        let fields: HTTPBody = try HTTPBody(
+        let fields = try HTTPBody(
             json, named: "a comparison", known: FieldNames.range + targetNames + ["is"], example: example)
-        guard let range: KeyRange = try fields.range() else { throw fields.missing("key") }
-        let word: String? = try fields.word("is")
-        guard let relation: KeyComparison.Relation = relations[word ?? "equal"] else {
+        guard let range = try fields.range() else { throw fields.missing("key") }
+        let word = try fields.word("is")
+        guard let relation = relations[word ?? "equal"] else {
             throw .badRequest("'is' must be equal, notEqual, less or greater, not \(TypedValue.quoted(word ?? ""))")
         }
         var found: [KeyComparison] = []
@@ -55,19 +55,19 @@ enum TransactionBody {
     }
 
     private static func step(_ json: JSONValue) throws(HTTPProblem) -> TransactionStep {
-        let operation: String = operation(of: json)
-        guard let names: [String] = stepNames[operation] else {
+        let operation = operation(of: json)
+        guard let names = stepNames[operation] else {
             throw .badRequest("a step is an object whose 'op' is get, put, delete or increment; send \(example)")
         }
-        let fields: HTTPBody = try HTTPBody(json, named: "a step", known: names + ["op"], example: example)
+        let fields = try HTTPBody(json, named: "a step", known: names + ["op"], example: example)
         if operation == "delete" { return .delete(try fields.rangeToDelete()) }
         if operation == "get" {
-            guard let range: KeyRange = try fields.range() else { throw fields.missing("key") }
+            guard let range = try fields.range() else { throw fields.missing("key") }
             return .range(try fields.page(of: range))
         }
-        guard let key: [UInt8] = try fields.bytes("key") else { throw fields.missing("key") }
+        guard let key = try fields.bytes("key") else { throw fields.missing("key") }
         if operation == "increment" { return .increment(key: key, by: try fields.integer("by", from: Int64.min) ?? 1) }
-        guard let value: [UInt8] = try fields.bytes("value") else { throw fields.missing("value") }
+        guard let value = try fields.bytes("value") else { throw fields.missing("value") }
         return .put(try fields.put(key: key, value: value))
     }
 

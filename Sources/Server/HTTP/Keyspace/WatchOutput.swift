@@ -65,7 +65,7 @@ final class WatchOutput {
 
     /// The number of a batch's first events that are whole revisions and need no room.
     static func smallCount(of events: [KeyEvent]) -> Int {
-        var (bytes, whole): (Int, Int) = (0, 0)
+        var (bytes, whole) = (0, 0)
         for (place, event) in events.enumerated() {
             if event.record.modRevision != events[whole].record.modRevision { whole = place }
             bytes += event.payloadBytes + eventBytes
@@ -122,13 +122,13 @@ final class WatchOutput {
 
     /// Frees the room of a stream's write, if it took any.
     func finishWrite(of stream: WatchStream) {
-        guard let write: Write = writes.removeValue(forKey: ObjectIdentifier(stream)) else { return }
+        guard let write = writes.removeValue(forKey: ObjectIdentifier(stream)) else { return }
         budget.change(by: -write.bytes)
     }
 
     /// Puts a stream in line for events that it has given back. One that was called in vain keeps its place.
     func enqueue(_ stream: WatchStream, for events: [KeyEvent], wasCalled: Bool) {
-        let bytes: Int = events.reduce(0) { $0 + $1.payloadBytes + Self.eventBytes }
+        let bytes = events.reduce(0) { $0 + $1.payloadBytes + Self.eventBytes }
         if wasCalled {
             line.prepend((stream: stream, bytes: bytes))
         } else {

@@ -37,9 +37,9 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
 
         /// Call it on that loop.
         fileprivate func output(on loop: any EventLoop) -> WatchOutput {
-            let id: ObjectIdentifier = ObjectIdentifier(loop)
-            if let known: NIOLoopBound<WatchOutput> = outputs.withLock({ $0[id] }) { return known.value }
-            let new: NIOLoopBound<WatchOutput> = NIOLoopBound(WatchOutput(budget: budget, on: loop), eventLoop: loop)
+            let id = ObjectIdentifier(loop)
+            if let known = outputs.withLock({ $0[id] }) { return known.value }
+            let new = NIOLoopBound(WatchOutput(budget: budget, on: loop), eventLoop: loop)
             outputs.withLock { $0[id] = new }
             return new.value
         }
@@ -108,8 +108,8 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
                 KeyspaceRefusal.exhausted("this node streams \(Self.streamsMax) watches; close one or use another node")
             )
         }
-        let pipeline: ChannelPipeline.SynchronousOperations = channel.pipeline.syncOperations
-        let connection: HTTPConnectionHandler = try pipeline.handler(type: HTTPConnectionHandler.self)
+        let pipeline = channel.pipeline.syncOperations
+        let connection = try pipeline.handler(type: HTTPConnectionHandler.self)
         guard !connection.flow.isStopping else { throw Self.stopping }
         let handlers: [any RemovableChannelHandler] = try [
             pipeline.handler(type: HTTPResponseEncoder.self),
@@ -216,14 +216,14 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
 
     /// Writes a batch. Without room, it writes the small events at its start, if any, and gives the others back.
     private func deliver(_ batch: WatchBatch) {
-        let isFirst: Bool = exchange(&wasCalled, with: false)
+        let isFirst = exchange(&wasCalled, with: false)
         output?.noteBatch(wasCalled: isFirst)
-        let small: Int = WatchOutput.smallCount(of: batch.events)
+        let small = WatchOutput.smallCount(of: batch.events)
         if small == batch.events.count { return sendInTurn(batch) }
-        if let events: ByteBuffer = output?.beginWrite(of: batch, as: &text, by: self, wasCalled: isFirst) {
+        if let events = output?.beginWrite(of: batch, as: &text, by: self, wasCalled: isFirst) {
             return sendAndPull(events)
         }
-        let rest: UInt64 = batch.events[small].record.modRevision
+        let rest = batch.events[small].record.modRevision
         watch.rewind(to: rest)
         if small > 0 {
             sendInTurn(WatchBatch(events: Array(batch.events[..<small]), revision: rest - 1))
@@ -242,7 +242,7 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
     /// Writes events, or else the position, and asks for more once the socket has taken all of it.
     private func sendAndPull(_ events: ByteBuffer) {
         guard let context else { return }
-        let bytes: ByteBuffer = events.readableBytes > 0 ? events : text.position(named: "progress")
+        let bytes = events.readableBytes > 0 ? events : text.position(named: "progress")
         isSending = true
         context.writeAndFlush(wrapOutboundOut(.byteBuffer(bytes))).assumeIsolated().whenComplete { self.didSend($0) }
         if isSending, !isEnded { close(after: ConnectionFlow.unreadTimeMax) }

@@ -25,9 +25,9 @@ struct WatchText {
     /// Reads the value of `Last-Event-ID`.
     static func start(after id: String) throws(HTTPProblem) -> Start {
         let parts: [Substring] = id.split(separator: ".", omittingEmptySubsequences: false)
-        if let revision: UInt64 = UInt64(parts[0]), revision < .max {
+        if let revision = UInt64(parts[0]), revision < .max {
             if parts.count == 1 { return Start(revision: revision + 1) }
-            if parts.count == 2, revision > 0, let seen: Int = Int(parts[1]), seen > 0 {
+            if parts.count == 2, revision > 0, let seen = Int(parts[1]), seen > 0 {
                 return Start(revision: revision, seen: seen)
             }
         }
@@ -36,10 +36,10 @@ struct WatchText {
 
     /// An event that only says how far the stream is.
     func position(named name: StaticString) -> ByteBuffer {
-        let revision: UInt64 = max(next.revision, 1) - 1
-        var data: JSONText = JSONText(capacity: 40)
+        let revision = max(next.revision, 1) - 1
+        var data = JSONText(capacity: 40)
         data.write("revision", revision)
-        var text: ByteBuffer = ByteBuffer()
+        var text = ByteBuffer()
         Self.write(name, id: next.seen > 0 ? "\(next.revision).\(next.seen)" : "\(revision)", data, to: &text)
         return text
     }
@@ -47,16 +47,16 @@ struct WatchText {
     /// The events of a batch that the client does not have.
     mutating func events(of batch: WatchBatch) -> ByteBuffer {
         // The sort is stable, so several changes of one key keep their order.
-        let events: [KeyEvent] = batch.events.sorted { one, other in
+        let events = batch.events.sorted { one, other in
             one.record.modRevision != other.record.modRevision
                 ? one.record.modRevision < other.record.modRevision
                 : one.record.key.lexicographicallyPrecedes(other.record.key)
         }
-        var text: ByteBuffer = ByteBuffer()
-        var count: Int = 0
+        var text = ByteBuffer()
+        var count = 0
         for (place, event) in events.enumerated() {
-            let revision: UInt64 = event.record.modRevision
-            let isLast: Bool = place + 1 == events.count || events[place + 1].record.modRevision != revision
+            let revision = event.record.modRevision
+            let isLast = place + 1 == events.count || events[place + 1].record.modRevision != revision
             count += 1
             if revision != next.revision || count > next.seen {
                 Self.write(event, id: isLast ? "\(revision)" : "\(revision).\(count)", to: &text)
@@ -77,22 +77,22 @@ struct WatchText {
 
     /// The last event. It has no ID, so the client's stays.
     static func end(_ problem: HTTPProblem) -> ByteBuffer {
-        let isDenied: Bool = problem.status == .unauthorized || problem.status == .forbidden
-        var data: JSONText = JSONText()
+        let isDenied = problem.status == .unauthorized || problem.status == .forbidden
+        var data = JSONText()
         data.write("code", problem.code ?? (isDenied ? "denied" : "unavailable"))
         data.write("error", problem.message)
-        if let floor: UInt64 = problem.floor { data.write("floor", floor) }
-        var text: ByteBuffer = ByteBuffer()
+        if let floor = problem.floor { data.write("floor", floor) }
+        var text = ByteBuffer()
         write("end", id: nil, data, to: &text)
         return text
     }
 
     private static func write(_ event: KeyEvent, id: String, to text: inout ByteBuffer) {
-        var data: JSONText = JSONText()
+        var data = JSONText()
         data.write("type", event.kind == .put ? "put" : "delete")
         data.write(event.record, withValue: event.kind == .put)
-        if let previous: KeyRecord = event.previous {
-            var object: JSONText = JSONText()
+        if let previous = event.previous {
+            var object = JSONText()
             object.write(previous)
             data.write("previous", object: object)
         }

@@ -17,14 +17,14 @@ enum ConfigHandlers {
     // MARK: DescribeConfigs
 
     static func describe(_ request: DescribeConfigsRequest, _ context: KafkaContext) async -> DescribeConfigsResponse {
-        let calls: KafkaCalls = KafkaCalls(context, .brokers)
-        let resources: [DescribeConfigsRequest.ConfigResource] = request.resources.withoutRepeats {
+        let calls = KafkaCalls(context, .brokers)
+        let resources = request.resources.withoutRepeats {
             "\($0.type) \($0.name)"
         }
-        let topics: Result<[[UInt8]: TopicDescription], KafkaFailure> = await calls.topics(
+        let topics = await calls.topics(
             named: resources.filter { $0.type == topicType }.map(\.name))
-        let brokers: KafkaBrokers = context.brokers
-        var response: DescribeConfigsResponse = DescribeConfigsResponse()
+        let brokers = context.brokers
+        var response = DescribeConfigsResponse()
         for resource in resources {
             let result: Result<[Config], KafkaFailure> =
                 switch resource.type {
@@ -32,10 +32,10 @@ enum ConfigHandlers {
                 case brokerType: configs(ofBroker: resource.name, among: brokers, calls)
                 default: .failure(KafkaFailure(.invalidRequest, "only topics and brokers have settings"))
                 }
-            var answer: DescribeConfigsResponse.ConfigResource = DescribeConfigsResponse.ConfigResource()
+            var answer = DescribeConfigsResponse.ConfigResource()
             (answer.type, answer.name) = (resource.type, resource.name)
             (answer.errorCode, answer.errorMessage) = (result.errorCode, result.refusal?.message)
-            let keys: [String] = resource.keys ?? []
+            let keys = resource.keys ?? []
             for var config in (try? result.get()) ?? [] where keys.isEmpty || keys.contains(config.name) {
                 config.isReadOnly = resource.type == brokerType
                 if request.includeSynonyms {
@@ -51,11 +51,11 @@ enum ConfigHandlers {
     private static func configs(
         ofTopic name: String, among topics: Result<[[UInt8]: TopicDescription], KafkaFailure>, _ calls: KafkaCalls
     ) -> Result<[Config], KafkaFailure> {
-        if let refusal: KafkaFailure = calls.refusal(of: .describeTopics([name]), .settings) {
+        if let refusal = calls.refusal(of: .describeTopics([name]), .settings) {
             return .failure(refusal)
         }
         return topics.flatMap { topics in
-            guard let topic: TopicDescription = topics[Array(name.utf8)] else {
+            guard let topic = topics[Array(name.utf8)] else {
                 return .failure(KafkaFailure(.unknownTopicOrPartition, "there is no topic \(name.excerpt)"))
             }
             return .success(TopicConfigs.described(topic.settings))
@@ -66,23 +66,23 @@ enum ConfigHandlers {
     private static func configs(
         ofBroker name: String, among brokers: KafkaBrokers, _ calls: KafkaCalls
     ) -> Result<[Config], KafkaFailure> {
-        if let refusal: KafkaFailure = calls.refusal(of: .describeNode) { return .failure(refusal) }
+        if let refusal = calls.refusal(of: .describeNode) { return .failure(refusal) }
         if name.isEmpty { return .success([]) }
         guard brokers.all.contains(where: { "\($0.id)" == name }) else {
             return .failure(KafkaFailure(.invalidRequest, "there is no broker with the id \(name.excerpt)"))
         }
-        let settings: KafkaSettings = calls.context.services.settings
-        let factor: Int = min(Int(BrokerLimits.replicationFactorDefault), brokers.all.count)
-        let own: [Config] = [
+        let settings = calls.context.services.settings
+        let factor = min(Int(BrokerLimits.replicationFactorDefault), brokers.all.count)
+        let own = [
             Config("auto.create.topics.enable", "\(settings.createsTopics)", .boolean, from: .brokerFile),
             Config("broker.id", name, .int, from: .brokerFile), Config("node.id", name, .int, from: .brokerFile),
             Config("default.replication.factor", "\(factor)", .int, from: .builtIn),
             Config("delete.topic.enable", "true", .boolean, from: .builtIn),
             Config("num.partitions", "\(settings.defaultPartitions)", .int, from: .brokerFile),
         ]
-        let defaults: [Config] = TopicConfigs.described(TopicSettings()).compactMap { (config) -> Config? in
-            guard let name: String = namesOfDefaults[config.name] else { return nil }
-            var renamed: Config = config
+        let defaults = TopicConfigs.described(TopicSettings()).compactMap { (config) -> Config? in
+            guard let name = namesOfDefaults[config.name] else { return nil }
+            var renamed = config
             renamed.name = name
             return renamed
         }
@@ -113,8 +113,8 @@ enum ConfigHandlers {
 
     /// Settings that the request does not name return to their defaults.
     static func replace(_ request: AlterConfigsRequest, _ context: KafkaContext) async -> AlterConfigsResponse {
-        let alterations: [Alteration] = request.resources.map { resource in
-            let changes: Result<[TopicSettings.Change], KafkaFailure> = TopicConfigs.changes(setting: resource.configs)
+        let alterations = request.resources.map { resource in
+            let changes = TopicConfigs.changes(setting: resource.configs)
                 .map { given in
                     TopicSettings.Key.allCases.map { key in given.first { $0.key == key } ?? .init(key, nil) }
                 }
@@ -127,8 +127,8 @@ enum ConfigHandlers {
 
     static func change(_ request: IncrementalAlterConfigsRequest, _ context: KafkaContext) async -> AlterConfigsResponse
     {
-        let alterations: [Alteration] = request.resources.map { resource in
-            let text: String = TopicConfigs.text(of: resource.configs.map { .init(name: $0.name, value: $0.value) })
+        let alterations = request.resources.map { resource in
+            let text = TopicConfigs.text(of: resource.configs.map { .init(name: $0.name, value: $0.value) })
             return Alteration(
                 type: resource.type, name: resource.name, changes: TopicConfigs.changes(resource.configs),
                 detail: "settings [\(text)]")
@@ -139,17 +139,17 @@ enum ConfigHandlers {
     private static func alter(
         _ alterations: [Alteration], isDryRun: Bool, _ context: KafkaContext
     ) async -> AlterConfigsResponse {
-        let calls: KafkaCalls = KafkaCalls(context, .settings)
-        let repeated: Set<[UInt8]> = alterations.repeated(\.key)
-        let wanted: [Alteration] = alterations.withoutRepeats(of: \.key)
-        var response: AlterConfigsResponse = AlterConfigsResponse()
+        let calls = KafkaCalls(context, .settings)
+        let repeated = alterations.repeated(\.key)
+        let wanted = alterations.withoutRepeats(of: \.key)
+        var response = AlterConfigsResponse()
         response.resources = await calls.each(wanted) { (resource) -> AlterConfigsResponse.ConfigResource in
             var result: Result<Void, KafkaFailure> = .failure(
                 KafkaFailure(.invalidRequest, "only topics can be changed here; a node takes its settings at its start")
             )
             if resource.type == topicType {
                 let changes: [TopicSettings.Change] = (try? resource.changes.get()) ?? []
-                let problem: KafkaFailure? =
+                let problem =
                     repeated.contains(Array(resource.key.utf8)) ? .repeatedTopic : resource.changes.refusal
                 result = await calls.change(
                     .changeTopic(resource.name), unless: problem, detail: isDryRun ? nil : resource.detail
@@ -161,7 +161,7 @@ enum ConfigHandlers {
                         resource.name, replicationFactor: 0, settings: changes, completion: completion)
                 }
             }
-            var answer: AlterConfigsResponse.ConfigResource = AlterConfigsResponse.ConfigResource()
+            var answer = AlterConfigsResponse.ConfigResource()
             (answer.type, answer.name) = (resource.type, resource.name)
             (answer.errorCode, answer.errorMessage) = (result.errorCode, result.refusal?.message)
             return answer

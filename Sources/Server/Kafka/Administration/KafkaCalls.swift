@@ -101,7 +101,7 @@ struct KafkaCalls: Sendable {
     /// Describes the named topics that exist, by the bytes of their names. Show each only with its permission.
     func topics(named names: [String]) async -> Result<[[UInt8]: TopicDescription], KafkaFailure> {
         guard !names.isEmpty else { return .success([:]) }
-        let cluster: Result<ClusterDescription, KafkaFailure> = await read(.describeTopics([])) {
+        let cluster = await read(.describeTopics([])) {
             $0.broker.describe(topics: names, waitMilliseconds: 0, completion: $1)
         }
         return cluster.map { cluster in
@@ -160,9 +160,9 @@ struct KafkaCalls: Sendable {
     private func attempt<Value: Sendable>(
         _ kind: PendingRequests.Kind, until end: StreamEnd?, _ start: (@escaping Completion<Value>) -> Void
     ) async -> Result<Value, RequestError> {
-        let spent: Duration = begun.duration(to: ContinuousClock.now)
-        let left: Int64 = limitMilliseconds - Int64(spent / Duration.milliseconds(1))
-        let pending: PendingRequests = context.services.pending
+        let spent = begun.duration(to: ContinuousClock.now)
+        let left = limitMilliseconds - Int64(spent / Duration.milliseconds(1))
+        let pending = context.services.pending
         let result: Result<Value, RequestError>
         if left < 0 || spent > Self.abandonedTimeMax && context.end.isReached {
             result = .failure(.unavailable("the request's time is over; name fewer things in one request"))
@@ -187,7 +187,7 @@ struct KafkaCalls: Sendable {
 
     private static func code(of kind: RequestError.Invalid) -> KafkaErrorCode {
         // Codes from 110 on belong to the newer consumer protocol. A classic client that causes one must join again.
-        if let code: Int16 = kind.groupErrorCode {
+        if let code = kind.groupErrorCode {
             return code < 110 ? KafkaErrorCode(rawValue: code) : .unknownMemberID
         }
         return switch kind {

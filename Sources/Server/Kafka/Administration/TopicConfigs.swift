@@ -48,7 +48,7 @@ enum TopicConfigs {
         do throws(RequestError) {
             var changes: [TopicSettings.Change] = []
             for config in configs {
-                if let change: TopicSettings.Change = try change(config) { changes.append(change) }
+                if let change = try change(config) { changes.append(change) }
             }
             return .success(changes)
         } catch {
@@ -61,7 +61,7 @@ enum TopicConfigs {
         _ config: IncrementalAlterConfigsRequest.Config
     ) throws(RequestError) -> TopicSettings.Change? {
         let (name, value): (String, String) = (config.name, config.value ?? "")
-        guard let operation: Operation = Operation(rawValue: config.operation) else {
+        guard let operation = Operation(rawValue: config.operation) else {
             throw .invalid(.invalidSetting, "there is no operation \(config.operation) on settings")
         }
         if let setting = fixed.first(where: { $0.name == name }), operation.rawValue <= 1 || setting.type == .list {
@@ -77,14 +77,14 @@ enum TopicConfigs {
         if operation == .append || operation == .remove {
             throw .invalid(.invalidSetting, "\(name.excerpt) is not a list; set it or delete it")
         }
-        let change: TopicSettings.Change = try TopicSettings.Change(name: name, value: operation == .set ? value : "")
+        let change = try TopicSettings.Change(name: name, value: operation == .set ? value : "")
         if operation == .set, value.isEmpty { throw .invalid(.invalidSetting, "\(name) needs a value") }
         return change
     }
 
     /// Settings for the audit log. Only known ones show their values: a client may send Kafka's secret ones.
     static func text(of configs: [CreateTopicsRequest.Config]) -> String {
-        let known: [String] = TopicSettings.Key.allCases.map(\.name) + fixed.map { $0.name }
+        let known = TopicSettings.Key.allCases.map(\.name) + fixed.map { $0.name }
         return configs.prefix(known.count).map { config in
             known.contains(config.name) ? "\(config.name)=\((config.value ?? "").excerpt)" : config.name.excerpt
         }.joined(separator: ", ")

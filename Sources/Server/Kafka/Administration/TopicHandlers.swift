@@ -16,23 +16,23 @@ enum TopicHandlers {
     // MARK: CreateTopics
 
     static func create(_ request: CreateTopicsRequest, _ context: KafkaContext) async -> CreateTopicsResponse {
-        let calls: KafkaCalls = KafkaCalls(context, .topics, timeoutMs: request.timeoutMs)
-        let repeated: Set<[UInt8]> = request.topics.repeated(\.name)
-        var response: CreateTopicsResponse = CreateTopicsResponse()
+        let calls = KafkaCalls(context, .topics, timeoutMs: request.timeoutMs)
+        let repeated = request.topics.repeated(\.name)
+        var response = CreateTopicsResponse()
         response.topics = await calls.each(request.topics.withoutRepeats(of: \.name)) {
             await create(topic: $0, isRepeated: repeated.contains(Array($0.name.utf8)), request.validateOnly, calls)
         }
-        let names: [String] = response.topics.filter { $0.errorCode == .none }.map(\.name)
+        let names = response.topics.filter { $0.errorCode == .none }.map(\.name)
         if !request.validateOnly { await calls.waitForLeaders(of: names) }
         guard context.version >= 5, !names.isEmpty else { return response }
         // The topics exist even if this node can't describe them; the answer then lacks their ids.
-        let made: [[UInt8]: TopicDescription] =
+        let made =
             request.validateOnly || context.version < 7 ? [:] : (try? await calls.topics(named: names).get()) ?? [:]
-        let cluster: ClusterDescription = context.services.cluster
-        let factor: Int16 = Int16(clamping: min(Int(BrokerLimits.replicationFactorDefault), cluster.members.count))
+        let cluster = context.services.cluster
+        let factor = Int16(clamping: min(Int(BrokerLimits.replicationFactorDefault), cluster.members.count))
         for place in response.topics.indices where response.topics[place].errorCode == .none {
             if response.topics[place].replicationFactor < 0 { response.topics[place].replicationFactor = factor }
-            guard let topic: TopicDescription = made[Array(response.topics[place].name.utf8)] else { continue }
+            guard let topic = made[Array(response.topics[place].name.utf8)] else { continue }
             response.topics[place].id = KafkaUUID(topic: topic.id, cluster: cluster.clusterID)
         }
         return response
@@ -41,28 +41,28 @@ enum TopicHandlers {
     private static func create(
         topic wanted: CreateTopicsRequest.Topic, isRepeated: Bool, _ isDryRun: Bool, _ calls: KafkaCalls
     ) async -> CreateTopicsResponse.Topic {
-        let services: KafkaServices = calls.context.services
-        let settings: Result<[TopicSettings.Change], KafkaFailure> = TopicConfigs.changes(setting: wanted.configs)
-        let topic: NewTopic = NewTopic(
+        let services = calls.context.services
+        let settings = TopicConfigs.changes(setting: wanted.configs)
+        let topic = NewTopic(
             name: wanted.name,
             partitions: wanted.partitions < 0 ? services.settings.defaultPartitions : UInt32(wanted.partitions),
             replicationFactor: UInt32(clamping: wanted.replicationFactor), settings: (try? settings.get()) ?? [])
-        let detail: String =
+        let detail =
             "partitions \(topic.partitions), replication factor \(wanted.replicationFactor), "
             + "settings [\(TopicConfigs.text(of: wanted.configs))]"
-        let result: Result<Void, KafkaFailure> = await calls.change(
+        let result = await calls.change(
             .createTopic(topic.name), unless: isRepeated ? .repeatedTopic : problem(of: wanted) ?? settings.refusal,
             detail: isDryRun ? nil : detail
         ) { engine, completion in
             if isDryRun { return engine.topics.validate(topic, completion: completion) }
             engine.broker.createTopic(topic, ifNotExists: false, completion: completion)
         }
-        var answer: CreateTopicsResponse.Topic = CreateTopicsResponse.Topic()
+        var answer = CreateTopicsResponse.Topic()
         (answer.name, answer.errorCode, answer.errorMessage) = (topic.name, result.errorCode, result.refusal?.message)
         guard result.refusal == nil else { return answer }
         (answer.partitions, answer.replicationFactor) = (Int32(clamping: topic.partitions), wanted.replicationFactor)
         answer.configs = TopicConfigs.described(topic.initialSettings).map { described in
-            var config: CreateTopicsResponse.Config = CreateTopicsResponse.Config()
+            var config = CreateTopicsResponse.Config()
             (config.name, config.value, config.source) = (described.name, described.value, described.source)
             return config
         }
@@ -83,22 +83,22 @@ enum TopicHandlers {
     // MARK: DeleteTopics
 
     static func delete(_ request: DeleteTopicsRequest, _ context: KafkaContext) async -> DeleteTopicsResponse {
-        let calls: KafkaCalls = KafkaCalls(context, .topics, timeoutMs: request.timeoutMs)
+        let calls = KafkaCalls(context, .topics, timeoutMs: request.timeoutMs)
         let wanted: [DeleteTopicsRequest.Topic] = (request.topics + request.names.map { .init(name: $0, id: .zero) })
             .withoutRepeats { $0.name.unlessEmpty ?? "\($0.id)" }
-        let names: Result<[KafkaUUID: String], KafkaFailure> =
+        let names =
             wanted.allSatisfy { $0.id == .zero } ? .success([:]) : await namesByID(calls)
-        var response: DeleteTopicsResponse = DeleteTopicsResponse()
+        var response = DeleteTopicsResponse()
         response.topics = await calls.each(wanted) { await delete(topic: $0, names, calls) }
         return response
     }
 
     /// Leaves out the topics that the caller may not see, so that an id tells it nothing.
     private static func namesByID(_ calls: KafkaCalls) async -> Result<[KafkaUUID: String], KafkaFailure> {
-        let result: Result<ClusterDescription, KafkaFailure> = await calls.read(.describeTopics([])) {
+        let result = await calls.read(.describeTopics([])) {
             $0.broker.describe(topics: [], waitMilliseconds: 0, completion: $1)
         }
-        let grants: Grants = calls.context.caller.grants
+        let grants = calls.context.caller.grants
         return result.map { cluster in
             var names: [KafkaUUID: String] = [:]
             for topic in cluster.topics where grants.allowsAnyAction(on: .topic(topic.name)) {
@@ -111,14 +111,14 @@ enum TopicHandlers {
     private static func delete(
         topic: DeleteTopicsRequest.Topic, _ names: Result<[KafkaUUID: String], KafkaFailure>, _ calls: KafkaCalls
     ) async -> DeleteTopicsResponse.Topic {
-        var answer: DeleteTopicsResponse.Topic = DeleteTopicsResponse.Topic()
+        var answer = DeleteTopicsResponse.Topic()
         answer.id = topic.id
         answer.name = topic.id == .zero ? topic.name ?? "" : (try? names.get())?[topic.id]
         var result: Result<Void, KafkaFailure> = .failure(
             names.refusal ?? KafkaFailure(.unknownTopicID, "there is no topic with this id; list the topics"))
         if topic.id != .zero, topic.name.unlessEmpty != nil {
             result = .failure(KafkaFailure(.invalidRequest, "give a topic's name or its id, not both"))
-        } else if let name: String = answer.name {
+        } else if let name = answer.name {
             result = await calls.change(.deleteTopic(name)) {
                 $0.topics.deleteTopic(name, completion: $1)
             }
@@ -130,15 +130,15 @@ enum TopicHandlers {
     // MARK: CreatePartitions
 
     static func grow(_ request: CreatePartitionsRequest, _ context: KafkaContext) async -> CreatePartitionsResponse {
-        let calls: KafkaCalls = KafkaCalls(context, .topics, timeoutMs: request.timeoutMs)
-        let repeated: Set<[UInt8]> = request.topics.repeated(\.name)
-        let wanted: [CreatePartitionsRequest.Topic] = request.topics.withoutRepeats(of: \.name)
-        var response: CreatePartitionsResponse = CreatePartitionsResponse()
+        let calls = KafkaCalls(context, .topics, timeoutMs: request.timeoutMs)
+        let repeated = request.topics.repeated(\.name)
+        let wanted = request.topics.withoutRepeats(of: \.name)
+        var response = CreatePartitionsResponse()
         response.topics = await calls.each(wanted) { (topic) -> CreatePartitionsResponse.Topic in
-            let count: UInt32 = UInt32(clamping: topic.count)
-            var problem: KafkaFailure? = topic.assignments?.isEmpty == false ? placed : nil
+            let count = UInt32(clamping: topic.count)
+            var problem = topic.assignments?.isEmpty == false ? placed : nil
             if repeated.contains(Array(topic.name.utf8)) { problem = .repeatedTopic }
-            let result: Result<Void, KafkaFailure> = await calls.change(
+            let result = await calls.change(
                 .growTopic(topic.name), unless: problem, detail: request.validateOnly ? nil : "partitions \(count)"
             ) { engine, completion in
                 if request.validateOnly {
@@ -158,18 +158,18 @@ enum TopicHandlers {
     // MARK: DeleteRecords
 
     static func deleteRecords(_ request: DeleteRecordsRequest, _ context: KafkaContext) async -> DeleteRecordsResponse {
-        let calls: KafkaCalls = KafkaCalls(context, .partitions, timeoutMs: request.timeoutMs)
-        var response: DeleteRecordsResponse = DeleteRecordsResponse()
+        let calls = KafkaCalls(context, .partitions, timeoutMs: request.timeoutMs)
+        var response = DeleteRecordsResponse()
         var seen: [[UInt8]: Set<Int32>] = [:]
         for topic in request.topics {
             // A partition that is named again must not fill the audit log.
             let name: [UInt8] = Array(topic.name.utf8)
-            var answered: Set<Int32> = seen.removeValue(forKey: name) ?? []
-            let wanted: [DeleteRecordsRequest.Partition] = topic.partitions.filter {
+            var answered = seen.removeValue(forKey: name) ?? []
+            let wanted = topic.partitions.filter {
                 answered.insert($0.index).inserted
             }
             seen[name] = answered
-            let partitions: [DeleteRecordsResponse.Partition] = await calls.each(wanted) {
+            let partitions = await calls.each(wanted) {
                 await trim($0, of: topic.name, calls)
             }
             response.topics.append(DeleteRecordsResponse.Topic(name: topic.name, partitions: partitions))
@@ -180,13 +180,13 @@ enum TopicHandlers {
     private static func trim(
         _ partition: DeleteRecordsRequest.Partition, of topic: String, _ calls: KafkaCalls
     ) async -> DeleteRecordsResponse.Partition {
-        let number: UInt32 = UInt32(exactly: partition.index) ?? .max
-        let problem: KafkaFailure? =
+        let number = UInt32(exactly: partition.index) ?? .max
+        let problem =
             partition.offset < -1 ? KafkaFailure(.offsetOutOfRange, "give an offset, or -1 for the end") : nil
-        let result: Result<UInt64, KafkaFailure> = await calls.change(
+        let result = await calls.change(
             .trimTopic(topic), unless: problem, detail: "partition \(partition.index), before \(partition.offset)"
         ) { engine, completion in
-            if let offset: UInt64 = UInt64(exactly: partition.offset) {
+            if let offset = UInt64(exactly: partition.offset) {
                 return engine.topics.deleteRecords(
                     topic: topic, partition: number, before: offset, completion: completion)
             }

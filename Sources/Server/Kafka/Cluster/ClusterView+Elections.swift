@@ -23,7 +23,7 @@ extension ClusterView {
         else { return .failure(.unavailable("the caller's credentials no longer hold; connect again")) }
         var pause = pauses.lowerBound
         while true {
-            let described: Result<ClusterDescription, RequestError> = await context.services.pending.run(.read) {
+            let described = await context.services.pending.run(.read) {
                 engine.broker.describe(
                     topics: names, waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $0)
             }

@@ -17,21 +17,21 @@ struct ClusterView {
     private let places: [String: Int]
 
     init(_ cluster: ClusterDescription, _ context: KafkaContext) {
-        let brokers: KafkaBrokers = context.brokers(cluster.members)
+        let brokers = context.brokers(cluster.members)
         // A member that leads has come back since the last check.
-        let down: [String] = cluster.away.filter { name in
+        let down = cluster.away.filter { name in
             !cluster.topics.contains { $0.partitions.contains { $0.leader?.name == name && !$0.isLeaderLost } }
         }
         let isCutOff = !down.isEmpty && (cluster.controller == nil || down.count * 2 >= cluster.members.count)
-        let present: [KafkaBrokers.Broker] = brokers.all.filter { isCutOff || !down.contains($0.name) }
+        let present = brokers.all.filter { isCutOff || !down.contains($0.name) }
         self.isCutOff = isCutOff
         self.cluster = cluster
         self.brokers = brokers
         self.present = present
-        let controller: KafkaBrokers.Broker? = present.first { $0.name == cluster.controller?.name }
+        let controller = present.first { $0.name == cluster.controller?.name }
         let standIn = down.count * 2 >= cluster.members.count ? down.randomElement() : nil
         controllerID = (controller ?? brokers[standIn ?? context.services.nodeName])?.id ?? -1
-        let listed: [(String, Int)] = cluster.topics.enumerated().compactMap { $1.isInternal ? nil : ($1.name, $0) }
+        let listed = cluster.topics.enumerated().compactMap { $1.isInternal ? nil : ($1.name, $0) }
         places = Dictionary(listed) { first, _ in first }
     }
 
@@ -41,7 +41,7 @@ struct ClusterView {
     func id(of topic: TopicDescription) -> KafkaUUID { KafkaUUID(topic: topic.id, cluster: cluster.clusterID) }
 
     func entry(_ partition: PartitionDescription) -> MetadataResponse.Partition {
-        var entry: MetadataResponse.Partition = MetadataResponse.Partition()
+        var entry = MetadataResponse.Partition()
         entry.index = Int32(clamping: partition.partition)
         entry.replicas = partition.replicas.compactMap { brokers[$0]?.id }
         entry.inSyncReplicas = partition.inSync.compactMap { brokers[$0]?.id }

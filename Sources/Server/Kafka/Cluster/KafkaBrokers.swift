@@ -21,10 +21,10 @@ struct KafkaBrokers {
     /// - Parameter reached: where the client has reached this node. It stands in for the address of a single node that
     ///   listens on a wildcard, or on a port that the kernel chose.
     init(_ members: [MemberAddress], reachedAt reached: ListenAddress?) {
-        let ids: [String: Int32] = Self.ids(of: members.map(\.name))
+        let ids = Self.ids(of: members.map(\.name))
         all = members.compactMap { member -> Broker? in
-            let told: ListenAddress? = try? ListenAddress(parsing: member.address)
-            guard let address: ListenAddress = told?.isDialable == true ? told : reached,
+            let told = try? ListenAddress(parsing: member.address)
+            guard let address = told?.isDialable == true ? told : reached,
                 let id: Int32 = ids[member.name]
             else { return nil }
             return Broker(id: id, name: member.name, host: address.host, port: Int32(clamping: address.port))
@@ -36,14 +36,14 @@ struct KafkaBrokers {
 
     /// A name such as `n1` or `node-2` has its number, unless another name has that too. Any other has its hash.
     static func ids(of names: [String]) -> [String: Int32] {
-        let claims: [Int32?: [String]] = Dictionary(grouping: names, by: number(in:))
+        let claims = Dictionary(grouping: names, by: number(in:))
         var ids: [String: Int32] = [:]
         var hashed: [String] = []
         for (number, names) in claims {
             if let number, names.count == 1 { ids[names[0]] = number } else { hashed += names }
         }
         for name in hashed.sorted() {
-            var id: Int32 = hashedIDs.lowerBound + Int32(fnv1a(Array(name.utf8)) % UInt64(hashedIDs.count))
+            var id = hashedIDs.lowerBound + Int32(fnv1a(Array(name.utf8)) % UInt64(hashedIDs.count))
             while ids.values.contains(id) { id = id + 1 < hashedIDs.upperBound ? id + 1 : hashedIDs.lowerBound }
             ids[name] = id
         }

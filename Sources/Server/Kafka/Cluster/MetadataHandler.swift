@@ -30,16 +30,16 @@ struct MetadataHandler {
     static func describeCluster(_ request: DescribeClusterRequest, _ context: KafkaContext) async
         -> DescribeClusterResponse
     {
-        var response: DescribeClusterResponse = DescribeClusterResponse()
+        var response = DescribeClusterResponse()
         guard request.endpointType == DescribeClusterRequest.brokerEndpoints else {
             response.errorCode = request.endpointType == 2 ? .mismatchedEndpointType : .unsupportedEndpointType
             response.errorMessage = "every node is a broker; give it as a bootstrap server, not as a controller"
             return response
         }
-        let view: ClusterView = ClusterView(context.services.cluster, context)
+        let view = ClusterView(context.services.cluster, context)
         (response.clusterID, response.controllerID) = (view.cluster.clusterID, view.controllerID)
         response.brokers = view.present.map { broker in
-            var entry: DescribeClusterResponse.Broker = DescribeClusterResponse.Broker()
+            var entry = DescribeClusterResponse.Broker()
             (entry.brokerID, entry.host, entry.port) = (broker.id, broker.host, broker.port)
             return entry
         }
@@ -50,7 +50,7 @@ struct MetadataHandler {
     }
 
     private func answer() async -> MetadataResponse {
-        guard let asked: [MetadataRequest.Topic] = request.topics, !asked.isEmpty || context.version > 0 else {
+        guard let asked = request.topics, !asked.isEmpty || context.version > 0 else {
             return await allTopics()
         }
         if asked.isEmpty { return response(ClusterView(context.services.cluster, context), []) }
@@ -61,20 +61,20 @@ struct MetadataHandler {
                 ids.append(topic.id)
                 continue
             }
-            let name: String = topic.name ?? ""
+            let name = topic.name ?? ""
             guard seen.insert(name).inserted else { continue }
             names.append(name)
             refusals[name] = refusal(of: name)
         }
-        let allowed: [String] = names.filter { refusals[$0] == nil }
-        var (view, isCurrent): (ClusterView, Bool) = await describe(ids.isEmpty ? allowed : [])
-        let missing: [String] = allowed.filter { view.topic(named: $0) == nil && !Self.internalTopics.contains($0) }
+        let allowed = names.filter { refusals[$0] == nil }
+        var (view, isCurrent) = await describe(ids.isEmpty ? allowed : [])
+        let missing = allowed.filter { view.topic(named: $0) == nil && !Self.internalTopics.contains($0) }
         if isCurrent, !missing.isEmpty, request.allowAutoTopicCreation, context.services.settings.createsTopics {
             refusals.merge(await create(missing)) { first, _ in first }
             (view, isCurrent) = await describe(ids.isEmpty ? allowed : [], areNew: true)
         }
-        var topics: [MetadataResponse.Topic] = names.map { name in
-            if refusals[name] == nil, isCurrent, let topic: TopicDescription = view.topic(named: name) {
+        var topics = names.map { name in
+            if refusals[name] == nil, isCurrent, let topic = view.topic(named: name) {
                 return entry(topic, view)
             }
             return entry(named: name, refusals[name] ?? (isCurrent ? .unknownTopicOrPartition : .leaderNotAvailable))
@@ -88,11 +88,11 @@ struct MetadataHandler {
     }
 
     private func allTopics() async -> MetadataResponse {
-        let (view, isCurrent): (ClusterView, Bool) = await describe([])
+        let (view, isCurrent) = await describe([])
         // The response has no code for this, and a short list would tell the client that topics were deleted.
         if !isCurrent { context.closeConnection(because: "this node's metadata may be outdated", sendingAnswer: false) }
-        let grants: Grants = context.caller.grants
-        let visible: [TopicDescription] = view.cluster.topics.filter {
+        let grants = context.caller.grants
+        let visible = view.cluster.topics.filter {
             !$0.isInternal && grants.allowsAnyAction(on: .topic($0.name))
         }
         return response(view, visible.map { entry($0, view) })
@@ -139,9 +139,9 @@ struct MetadataHandler {
     // MARK: The response
 
     private func response(_ view: ClusterView, _ topics: [MetadataResponse.Topic]) -> MetadataResponse {
-        var response: MetadataResponse = MetadataResponse()
+        var response = MetadataResponse()
         response.brokers = view.present.map { broker in
-            var entry: MetadataResponse.Broker = MetadataResponse.Broker()
+            var entry = MetadataResponse.Broker()
             (entry.nodeID, entry.host, entry.port) = (broker.id, broker.host, broker.port)
             return entry
         }
@@ -158,13 +158,13 @@ struct MetadataHandler {
     }
 
     private func entry(named name: String?, _ code: KafkaErrorCode) -> MetadataResponse.Topic {
-        var entry: MetadataResponse.Topic = MetadataResponse.Topic()
+        var entry = MetadataResponse.Topic()
         (entry.name, entry.errorCode) = (name, code)
         return entry
     }
 
     private func entry(_ topic: TopicDescription, _ view: ClusterView) -> MetadataResponse.Topic {
-        var entry: MetadataResponse.Topic = entry(named: topic.name, .none)
+        var entry = entry(named: topic.name, .none)
         entry.id = view.id(of: topic)
         entry.partitions = topic.partitions.map(view.entry)
         // Some clients look only at the topic's code.
@@ -178,15 +178,15 @@ struct MetadataHandler {
     /// A topic that the caller may not see is answered like one that does not exist.
     private func entries(_ ids: [KafkaUUID], _ view: ClusterView, isCurrent: Bool) -> [MetadataResponse.Topic] {
         if ids.isEmpty { return [] }
-        let grants: Grants = context.caller.grants
+        let grants = context.caller.grants
         var visible: [KafkaUUID: TopicDescription] = [:]
         for topic in view.cluster.topics where !topic.isInternal && grants.allowsAnyAction(on: .topic(topic.name)) {
             visible[view.id(of: topic)] = topic
         }
         var seen: Set<KafkaUUID> = []
         return ids.filter { seen.insert($0).inserted }.map { id in
-            if isCurrent, let topic: TopicDescription = visible[id] { return entry(topic, view) }
-            var unknown: MetadataResponse.Topic = entry(named: nil, isCurrent ? .unknownTopicID : .leaderNotAvailable)
+            if isCurrent, let topic = visible[id] { return entry(topic, view) }
+            var unknown = entry(named: nil, isCurrent ? .unknownTopicID : .leaderNotAvailable)
             unknown.id = id
             return unknown
         }

@@ -23,7 +23,7 @@ final class KafkaMailbox: Sendable {
     init(wake: @escaping @Sendable () -> Void) { self.wake = wake }
 
     fileprivate func post(_ delivery: Delivery) {
-        let isFirst: Bool = deliveries.withLock { deliveries in
+        let isFirst = deliveries.withLock { deliveries in
             deliveries.append(delivery)
             return deliveries.count == 1
         }

@@ -107,16 +107,16 @@ extension KafkaConnection {
 extension KafkaConnection {
     /// Starts the requests that have arrived. Returns whether one is left that must wait.
     private func startRequests() throws -> Bool {
-        while flow.stage == .open, let length: Int = try nextLength() {
-            let hasCapacity: Bool =
+        while flow.stage == .open, let length = try nextLength() {
+            let hasCapacity =
                 answers.allowsRequest(isPipelined: true) && (isAnswered || !server.isShortOfMemory)
             if length > KafkaLimits.unauthenticatedRequestBytesMax {
                 // The rest of a large request is read only when it can start, and only from a client that may send it.
                 guard hasCapacity else { return true }
                 _ = try session.identify()
             }
-            let first: Int = input.readerIndex + KafkaFrame.lengthBytes
-            guard let frame: ByteBuffer = input.getSlice(at: first, length: length) else { break }
+            let first = input.readerIndex + KafkaFrame.lengthBytes
+            guard let frame = input.getSlice(at: first, length: length) else { break }
             guard hasCapacity, flow.isWritable, try start(frame) else { return true }
             guard flow.stage == .open else { break }
             input.moveReaderIndex(to: first + length)
@@ -138,24 +138,24 @@ extension KafkaConnection {
     /// Returns false if the request must wait.
     private func start(_ frame: ByteBuffer) throws -> Bool {
         guard let mailbox else { return false }
-        let bytes: Int = frame.readableBytes
+        let bytes = frame.readableBytes
         if session.exchange == .inBareFrame {
-            let slot: KafkaAnswerSlot = KafkaAnswerSlot(
+            let slot = KafkaAnswerSlot(
                 number: answers.expect(StartedRequest(), bytes: bytes), mailbox: mailbox)
             Task(executorPreference: executor) { [session, message = Array(buffer: frame)] in
-                let answer: KafkaAnswer = await SessionHandlers.authenticate(bare: message, session)
+                let answer = await SessionHandlers.authenticate(bare: message, session)
                 slot.fill { answer }
             }
             return true
         }
-        var rest: ByteBuffer = frame
-        let header: KafkaRequestHeader = try KafkaRequestHeader(reading: &rest)
-        guard let entry: KafkaServer.Entry = server.entries[header.key], entry.api.versions.contains(header.version)
+        var rest = frame
+        let header = try KafkaRequestHeader(reading: &rest)
+        guard let entry = server.entries[header.key], entry.api.versions.contains(header.version)
         else { return try refuse(header, mailbox) }
         guard answers.allowsRequest(isPipelined: entry.api.isPipelined),
             let admission: KafkaSession.Admission = try admit(entry.api, bytes: bytes, body: rest)
         else { return false }
-        let request: KafkaContext = KafkaContext(header, session, admission)
+        let request = KafkaContext(header, session, admission)
         let started = StartedRequest(isPipelined: entry.api.isPipelined, handling: (request, entry))
         let slot = KafkaAnswerSlot(number: answers.expect(started, bytes: bytes), mailbox: mailbox)
         if entry.api.key == .fetch { server.fetches.add(1, ordering: .relaxed) }
@@ -186,7 +186,7 @@ extension KafkaConnection {
     /// connection then proceeds by itself.
     private func admit(_ api: KafkaAPI, bytes: Int, body: ByteBuffer) throws -> KafkaSession.Admission? {
         if api.isPublic { return KafkaSession.Admission(caller: session.anonymous) }
-        var admission: KafkaSession.Admission = KafkaSession.Admission(caller: try session.identify())
+        var admission = KafkaSession.Admission(caller: try session.identify())
         guard let handle else { return nil }
         switch clearance {
         case .waiting: return nil
@@ -236,7 +236,7 @@ extension KafkaConnection {
                 answer = KafkaAnswer(closesBecause: "an answer can't be written: \(error)")
             }
             guard let started = answers.openRequest(number) else { continue }
-            let bytes: Int = answer.frame?.readableBytes ?? 0
+            let bytes = answer.frame?.readableBytes ?? 0
             answers.hold(answer, bytes: bytes, for: number)
             guard let (request, entry) = started.handling else { continue }
             if request.terms.countsBytes, !request.terms.isDeclined { request.caller.count(bytes: bytes) }
@@ -253,9 +253,9 @@ extension KafkaConnection {
 
     private func writeAnswers() {
         var frames: [ByteBuffer] = []
-        while let answer: KafkaAnswer = answers.popDue() {
-            if let frame: ByteBuffer = answer.frame { frames.append(frame) }
-            if let reason: String = answer.closesBecause { finish(because: reason) }
+        while let answer = answers.popDue() {
+            if let frame = answer.frame { frames.append(frame) }
+            if let reason = answer.closesBecause { finish(because: reason) }
         }
         guard !frames.isEmpty else { return }
         for (place, frame) in frames.enumerated() {
@@ -267,11 +267,11 @@ extension KafkaConnection {
     /// Counts what the connection holds. If the node's budget is exceeded, the connection that holds most is closed.
     private func settleBudget() {
         guard flow.stage != .closed else { return }
-        let held: Int = input.readableBytes + answers.openBytes + answers.heldBytes
-        let counted: Int = held > KafkaLimits.uncountedBytesMax ? held : 0
-        let change: Int = counted - exchange(&budgetedBytes, with: counted)
+        let held = input.readableBytes + answers.openBytes + answers.heldBytes
+        let counted = held > KafkaLimits.uncountedBytesMax ? held : 0
+        let change = counted - exchange(&budgetedBytes, with: counted)
         if change < 0 { server.budget.release(-change, of: session.connection) }
-        guard change > 0, let largest: AcceptedConnection = server.budget.acquire(change, for: session.connection)
+        guard change > 0, let largest = server.budget.acquire(change, for: session.connection)
         else { return }
         server.authenticator.connections.count(.evicted)
         largest.close()

@@ -34,7 +34,7 @@ final class KafkaSession: Sendable {
         self.server = server
         self.connection = connection
         self.localAddress = localAddress?.ipAddress.map { ListenAddress(host: $0, port: localAddress?.port ?? 0) }
-        var origin: RequestOrigin = RequestOrigin(connection, on: connection.listener)
+        var origin = RequestOrigin(connection, on: connection.listener)
         origin.frontEnd = .kafka
         self.origin = origin
     }
@@ -49,7 +49,7 @@ final class KafkaSession: Sendable {
     /// Returns the client that has signed in, or else the one that its certificate or the lack of one stands for.
     func identify() throws(AccessRefusal) -> Caller {
         let caller: Caller
-        if let known: Caller = state.withLock({ $0.caller }) {
+        if let known = state.withLock({ $0.caller }) {
             caller = known
         } else {
             caller = try server.authenticator.authenticate(from: origin)
@@ -76,9 +76,9 @@ extension Credentials {
     init(plain message: [UInt8]) {
         self = .malformed
         guard message.count <= Self.fieldBytesMax else { return }
-        let parts: [ArraySlice<UInt8>] = message.split(separator: 0, omittingEmptySubsequences: false)
+        let parts = message.split(separator: 0, omittingEmptySubsequences: false)
         guard parts.count == 3, parts[0].isEmpty || parts[0] == parts[1] else { return }
-        if let token: AccessToken = AccessToken(parsing: String(decoding: parts[2], as: UTF8.self)) {
+        if let token = AccessToken(parsing: String(decoding: parts[2], as: UTF8.self)) {
             self = .token(token.text)
         } else {
             self = .password(user: String(decoding: parts[1], as: UTF8.self), Array(parts[2]))

@@ -20,21 +20,21 @@ enum SessionHandlers {
 
     /// Answers a version of ApiVersions that is not known in version 0, which every client reads (KIP-511).
     static func refuseVersion(_ header: KafkaRequestHeader, _ server: KafkaServer) throws -> ByteBuffer {
-        var response: ApiVersionsResponse = versions(of: server)
+        var response = versions(of: server)
         response.errorCode = .unsupportedVersion
         return try KafkaFrame.response(
             response, to: ApiVersionsRequest.self, version: 0, correlationID: header.correlationID)
     }
 
     private static func versions(of server: KafkaServer) -> ApiVersionsResponse {
-        var response: ApiVersionsResponse = ApiVersionsResponse()
+        var response = ApiVersionsResponse()
         response.apis = server.entries.values.map { ApiVersionsResponse.API($0.api.key, $0.api.versions) }
         response.apis.sort { $0.key < $1.key }
         return response
     }
 
     static func handshake(_ request: SaslHandshakeRequest, _ context: KafkaContext) async -> SaslHandshakeResponse {
-        var response: SaslHandshakeResponse = SaslHandshakeResponse()
+        var response = SaslHandshakeResponse()
         response.mechanisms = [mechanism]
         if request.mechanism == mechanism {
             context.session.expectCredentials(context.version == 0 ? .inBareFrame : .inRequest)
@@ -49,16 +49,16 @@ enum SessionHandlers {
     static func authenticate(_ request: SaslAuthenticateRequest, _ context: KafkaContext) async
         -> SaslAuthenticateResponse
     {
-        var response: SaslAuthenticateResponse = SaslAuthenticateResponse()
-        var isFinal: Bool = true
+        var response = SaslAuthenticateResponse()
+        var isFinal = true
         if context.session.exchange != .inRequest {
             (response.errorCode, response.errorMessage) = (.illegalSaslState, "send SaslHandshake first")
-        } else if let refusal: AccessRefusal = await context.session.signIn(request.authBytes) {
+        } else if let refusal = await context.session.signIn(request.authBytes) {
             (response.errorCode, response.errorMessage) = (.saslAuthenticationFailed, refusal.message)
             // Clients give up after this code. After a closed connection they try again.
             isFinal = refusal.reason == .unauthenticated
         }
-        if let reason: String = response.errorMessage {
+        if let reason = response.errorMessage {
             context.note(isFinal ? RequestOutcome.rejected : .unavailable)
             context.closeConnection(because: reason, sendingAnswer: isFinal)
         }
@@ -67,7 +67,7 @@ enum SessionHandlers {
 
     /// Checks the credentials that follow version 0 of the handshake. The answer is an empty frame, or none.
     static func authenticate(bare message: [UInt8], _ session: KafkaSession) async -> KafkaAnswer {
-        if let refusal: AccessRefusal = await session.signIn(message) {
+        if let refusal = await session.signIn(message) {
             return KafkaAnswer(closesBecause: refusal.message)
         }
         return KafkaAnswer(frame: ByteBuffer(integer: Int32(0)))

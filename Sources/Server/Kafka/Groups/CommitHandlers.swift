@@ -20,7 +20,7 @@ enum CommitHandlers {
 
         /// Nil if there is no such partition.
         func partition(among topics: [[UInt8]: TopicDescription]) -> TopicPartition? {
-            guard let found: TopicDescription = topics[Array(topic.utf8)], index >= 0, index < found.partitions.count
+            guard let found = topics[Array(topic.utf8)], index >= 0, index < found.partitions.count
             else { return nil }
             return TopicPartition(topic: found.id, partition: UInt32(index))
         }
@@ -31,12 +31,12 @@ enum CommitHandlers {
         of group: String, _ topics: [(name: String, partitions: [Int32])], _ calls: KafkaCalls,
         as operation: (ServiceOperation.Offsets) -> ServiceOperation
     ) -> [Entry] {
-        let general: KafkaFailure? = calls.refusal(of: operation(.init(group: group, topics: [])))
+        let general = calls.refusal(of: operation(.init(group: group, topics: [])))
         return topics.enumerated().flatMap { (place, topic) -> [Entry] in
             let named: [(name: String, id: UInt64)] = [(topic.name, 0)]
-            let own: ServiceOperation = operation(ServiceOperation.Offsets(group: group, topics: named))
-            let refusal: KafkaFailure? = general ?? calls.refusal(of: own, .topicsOfGroups)
-            var code: KafkaErrorCode? = refusal?.code
+            let own = operation(ServiceOperation.Offsets(group: group, topics: named))
+            let refusal = general ?? calls.refusal(of: own, .topicsOfGroups)
+            var code = refusal?.code
             // Each undecided partition has its topic's name looked up.
             if code == nil, topic.name.utf8.count > BrokerLimits.topicNameBytesMax {
                 code = KafkaErrorCode.unknownTopicOrPartition
@@ -49,7 +49,7 @@ enum CommitHandlers {
     private static func resolve(
         _ entries: inout [Entry], _ calls: KafkaCalls
     ) async -> Result<[TopicPartition], KafkaFailure> {
-        let names: [String] = entries.filter { $0.code == nil }.map(\.topic).withoutRepeats { $0 }
+        let names = entries.filter { $0.code == nil }.map(\.topic).withoutRepeats { $0 }
         let topics: [[UInt8]: TopicDescription]
         switch await calls.topics(named: names) {
         case .success(let found): topics = found
@@ -57,7 +57,7 @@ enum CommitHandlers {
         }
         var partitions: [TopicPartition] = []
         for place in entries.indices where entries[place].code == nil {
-            if let partition: TopicPartition = entries[place].partition(among: topics) {
+            if let partition = entries[place].partition(among: topics) {
                 partitions.append(partition)
             } else {
                 entries[place].code = KafkaErrorCode.unknownTopicOrPartition
@@ -69,7 +69,7 @@ enum CommitHandlers {
     private static func answers(
         _ entries: [Entry], topics names: [String], otherwise code: KafkaErrorCode
     ) -> [OffsetCommitResponse.Topic] {
-        var topics: [OffsetCommitResponse.Topic] = names.map { OffsetCommitResponse.Topic(name: $0, partitions: []) }
+        var topics = names.map { OffsetCommitResponse.Topic(name: $0, partitions: []) }
         for entry in entries {
             topics[entry.place].partitions.append(.init(index: entry.index, errorCode: entry.code ?? code))
         }
@@ -79,26 +79,26 @@ enum CommitHandlers {
     // MARK: OffsetCommit
 
     static func commit(_ request: OffsetCommitRequest, _ context: KafkaContext) async -> OffsetCommitResponse {
-        let calls: KafkaCalls = KafkaCalls(context, .groups)
-        var entries: [Entry] = Self.entries(
+        let calls = KafkaCalls(context, .groups)
+        var entries = Self.entries(
             of: request.groupID, request.topics.map { ($0.name, $0.partitions.map(\.index)) }, calls
         ) { .commitOffsets($0) }
-        let offsets: [OffsetCommitRequest.Partition] = request.topics.flatMap(\.partitions)
+        let offsets = request.topics.flatMap(\.partitions)
         for place in entries.indices where entries[place].code == nil { entries[place].code = problem(offsets[place]) }
-        var code: KafkaErrorCode = await store(offsets, entries, of: request, calls)
+        var code = await store(offsets, entries, of: request, calls)
         if code == .unknownTopicOrPartition {
             // The engine stores all offsets of a commit or none.
             code = await resolve(&entries, calls).errorCode
             if code == .none { code = await store(offsets, entries, of: request, calls) }
         }
-        var response: OffsetCommitResponse = OffsetCommitResponse()
+        var response = OffsetCommitResponse()
         response.topics = answers(entries, topics: request.topics.map(\.name), otherwise: code)
         return response
     }
 
     private static func problem(_ offset: OffsetCommitRequest.Partition) -> KafkaErrorCode? {
         if offset.index < 0 { return .unknownTopicOrPartition }
-        let bytes: Int = offset.metadata?.utf8.count ?? 0
+        let bytes = offset.metadata?.utf8.count ?? 0
         return bytes > GroupLimits().offsetMetadataBytesMax ? .offsetMetadataTooLarge : nil
     }
 
@@ -110,7 +110,7 @@ enum CommitHandlers {
         var named: [NamedOffset] = []
         for (entry, offset) in zip(entries, offsets) where entry.code == nil {
             // Terms begin at 1. Some clients send 0 for an unknown epoch, which others would take for a truncation.
-            var next: NamedOffset = NamedOffset(
+            var next = NamedOffset(
                 topic: entry.topic, partition: UInt32(clamping: offset.index), offset: UInt64(clamping: offset.offset),
                 leaderEpoch: offset.leaderEpoch > 0 ? offset.leaderEpoch : -1, metadata: offset.metadata ?? "")
             next.clears = offset.offset < 0
@@ -118,14 +118,14 @@ enum CommitHandlers {
         }
         guard !named.isEmpty else { return .none }
         // A consumer that has left its group may still send its old id.
-        let isMember: Bool = request.generationID >= 0
-        var commit: NamedCommit = NamedCommit(
+        let isMember = request.generationID >= 0
+        var commit = NamedCommit(
             group: request.groupID, member: isMember ? request.memberID : nil,
             epoch: isMember ? request.generationID : -1, offsets: named)
         commit.instanceID = request.instanceID.unlessEmpty
         commit.retentionMs = request.retentionTimeMs > 0 ? UInt64(request.retentionTimeMs) : nil
         let operation: ServiceOperation = .commitOffsets(.init(group: request.groupID, topics: []))
-        let result: Result<Void, KafkaFailure> = await calls.change(operation) { engine, completion in
+        let result = await calls.change(operation) { engine, completion in
             engine.groups.commit([commit]) { completion($0[0]) }
         }
         return result.errorCode == .nonEmptyGroup ? .unknownMemberID : result.errorCode
@@ -134,15 +134,15 @@ enum CommitHandlers {
     // MARK: OffsetFetch
 
     static func fetch(_ request: OffsetFetchRequest, _ context: KafkaContext) async -> OffsetFetchResponse {
-        let calls: KafkaCalls = KafkaCalls(context, .groups)
-        var response: OffsetFetchResponse = OffsetFetchResponse()
+        let calls = KafkaCalls(context, .groups)
+        var response = OffsetFetchResponse()
         guard context.version < 8 else {
             response.groups = await calls.each(request.groups.withoutRepeats(of: \.groupID)) {
                 await offsets(of: $0.groupID, in: $0.topics, calls)
             }
             return response
         }
-        let group: OffsetFetchResponse.Group = await offsets(of: request.groupID, in: request.topics, calls)
+        let group = await offsets(of: request.groupID, in: request.topics, calls)
         (response.topics, response.errorCode) = (group.topics, group.errorCode)
         return response
     }
@@ -151,20 +151,20 @@ enum CommitHandlers {
     private static func offsets(
         of group: String, in topics: [OffsetFetchRequest.Topic]?, _ calls: KafkaCalls
     ) async -> OffsetFetchResponse.Group {
-        let result: Result<[CommittedOffset], KafkaFailure> = await calls.read(.describeGroup(group)) {
+        let result = await calls.read(.describeGroup(group)) {
             $0.groups.offsets(of: group, completion: $1)
         }
         // Versions 0 and 1 have codes only for partitions.
-        if let refusal: KafkaFailure = result.refusal, calls.context.version >= 2 {
+        if let refusal = result.refusal, calls.context.version >= 2 {
             return OffsetFetchResponse.Group(groupID: group, topics: [], errorCode: refusal.code)
         }
         var committed: [[UInt8]: [Int32: OffsetToCommit]] = [:]
         for offset in (try? result.get()) ?? [] {
-            let index: Int32 = Int32(clamping: offset.value.partition.partition)
+            let index = Int32(clamping: offset.value.partition.partition)
             committed[Array(offset.value.topicName.utf8), default: [:]][index] = offset.value
         }
-        let grants: Grants = calls.context.caller.grants
-        let wanted: [OffsetFetchRequest.Topic] =
+        let grants = calls.context.caller.grants
+        let wanted =
             topics
             ?? committed.map {
                 .init(name: String(decoding: $0.key, as: UTF8.self), partitions: $0.value.keys.sorted())
@@ -172,13 +172,13 @@ enum CommitHandlers {
             .filter { (topic: OffsetFetchRequest.Topic) in grants.allowsAnyAction(on: .topic(topic.name)) }
             .sorted { $0.name < $1.name }
         var seen: [[UInt8]: Set<Int32>] = [:]
-        let answers: [OffsetFetchResponse.Topic] = wanted.map { topic in
+        let answers = wanted.map { topic in
             let name: [UInt8] = Array(topic.name.utf8)
-            let refusal: KafkaFailure? =
+            let refusal =
                 result.refusal ?? calls.refusal(of: .describeTopics([topic.name]), .topicsOfGroups)
-            let known: [Int32: OffsetToCommit] = refusal == nil ? committed[name] ?? [:] : [:]
-            var answered: Set<Int32> = seen.removeValue(forKey: name) ?? []
-            let indexes: [Int32] = topic.partitions.filter { answered.insert($0).inserted }
+            let known = refusal == nil ? committed[name] ?? [:] : [:]
+            var answered = seen.removeValue(forKey: name) ?? []
+            let indexes = topic.partitions.filter { answered.insert($0).inserted }
             seen[name] = answered
             return OffsetFetchResponse.Topic(
                 name: topic.name, partitions: indexes.map { partition($0, known[$0], refusal) })
@@ -189,7 +189,7 @@ enum CommitHandlers {
     private static func partition(
         _ index: Int32, _ committed: OffsetToCommit?, _ refusal: KafkaFailure?
     ) -> OffsetFetchResponse.Partition {
-        var answer: OffsetFetchResponse.Partition = OffsetFetchResponse.Partition()
+        var answer = OffsetFetchResponse.Partition()
         answer.index = index
         if let refusal { answer.errorCode = refusal.code }
         guard let committed else { return answer }
@@ -202,28 +202,28 @@ enum CommitHandlers {
     // MARK: OffsetDelete
 
     static func delete(_ request: OffsetDeleteRequest, _ context: KafkaContext) async -> OffsetDeleteResponse {
-        let calls: KafkaCalls = KafkaCalls(context, .groups)
+        let calls = KafkaCalls(context, .groups)
         let group = request.groupID
         let operation: ServiceOperation = .resetOffsets(.init(group: group, topics: []))
-        var response: OffsetDeleteResponse = OffsetDeleteResponse()
-        if let refusal: KafkaFailure = calls.refusal(of: operation) {
+        var response = OffsetDeleteResponse()
+        if let refusal = calls.refusal(of: operation) {
             response.errorCode = refusal.code
             return response
         }
-        var entries: [Entry] = Self.entries(of: group, request.topics.map { ($0.name, $0.partitions) }, calls) {
+        var entries = Self.entries(of: group, request.topics.map { ($0.name, $0.partitions) }, calls) {
             .resetOffsets($0)
         }
-        let resolved: Result<[TopicPartition], KafkaFailure> = await resolve(&entries, calls)
-        let names: [String] = entries.filter { $0.code == nil }.map(\.topic).withoutRepeats { $0 }
-        let result: Result<Void, KafkaFailure> = await calls.change(
+        let resolved = await resolve(&entries, calls)
+        let names = entries.filter { $0.code == nil }.map(\.topic).withoutRepeats { $0 }
+        let result = await calls.change(
             operation, unless: resolved.refusal, detail: "delete offsets in " + names.joined(separator: ", ")
         ) { $0.groups.deleteOffsets((try? resolved.get()) ?? [], of: group, completion: $1) }
-        var code: KafkaErrorCode = result.errorCode
+        var code = result.errorCode
         if code == .nonEmptyGroup {
-            let found: Result<GroupDescription, KafkaFailure> = await calls.read(.describeGroup(group)) {
+            let found = await calls.read(.describeGroup(group)) {
                 $0.groups.describe(group, completion: $1)
             }
-            let subscribed: Set<String> = Set((try? found.get())?.members.flatMap(\.subscribedTopics) ?? [])
+            let subscribed = Set((try? found.get())?.members.flatMap(\.subscribedTopics) ?? [])
             if subscribed.isSuperset(of: names) { code = .groupSubscribedToTopic }
         }
         if code == .none || code == .groupSubscribedToTopic {

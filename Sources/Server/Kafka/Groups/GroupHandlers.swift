@@ -10,15 +10,15 @@ import KafkaProtocol
 /// The requests of those who look after groups.
 enum GroupHandlers {
     static func list(_ request: ListGroupsRequest, _ context: KafkaContext) async -> ListGroupsResponse {
-        let result: Result<[GroupDescription], KafkaFailure> = await KafkaCalls(context, .coordinators)
+        let result = await KafkaCalls(context, .coordinators)
             .read(.listGroups) { $0.groups.listCoordinated(completion: $1) }
-        let grants: Grants = context.caller.grants
-        let states: Set<String> = Set(request.states.map { $0.lowercased() })
-        let types: Set<String> = Set(request.types.map { $0.lowercased() })
-        var response: ListGroupsResponse = ListGroupsResponse()
+        let grants = context.caller.grants
+        let states = Set(request.states.map { $0.lowercased() })
+        let types = Set(request.types.map { $0.lowercased() })
+        var response = ListGroupsResponse()
         response.errorCode = result.errorCode
         for group in (try? result.get()) ?? [] where grants.allowsAnyAction(on: .group(group.name)) {
-            var listed: ListGroupsResponse.Group = ListGroupsResponse.Group()
+            var listed = ListGroupsResponse.Group()
             (listed.groupID, listed.protocolType) = (group.name, group.kafkaProtocolType)
             (listed.state, listed.type) = (group.kafkaState, group.type == .consumer ? "consumer" : "classic")
             guard states.isEmpty || states.contains(listed.state.lowercased()),
@@ -30,8 +30,8 @@ enum GroupHandlers {
     }
 
     static func describe(_ request: DescribeGroupsRequest, _ context: KafkaContext) async -> DescribeGroupsResponse {
-        let calls: KafkaCalls = KafkaCalls(context, .groups)
-        var response: DescribeGroupsResponse = DescribeGroupsResponse()
+        let calls = KafkaCalls(context, .groups)
+        var response = DescribeGroupsResponse()
         response.groups = await calls.each(request.groups.withoutRepeats { $0 }) {
             await describe(group: $0, withOperations: request.includeAuthorizedOperations, calls)
         }
@@ -41,15 +41,15 @@ enum GroupHandlers {
     private static func describe(
         group name: String, withOperations: Bool, _ calls: KafkaCalls
     ) async -> DescribeGroupsResponse.Group {
-        let context: KafkaContext = calls.context
-        let result: Result<GroupDescription, KafkaFailure> = await calls.read(.describeGroup(name)) {
+        let context = calls.context
+        let result = await calls.read(.describeGroup(name)) {
             $0.groups.describe(name, completion: $1)
         }
-        var answer: DescribeGroupsResponse.Group = DescribeGroupsResponse.Group()
+        var answer = DescribeGroupsResponse.Group()
         answer.groupID = name
         switch result {
         case .success(let group):
-            let grants: Grants = context.caller.grants
+            let grants = context.caller.grants
             (answer.state, answer.protocolType) = (group.kafkaState, group.kafkaProtocolType)
             answer.protocolName = group.members.isEmpty ? "" : group.assignor
             answer.members = group.members.map { member in
@@ -68,11 +68,11 @@ enum GroupHandlers {
     }
 
     static func delete(_ request: DeleteGroupsRequest, _ context: KafkaContext) async -> DeleteGroupsResponse {
-        let calls: KafkaCalls = KafkaCalls(context, .groups)
-        var response: DeleteGroupsResponse = DeleteGroupsResponse()
+        let calls = KafkaCalls(context, .groups)
+        var response = DeleteGroupsResponse()
         response.groups = await calls.each(request.groups.withoutRepeats { $0 }) {
             (name) -> DeleteGroupsResponse.Group in
-            let result: Result<Void, KafkaFailure> = await calls.change(.deleteGroup(name)) {
+            let result = await calls.change(.deleteGroup(name)) {
                 $0.groups.delete(name, completion: $1)
             }
             return DeleteGroupsResponse.Group(groupID: name, errorCode: result.errorCode)
@@ -102,9 +102,9 @@ extension DescribeGroupsResponse.Member {
         (answer.clientID, answer.clientHost) = (member.clientID, member.clientHost)
         var parts: [ConsumerProtocol.Partitions] = []
         if group.type != .classic {
-            let topics: [UInt64: [TopicPartition]] = Dictionary(grouping: member.assignment, by: \.topic)
+            let topics = Dictionary(grouping: member.assignment, by: \.topic)
             for (id, partitions) in topics.sorted(by: { $0.key < $1.key }) {
-                guard let name: String = topicName(id) else { continue }
+                guard let name = topicName(id) else { continue }
                 parts.append(ConsumerProtocol.Partitions(topic: name, numbers: partitions.map(\.partition)))
             }
         } else if group.protocolType == ConsumerProtocol.type {

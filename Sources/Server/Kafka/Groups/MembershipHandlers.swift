@@ -13,11 +13,11 @@ enum MembershipHandlers {
     static func findCoordinator(
         _ request: FindCoordinatorRequest, _ context: KafkaContext
     ) async -> FindCoordinatorResponse {
-        let calls: KafkaCalls = KafkaCalls(context, .coordinators)
-        let keys: [String] = context.version >= 4 ? request.keys : [request.key]
-        var response: FindCoordinatorResponse = FindCoordinatorResponse()
+        let calls = KafkaCalls(context, .coordinators)
+        let keys = context.version >= 4 ? request.keys : [request.key]
+        var response = FindCoordinatorResponse()
         response.coordinators = await calls.each(keys) { await coordinator(of: $0, type: request.keyType, calls) }
-        if let only: FindCoordinatorResponse.Coordinator = response.coordinators.first {
+        if let only = response.coordinators.first {
             (response.errorCode, response.errorMessage) = (only.errorCode, only.errorMessage)
             (response.nodeID, response.host, response.port) = (only.nodeID, only.host, only.port)
         }
@@ -27,7 +27,7 @@ enum MembershipHandlers {
     private static func coordinator(
         of key: String, type: Int8, _ calls: KafkaCalls
     ) async -> FindCoordinatorResponse.Coordinator {
-        let context: KafkaContext = calls.context
+        let context = calls.context
         let found: Result<MemberAddress?, KafkaFailure>
         switch type {
         case 0:
@@ -40,7 +40,7 @@ enum MembershipHandlers {
                 KafkaFailure(.transactionalIDAuthorizationFailed, "Strata has no transactions; unset transactional.id"))
         default: found = .failure(KafkaFailure(.invalidRequest, "Strata has coordinators for consumer groups only"))
         }
-        var answer: FindCoordinatorResponse.Coordinator = FindCoordinatorResponse.Coordinator()
+        var answer = FindCoordinatorResponse.Coordinator()
         answer.key = key
         (answer.errorCode, answer.errorMessage) = (found.errorCode, found.refusal?.message)
         guard case .success(let other) = found else { return answer }
@@ -55,28 +55,28 @@ enum MembershipHandlers {
     // MARK: JoinGroup
 
     static func join(_ request: JoinGroupRequest, _ context: KafkaContext) async -> JoinGroupResponse {
-        let join: ClassicJoin = ClassicJoin(request, clientID: context.clientID, host: context.caller.address)
-        let calls: KafkaCalls = KafkaCalls(context, .groups, timeoutMs: .max)
-        var response: JoinGroupResponse = JoinGroupResponse()
+        let join = ClassicJoin(request, clientID: context.clientID, host: context.caller.address)
+        let calls = KafkaCalls(context, .groups, timeoutMs: .max)
+        var response = JoinGroupResponse()
         response.memberID = request.memberID
-        if let refusal: KafkaFailure = calls.refusal(of: .heartbeat(group: join.group, topics: [])) {
+        if let refusal = calls.refusal(of: .heartbeat(group: join.group, topics: [])) {
             response.errorCode = refusal.code
             return response
         }
         let operation: ServiceOperation = .heartbeat(group: join.group, topics: join.subscribedTopics)
-        if let refusal: KafkaFailure = calls.refusal(of: operation, .topicsOfGroups) {
+        if let refusal = calls.refusal(of: operation, .topicsOfGroups) {
             response.errorCode = refusal.code
             return response
         }
         if join.isNew, join.instanceID == nil, context.version >= 4 {
-            let reserved: Result<Void, KafkaFailure> = await KafkaCalls(context, .groups).change(operation) {
+            let reserved = await KafkaCalls(context, .groups).change(operation) {
                 $0.groups.reserveMemberID(for: join, completion: $1)
             }
             response.errorCode = reserved.refusal?.code ?? .memberIDRequired
             if reserved.refusal == nil { response.memberID = join.memberID }
             return response
         }
-        let result: Result<ClassicJoined, KafkaFailure> = await calls.read(operation, until: context.end) {
+        let result = await calls.read(operation, until: context.end) {
             $0.groups.join(join, completion: $1)
         }
         response.errorCode = result.errorCode
@@ -87,18 +87,18 @@ enum MembershipHandlers {
     // MARK: SyncGroup, Heartbeat and LeaveGroup
 
     static func sync(_ request: SyncGroupRequest, _ context: KafkaContext) async -> SyncGroupResponse {
-        var sync: ClassicSync = ClassicSync(
+        var sync = ClassicSync(
             group: request.groupID, memberID: request.memberID, instanceID: request.instanceID.unlessEmpty,
             generation: request.generationID,
             assignments: request.assignments.map { ClassicAssignment(memberID: $0.memberID, assignment: $0.assignment) }
         )
         (sync.protocolType, sync.protocolName) = (request.protocolType.unlessEmpty, request.protocolName.unlessEmpty)
-        let calls: KafkaCalls = KafkaCalls(context, .groups, timeoutMs: .max)
+        let calls = KafkaCalls(context, .groups, timeoutMs: .max)
         let operation: ServiceOperation = .heartbeat(group: sync.group, topics: [])
-        let result: Result<[UInt8], KafkaFailure> = await calls.read(operation, until: context.end) {
+        let result = await calls.read(operation, until: context.end) {
             $0.groups.sync(sync, completion: $1)
         }
-        var response: SyncGroupResponse = SyncGroupResponse()
+        var response = SyncGroupResponse()
         response.errorCode = result.errorCode
         guard case .success(let assignment) = result else { return response }
         // A generation has one protocol, which the member learned together with the generation.
@@ -108,31 +108,31 @@ enum MembershipHandlers {
     }
 
     static func heartbeat(_ request: HeartbeatRequest, _ context: KafkaContext) async -> HeartbeatResponse {
-        let name: GroupMemberName = GroupMemberName(group: request.groupID, member: request.memberID)
-        let calls: KafkaCalls = KafkaCalls(context, .groups)
-        let result: Result<Void, KafkaFailure> = await calls.change(.heartbeat(group: name.group, topics: [])) {
+        let name = GroupMemberName(group: request.groupID, member: request.memberID)
+        let calls = KafkaCalls(context, .groups)
+        let result = await calls.change(.heartbeat(group: name.group, topics: [])) {
             $0.groups.heartbeat(
                 name, instanceID: request.instanceID.unlessEmpty, generation: request.generationID, completion: $1)
         }
-        var response: HeartbeatResponse = HeartbeatResponse()
+        var response = HeartbeatResponse()
         response.errorCode = result.errorCode
         return response
     }
 
     static func leave(_ request: LeaveGroupRequest, _ context: KafkaContext) async -> LeaveGroupResponse {
-        let calls: KafkaCalls = KafkaCalls(context, .groups)
-        var response: LeaveGroupResponse = LeaveGroupResponse()
-        if let refusal: KafkaFailure = calls.refusal(of: .leaveGroup(request.groupID)) {
+        let calls = KafkaCalls(context, .groups)
+        var response = LeaveGroupResponse()
+        if let refusal = calls.refusal(of: .leaveGroup(request.groupID)) {
             response.errorCode = refusal.code
             return response
         }
-        var only: LeaveGroupRequest.Member = LeaveGroupRequest.Member()
+        var only = LeaveGroupRequest.Member()
         only.memberID = request.memberID
-        let members: [LeaveGroupRequest.Member] = context.version >= 3 ? request.members : [only]
+        let members = context.version >= 3 ? request.members : [only]
         response.members = await calls.each(members) { (member) -> LeaveGroupResponse.Member in
-            let leave: ClassicLeave = ClassicLeave(
+            let leave = ClassicLeave(
                 group: request.groupID, memberID: member.memberID, instanceID: member.instanceID.unlessEmpty)
-            let result: Result<Void, KafkaFailure> = await calls.change(.leaveGroup(leave.group)) {
+            let result = await calls.change(.leaveGroup(leave.group)) {
                 $0.groups.leave(leave, completion: $1)
             }
             return LeaveGroupResponse.Member(
@@ -151,12 +151,12 @@ enum MembershipHandlers {
 extension ClassicJoin {
     /// Gives a member without an id a random one.
     init(_ request: JoinGroupRequest, clientID: String, host: String) {
-        let instanceID: String? = request.instanceID.unlessEmpty
-        var memberID: String = request.memberID
+        let instanceID = request.instanceID.unlessEmpty
+        var memberID = request.memberID
         if memberID.isEmpty {
             memberID = (instanceID ?? clientID).cut(to: 200) + "-" + String(UInt128.random(in: 0 ... .max), radix: 16)
         }
-        var join: ClassicJoin = ClassicJoin(
+        var join = ClassicJoin(
             group: request.groupID, memberID: memberID, isNew: request.memberID.isEmpty,
             protocolType: request.protocolType,
             protocols: request.protocols.map { ClassicProtocol(name: $0.name, metadata: $0.metadata) })
@@ -172,10 +172,10 @@ extension ClassicJoin {
 
 extension JoinGroupResponse {
     init(_ joined: ClassicJoined, protocolType: String, version: Int16) {
-        var response: JoinGroupResponse = JoinGroupResponse()
+        var response = JoinGroupResponse()
         (response.generationID, response.memberID) = (joined.generation, joined.memberID)
         (response.protocolType, response.protocolName) = (protocolType, joined.protocolName)
-        let keepsOwn: Bool = joined.keepsAssignments && joined.leader == joined.memberID
+        let keepsOwn = joined.keepsAssignments && joined.leader == joined.memberID
         if keepsOwn, version < 9 {
             // An older client would compute assignments that nobody gets, so it is told that it does not lead.
             response.leader = joined.leader + "-before"
@@ -197,7 +197,7 @@ extension String? {
 extension String {
     /// The longest start with at most this many bytes.
     fileprivate func cut(to bytesMax: Int) -> String {
-        var bytes: Int = 0
+        var bytes = 0
         let start: Substring.UnicodeScalarView = unicodeScalars.prefix { scalar in
             bytes += UTF8.width(scalar)
             return bytes <= bytesMax

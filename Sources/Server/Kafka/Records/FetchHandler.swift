@@ -27,7 +27,7 @@ struct FetchHandler {
     static func answer(_ request: FetchRequest, _ context: KafkaContext) async -> FetchResponse {
         guard request.sessionEpoch <= 0 else {
             // The client goes on with full requests.
-            var response: FetchResponse = FetchResponse()
+            var response = FetchResponse()
             response.errorCode = .fetchSessionIDNotFound
             return response
         }
@@ -40,7 +40,7 @@ struct FetchHandler {
         self.request = request
         self.context = context
         // Only a request that repeats or invents partitions has more, and each would cost a read.
-        let isTooLong: Bool = request.topics.reduce(0) { $0 + $1.partitions.count } > Self.partitionsMax
+        let isTooLong = request.topics.reduce(0) { $0 + $1.partitions.count } > Self.partitionsMax
         let problem =
             isTooLong
             ? KafkaFailure(.invalidRequest, "too many partitions")
@@ -66,8 +66,8 @@ struct FetchHandler {
     private var maxBytes: Int { min(max(Int(request.maxBytes), 0), context.answerBytesMax) }
 
     private func answer() async -> FetchResponse {
-        var fetched: FetchedPartitions = await read()
-        let missing: Int = min(Int(request.minBytes), max(maxBytes, 1)) - fetched.byteCount
+        var fetched = await read()
+        let missing = min(Int(request.minBytes), max(maxBytes, 1)) - fetched.byteCount
         if missing > 0, request.maxWaitMs > 0, mayWait(after: fetched) {
             fetched.dropParts()
             await wait(forBytes: missing, after: fetched)
@@ -82,7 +82,7 @@ struct FetchHandler {
 
     private func read() async -> FetchedPartitions {
         guard let engine else { return FetchedPartitions(failing: 0, with: .unavailable("no topic may be read")) }
-        let result: Result<FetchedPartitions, RequestError> = await context.services.pending.run(.read) { done in
+        let result = await context.services.pending.run(.read) { done in
             engine.broker.fetch(positions, maxBytes: maxBytes) { done(.success($0)) }
         }
         switch result {
@@ -118,7 +118,7 @@ struct FetchHandler {
     private func hasArrived(bytes: Int, after fetched: FetchedPartitions, within milliseconds: Int64) async -> Bool {
         var wait: RecordWait?
         var timer: Scheduled<Void>?
-        let result: Result<Bool, RequestError> = await context.services.pending.run(
+        let result = await context.services.pending.run(
             .read, within: milliseconds, until: context.end
         ) { done in
             wait = fetched.wait(forBytes: bytes) { done(.success(true)) }
@@ -132,8 +132,7 @@ struct FetchHandler {
     }
 
     private func batches(of part: FetchedPartitions.Part, leaderEpoch: Int32) -> Result<FetchedBatches, KafkaFailure> {
-        if let term: UInt64 = part.term, let failure: KafkaFailure = KafkaFailure(leaderEpoch: leaderEpoch, term: term)
-        {
+        if let term = part.term, let failure = KafkaFailure(leaderEpoch: leaderEpoch, term: term) {
             return .failure(failure)
         }
         return part.batches.mapError { error in
@@ -143,14 +142,14 @@ struct FetchHandler {
     }
 
     private func response(_ fetched: FetchedPartitions) -> FetchResponse {
-        var response: FetchResponse = FetchResponse()
-        var next: Int = 0
+        var response = FetchResponse()
+        var next = 0
         for (asked, earlier) in zip(request.topics, refusals) {
-            var topic: FetchResponse.Topic = FetchResponse.Topic()
+            var topic = FetchResponse.Topic()
             topic.name = asked.name
-            let refusal: KafkaFailure? = earlier ?? context.admit(.consume(asked.name), .partitions).refusal
+            let refusal = earlier ?? context.admit(.consume(asked.name), .partitions).refusal
             for partition in asked.partitions {
-                let result: Result<FetchedBatches, KafkaFailure> =
+                let result =
                     refusal.map { .failure($0) } ?? batches(of: fetched.parts[next], leaderEpoch: leaderEpochs[next])
                 topic.partitions.append(self.partition(partition.index, result))
                 if earlier == nil { next += 1 }
@@ -161,7 +160,7 @@ struct FetchHandler {
     }
 
     private func partition(_ index: Int32, _ result: Result<FetchedBatches, KafkaFailure>) -> FetchResponse.Partition {
-        var partition: FetchResponse.Partition = FetchResponse.Partition()
+        var partition = FetchResponse.Partition()
         partition.index = index
         switch result {
         case .failure(let failure): partition.errorCode = failure.code

@@ -11,7 +11,7 @@ enum InitProducerIDHandler {
 
     /// As in Kafka, a producer that names its former id gets a new one. Clients raise their epoch without asking.
     static func answer(_ request: InitProducerIDRequest, _ context: KafkaContext) async -> InitProducerIDResponse {
-        var response: InitProducerIDResponse = InitProducerIDResponse()
+        var response = InitProducerIDResponse()
         guard request.transactionalID == nil else {
             context.note(.invalid(.unsupported, "there are no transactions"))
             // librdkafka retries most other codes, UNSUPPORTED_VERSION too, until its time is over.

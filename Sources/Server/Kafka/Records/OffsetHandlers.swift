@@ -25,27 +25,27 @@ enum OffsetHandlers {
     private typealias Position = (offset: Int64, timestamp: Int64, leaderEpoch: Int32)
 
     static func listOffsets(_ request: ListOffsetsRequest, _ context: KafkaContext) async -> ListOffsetsResponse {
-        let questions: [Question<Int64>] = request.topics.flatMap { topic in
+        let questions = request.topics.flatMap { topic in
             topic.partitions.map {
                 Question(topic: topic.name, index: $0.index, leaderEpoch: $0.currentLeaderEpoch, value: $0.timestamp)
             }
         }
         // A search holds records in memory, and the context's `end` takes one waiter.
-        let searches: Bool = questions.contains {
+        let searches = questions.contains {
             $0.value != ListOffsetsRequest.latest && $0.value != ListOffsetsRequest.earliest
         }
-        var results: ArraySlice<Result<Position?, KafkaFailure>> = await ask(
+        var results = await ask(
             questions, atOnce: searches ? 1 : concurrentMax, context
         ) { question, engine in
             if let failure = KafkaFailure(isolationLevel: request.isolationLevel) { throw failure }
             return try await position(for: question, engine, context)
         }
-        var response: ListOffsetsResponse = ListOffsetsResponse()
+        var response = ListOffsetsResponse()
         for asked in request.topics {
-            var topic: ListOffsetsResponse.Topic = ListOffsetsResponse.Topic()
+            var topic = ListOffsetsResponse.Topic()
             topic.name = asked.name
             for question in asked.partitions {
-                var partition: ListOffsetsResponse.Partition = ListOffsetsResponse.Partition()
+                var partition = ListOffsetsResponse.Partition()
                 partition.index = question.index
                 switch results.removeFirst() {
                 case .success(let found?): (partition.offset, partition.timestamp, partition.leaderEpoch) = found
@@ -67,20 +67,20 @@ enum OffsetHandlers {
         guard time >= (context.version >= 7 ? ListOffsetsRequest.maxTimestamp : ListOffsetsRequest.earliest) else {
             throw KafkaFailure(.unsupportedVersion, "this version of ListOffsets has no timestamp \(time)")
         }
-        let offsets: PartitionOffsets = try await services.pending.run(.read) {
+        let offsets = try await services.pending.run(.read) {
             engine.broker.offsets(topic: question.topic, partition: question.partition, completion: $0)
         }.get()
-        let term: UInt64 = try term(for: question, context)
+        let term = try term(for: question, context)
         if time == ListOffsetsRequest.latest {
             return (Int64(clamping: offsets.highWatermark), -1, Int32(clamping: term))
         }
         // The first record's epoch would cost a read, and clients do without it.
         if time == ListOffsetsRequest.earliest { return (Int64(clamping: offsets.logStartOffset), -1, -1) }
-        let search: TimestampSearch = TimestampSearch(
+        let search = TimestampSearch(
             broker: engine.broker, pending: services.pending, topic: question.topic, partition: question.partition,
             from: .leader, until: context.end)
         do {
-            let found: TimestampSearch.Match? = try await besideEventLoops {
+            let found = try await besideEventLoops {
                 if time == ListOffsetsRequest.maxTimestamp { return try await search.newest(in: offsets) }
                 return try await search.first(atOrAfter: time, in: offsets)
             }
@@ -93,20 +93,20 @@ enum OffsetHandlers {
     static func offsetForLeaderEpoch(
         _ request: OffsetForLeaderEpochRequest, _ context: KafkaContext
     ) async -> OffsetForLeaderEpochResponse {
-        let questions: [Question<Int32>] = request.topics.flatMap { topic in
+        let questions = request.topics.flatMap { topic in
             topic.partitions.map {
                 Question(topic: topic.name, index: $0.index, leaderEpoch: $0.currentLeaderEpoch, value: $0.leaderEpoch)
             }
         }
-        var results: ArraySlice<Result<TermEnd?, KafkaFailure>> = await ask(questions, atOnce: concurrentMax, context) {
+        var results = await ask(questions, atOnce: concurrentMax, context) {
             try await end(for: $0, $1, context)
         }
-        var response: OffsetForLeaderEpochResponse = OffsetForLeaderEpochResponse()
+        var response = OffsetForLeaderEpochResponse()
         for asked in request.topics {
-            var topic: OffsetForLeaderEpochResponse.Topic = OffsetForLeaderEpochResponse.Topic()
+            var topic = OffsetForLeaderEpochResponse.Topic()
             topic.name = asked.name
             for question in asked.partitions {
-                var partition: OffsetForLeaderEpochResponse.Partition = OffsetForLeaderEpochResponse.Partition()
+                var partition = OffsetForLeaderEpochResponse.Partition()
                 partition.index = question.index
                 switch results.removeFirst() {
                 case .success(let end?):
@@ -127,7 +127,7 @@ enum OffsetHandlers {
     private static func end(for question: Question<Int32>, _ engine: KafkaEngine, _ context: KafkaContext) async throws
         -> TermEnd?
     {
-        let found: TermEnd? = try await context.services.pending.run(.read) {
+        let found = try await context.services.pending.run(.read) {
             engine.broker.end(
                 ofTerm: UInt64(exactly: question.value) ?? .max, topic: question.topic, partition: question.partition,
                 completion: $0)
@@ -138,10 +138,10 @@ enum OffsetHandlers {
 
     /// Returns the term in which this node leads the partition. Throws unless the client expects that term.
     private static func term<Value>(for question: Question<Value>, _ context: KafkaContext) throws -> UInt64 {
-        let found: Leadership? = context.services.leadership(
+        let found = context.services.leadership(
             topic: question.topic, partition: question.partition)
-        guard let term: UInt64 = found?.term else { throw RequestError.notLeader(leader: nil) }
-        if let failure: KafkaFailure = KafkaFailure(leaderEpoch: question.leaderEpoch, term: term) { throw failure }
+        guard let term = found?.term else { throw RequestError.notLeader(leader: nil) }
+        if let failure = KafkaFailure(leaderEpoch: question.leaderEpoch, term: term) { throw failure }
         return term
     }
 
@@ -152,7 +152,7 @@ enum OffsetHandlers {
         _ answer: @escaping @Sendable (Question<Value>, KafkaEngine) async throws -> Answer
     ) async -> ArraySlice<Result<Answer, KafkaFailure>> {
         let deadline: ContinuousClock.Instant = .now + timeMax
-        let late: KafkaFailure = KafkaFailure(.notLeaderOrFollower, "the node did not answer in time; try again")
+        let late = KafkaFailure(.notLeaderOrFollower, "the node did not answer in time; try again")
         let results: [Result<Answer, KafkaFailure>] = await withTaskGroup(
             of: (Int, Result<Answer, KafkaFailure>).self
         ) { group in

@@ -14,12 +14,12 @@ enum ProduceHandler {
 
     static func start(_ request: consuming ProduceRequest, _ context: KafkaContext, _ reply: KafkaReply<ProduceRequest>)
     {
-        let request: ProduceRequest = request
+        let request = request
         let queue = context.session.produceQueue.value
         guard let number = queue.begin(ProduceAnswer(request, reply, version: context.version)) else { return }
-        let acks: Acks = request.acks == 0 ? Acks.none : request.acks == 1 ? Acks.leader : Acks.quorum
+        let acks = request.acks == 0 ? Acks.none : request.acks == 1 ? Acks.leader : Acks.quorum
         for (topicPlace, topic) in request.topics.enumerated() {
-            let name: String = topic.name
+            let name = topic.name
             let admitted =
                 refusal(of: request, to: name, context).map { .failure($0) } ?? context.admit(.produce(name), codes)
             let lasting = admitted.refusal.flatMap { $0.code == codes.unavailable ? nil : $0 }
@@ -83,10 +83,10 @@ struct ProduceAnswer {
 
     fileprivate init(_ request: ProduceRequest, _ reply: KafkaReply<ProduceRequest>, version: Int16) {
         response.topics = request.topics.map { asked in
-            var topic: ProduceResponse.Topic = ProduceResponse.Topic()
+            var topic = ProduceResponse.Topic()
             topic.name = asked.name
             topic.partitions = asked.partitions.map { batch in
-                var partition: ProduceResponse.Partition = ProduceResponse.Partition()
+                var partition = ProduceResponse.Partition()
                 partition.index = batch.index
                 return partition
             }

@@ -114,7 +114,7 @@ struct ProduceOrder<Batch> {
         _ ticket: Ticket, with result: Result<ProduceReceipt, RequestError>, in lane: inout Lane
     ) -> Outcome {
         var outcome: Outcome = Outcome(result: result)
-        var hasFailed: Bool = false
+        var hasFailed = false
         switch result {
         case .failure(.invalid(.outOfOrderSequence, _)) where ticket.isBehind: outcome.result = .failure(behindFailure)
         // These answers show that the partition knows the producer.

@@ -39,7 +39,7 @@ package struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
         let refusal =
             request.identity.formRefusal ?? tooOld ?? request.identity.timingRefusal(directory.timing)
             ?? directory.hear(view, mayApply: true)
-        let address: String = request.identity.address.excerpt
+        let address = request.identity.address.excerpt
         if let refusal, refused.isWorthALine(address, refusal.why, now: MonotonicClock.now()) {
             logger.warning("refused a peer", metadata: ["peer": "\(address)", "why": "\(refusal.why)"])
         }

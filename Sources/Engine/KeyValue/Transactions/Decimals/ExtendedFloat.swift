@@ -25,7 +25,7 @@ struct ExtendedFloat {
     /// The work of computing with a number, in reads of a row. It grows with the digits and with the exponent.
     static func cost(of text: [UInt8]) -> Int {
         guard text.count <= textBytesMax else { return 0 }
-        let power: Int? = text.lastIndex { "eEpP".utf8.contains($0) }.flatMap {
+        let power = text.lastIndex { "eEpP".utf8.contains($0) }.flatMap {
             readExponent(text[$0...], after: text[$0])
         }
         return (text.count + min(abs(power ?? 0), decimalPlacesMax)) / 4
@@ -35,13 +35,13 @@ struct ExtendedFloat {
     /// that is too large for the format or so small that it would become 0.
     init?(text: [UInt8]) {
         guard text.count <= Self.textBytesMax else { return nil }
-        var rest: ArraySlice<UInt8> = text.map { (0x41...0x5A).contains($0) ? $0 | 0x20 : $0 }[...]
+        var rest = text.map { (0x41...0x5A).contains($0) ? $0 | 0x20 : $0 }[...]
         isNegative = Self.readSign(&rest)
         if rest.elementsEqual("inf".utf8) || rest.elementsEqual("infinity".utf8) {
             isInfinite = true
             return
         }
-        let isHexadecimal: Bool = rest.starts(with: "0x".utf8)
+        let isHexadecimal = rest.starts(with: "0x".utf8)
         if isHexadecimal { rest.removeFirst(2) }
         guard let decimals = readSignificand(&rest, radix: isHexadecimal ? 16 : 10),
             let power = Self.readExponent(rest, after: UInt8(ascii: isHexadecimal ? "p" : "e"))
@@ -59,8 +59,8 @@ struct ExtendedFloat {
     /// The rounded sum; nil unless it is finite.
     func adding(_ other: ExtendedFloat) -> ExtendedFloat? {
         guard !isInfinite, !other.isInfinite else { return nil }
-        var sum: ExtendedFloat = aligned(with: other)
-        var smaller: ExtendedFloat = other.aligned(with: self)
+        var sum = aligned(with: other)
+        var smaller = other.aligned(with: self)
         if sum.significand < smaller.significand { swap(&sum, &smaller) }
         sum.significand.add(smaller.significand, negated: sum.isNegative != smaller.isNegative)
         sum.round()
@@ -69,10 +69,10 @@ struct ExtendedFloat {
 
     /// A finite number with at most 17 decimals and no exponent. Zero has no sign.
     var text: [UInt8] {
-        var scaled: Natural = significand
+        var scaled = significand
         scaled.multiply(byPowerOfTen: Self.printedDecimals)
         if exponent >= 0 { scaled.shiftLeft(by: exponent) } else { scaled.shiftRightRounding(by: -exponent) }
-        var text: [UInt8] = scaled.digits(atLeast: Self.printedDecimals + 1)
+        var text = scaled.digits(atLeast: Self.printedDecimals + 1)
         text.insert(UInt8(ascii: "."), at: text.count - Self.printedDecimals)
         while text.last == UInt8(ascii: "0") { text.removeLast() }
         if text.last == UInt8(ascii: ".") { text.removeLast() }
@@ -81,7 +81,7 @@ struct ExtendedFloat {
 
     /// The same number with the lower of the two exponents.
     private func aligned(with other: ExtendedFloat) -> ExtendedFloat {
-        var aligned: ExtendedFloat = self
+        var aligned = self
         aligned.exponent = min(exponent, other.exponent)
         aligned.significand.shiftLeft(by: exponent - aligned.exponent)
         return aligned
@@ -89,7 +89,7 @@ struct ExtendedFloat {
 
     /// Rounds to the nearest number of the format.
     private mutating func round() {
-        let excess: Int = max(significand.bitCount - Self.significandBits, Self.exponentMin - exponent)
+        let excess = max(significand.bitCount - Self.significandBits, Self.exponentMin - exponent)
         if excess > 0 {
             significand.shiftRightRounding(by: excess)
             exponent += excess
@@ -106,9 +106,9 @@ struct ExtendedFloat {
         }
         // A power of ten has fewer than 10/3 bits a digit, so the quotient has more bits than rounding keeps. One more
         // bit below them records a remainder, which decides a tie.
-        let shift: Int = Self.significandBits + 4 + -power * 10 / 3
+        let shift = Self.significandBits + 4 + -power * 10 / 3
         significand.shiftLeft(by: shift)
-        let isInexact: Bool = significand.divide(byPowerOfTen: -power)
+        let isInexact = significand.divide(byPowerOfTen: -power)
         significand.multiply(by: 2, adding: isInexact ? 1 : 0)
         exponent = -shift - 1
         return true
@@ -116,7 +116,7 @@ struct ExtendedFloat {
 
     /// Reads digits with at most one point. Returns how many follow the point; nil if there are no digits at all.
     private mutating func readSignificand(_ rest: inout ArraySlice<UInt8>, radix: UInt32) -> Int? {
-        var count: Int = 0
+        var count = 0
         var point: Int?
         while let byte = rest.first {
             if byte == UInt8(ascii: "."), point == nil {
@@ -134,11 +134,11 @@ struct ExtendedFloat {
 
     /// The exponent that makes up all of `text`; 0 for no text. A huge one is cut to one that is still out of range.
     private static func readExponent(_ text: ArraySlice<UInt8>, after letter: UInt8) -> Int? {
-        var rest: ArraySlice<UInt8> = text
+        var rest = text
         guard let first = rest.popFirst() else { return 0 }
-        let isNegative: Bool = readSign(&rest)
+        let isNegative = readSign(&rest)
         guard first == letter, !rest.isEmpty else { return nil }
-        var power: Int = 0
+        var power = 0
         for byte in rest {
             guard let digit = digit(byte, radix: 10) else { return nil }
             power = min(power * 10 + Int(digit), 1_000_000)

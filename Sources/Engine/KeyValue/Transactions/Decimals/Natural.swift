@@ -14,7 +14,7 @@ struct Natural: Comparable {
     }
 
     mutating func multiply(by factor: UInt32, adding addend: UInt32 = 0) {
-        var carry: UInt64 = UInt64(addend)
+        var carry = UInt64(addend)
         for index in limbs.indices {
             carry += UInt64(limbs[index]) * UInt64(factor)
             limbs[index] = UInt32(truncatingIfNeeded: carry)
@@ -39,7 +39,7 @@ struct Natural: Comparable {
 
     /// Rounds down, and returns whether there was a remainder.
     mutating func divide(byPowerOfTen exponent: Int) -> Bool {
-        var isInexact: Bool = false
+        var isInexact = false
         for done in stride(from: 0, to: exponent, by: 9) {
             if divide(by: Self.powerOfTen(min(9, exponent - done))) != 0 { isInexact = true }
         }
@@ -54,12 +54,12 @@ struct Natural: Comparable {
 
     /// Divides by 2^bits, with `bits` above 0, and rounds to the nearest number. A tie goes to the even one.
     mutating func shiftRightRounding(by bits: Int) {
-        let dropped: Int = min(limbs.count, (bits - 1) / 32)
-        var isAboveHalf: Bool = limbs.prefix(dropped).contains { $0 != 0 }
+        let dropped = min(limbs.count, (bits - 1) / 32)
+        var isAboveHalf = limbs.prefix(dropped).contains { $0 != 0 }
         limbs.removeFirst(dropped)
         if divide(by: 1 << UInt32((bits - 1) % 32)) != 0 { isAboveHalf = true }
-        let hasHalf: Bool = divide(by: 2) == 1
-        let isOdd: Bool = !(limbs.first ?? 0).isMultiple(of: 2)
+        let hasHalf = divide(by: 2) == 1
+        let isOdd = !(limbs.first ?? 0).isMultiple(of: 2)
         if hasHalf, isAboveHalf || isOdd { multiply(by: 1, adding: 1) }
     }
 
@@ -67,7 +67,7 @@ struct Natural: Comparable {
     mutating func add(_ other: Natural, negated: Bool) {
         var carry: Int64 = 0
         for index in limbs.indices {
-            let term: Int64 = index < other.limbs.count ? Int64(other.limbs[index]) : 0
+            let term = index < other.limbs.count ? Int64(other.limbs[index]) : 0
             carry += Int64(limbs[index]) + (negated ? -term : term)
             limbs[index] = UInt32(truncatingIfNeeded: carry)
             carry >>= 32
@@ -78,11 +78,11 @@ struct Natural: Comparable {
 
     /// The decimal digits as ASCII, with leading zeros if there are fewer than `count`.
     func digits(atLeast count: Int) -> [UInt8] {
-        let zero: UInt8 = UInt8(ascii: "0")
-        var rest: Natural = self
+        let zero = UInt8(ascii: "0")
+        var rest = self
         var digits: [UInt8] = []
         while !rest.isZero || digits.count < count {
-            var group: UInt32 = rest.divide(by: Self.powerOfTen(9))
+            var group = rest.divide(by: Self.powerOfTen(9))
             for _ in 0..<9 {
                 digits.append(zero + UInt8(group % 10))
                 group /= 10

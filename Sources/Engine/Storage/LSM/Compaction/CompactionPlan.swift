@@ -30,22 +30,22 @@ struct CompactionPlan {
     static func forDeletes(
         _ version: Version, rule: DeleteRule, stripes: SnapshotStripes, options: LSMOptions
     ) -> CompactionPlan? {
-        let last: Int = Version.levelCount - 1
-        let base: Int = LevelTargets(version, options: options).base
+        let last = Version.levelCount - 1
+        let base = LevelTargets(version, options: options).base
         for level in 0...last {
             for table in version.levels[level] {
-                let own: UInt64 = version.deletedEntries(by: table, stripes)
+                let own = version.deletedEntries(by: table, stripes)
                 guard own > 0 else { continue }
-                let inputs: [Table] = level == 0 ? closure(of: [table], in: version) : [table]
-                let deleted: UInt64 = inputs.reduce(0) { (sum: UInt64, input: Table) -> UInt64 in
+                let inputs = level == 0 ? closure(of: [table], in: version) : [table]
+                let deleted = inputs.reduce(0) { (sum: UInt64, input: Table) -> UInt64 in
                     sum &+ (input === table ? own : version.deletedEntries(by: input, stripes))
                 }
                 guard deleted >= rule.deletesNeeded(toRewrite: inputs.entries) else { continue }
                 if level == last {
                     return CompactionPlan(level: last, outputLevel: last, inputs: inputs, overlapping: [])
                 }
-                let found: CompactionPlan = plan(version, inputs, from: level, into: level == 0 ? base : level + 1)
-                let rewritten: UInt64 = inputs.entries &+ found.overlapping.entries
+                let found = plan(version, inputs, from: level, into: level == 0 ? base : level + 1)
+                let rewritten = inputs.entries &+ found.overlapping.entries
                 if deleted >= rule.deletesNeeded(toRewrite: rewritten) { return found }
             }
         }

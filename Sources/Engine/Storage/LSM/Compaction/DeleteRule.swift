@@ -15,13 +15,13 @@ struct DeleteRule {
 
     /// - Parameter memtable: what is in memory, if that is to be rewritten too.
     init(_ version: Version, isQuiet: Bool, memtable: (entries: UInt64, bytes: UInt64) = (0, 0)) {
-        var entries: UInt64 = memtable.entries
-        var bytes: UInt64 = memtable.bytes
+        var entries = memtable.entries
+        var bytes = memtable.bytes
         for level in 0..<Version.levelCount {
             entries &+= version.levels[level].entries
             bytes &+= version.bytes(of: level)
         }
-        let entryBytes: UInt64 = max(1, bytes / max(1, entries))
+        let entryBytes = max(1, bytes / max(1, entries))
         deletedMin = max(1, min(Self.deletedEntriesMin, Self.deletedBytesMin / entryBytes))
         rewrites = isQuiet ? Self.rewritesWhileQuiet : Self.rewritesWhileBusy
     }
@@ -33,7 +33,7 @@ struct DeleteRule {
 extension Version {
     /// Estimates the entries that a table deletes; 0 while a snapshot is older than the table's newest entry.
     func deletedEntries(by table: Table, _ stripes: SnapshotStripes) -> UInt64 {
-        let newest: UInt64 = table.metadata.sequenceMax
+        let newest = table.metadata.sequenceMax
         guard stripes.isSeenByAll(newest) else { return 0 }
         guard let ranges = table.rangeDeletes else { return table.metadata.deletes }
         return table.metadata.deletes &+ estimatedEntries(in: ranges, upTo: newest)
@@ -41,11 +41,11 @@ extension Version {
 
     /// Estimates the entries within `ranges`, in all tables that have entries as old as `sequence`.
     func estimatedEntries(in ranges: RangeTombstones, upTo sequence: UInt64) -> UInt64 {
-        let fragments: [RangeTombstones.Fragment] = ranges.fragments
+        let fragments = ranges.fragments
         var entries: UInt64 = 0
         for table in levels.joined() where table.metadata.sequenceMin <= sequence {
-            let metadata: TableMetadata = table.metadata
-            let first: Int = fragments.partitioningIndex { metadata.smallest.lexicographicallyPrecedes($0.end) }
+            let metadata = table.metadata
+            let first = fragments.partitioningIndex { metadata.smallest.lexicographicallyPrecedes($0.end) }
             var share: Double = 0
             for fragment in fragments[first...] {
                 guard metadata.overlaps(from: fragment.start, to: fragment.end) else { break }

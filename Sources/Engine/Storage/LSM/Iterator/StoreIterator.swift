@@ -119,7 +119,7 @@ public struct StoreIterator: ~Copyable {
     /// Advances the merge to the next visible, live version. Skips versions of `lastKey` if `hasLast` is set.
     private mutating func settle() throws(StorageError) {
         isValid = false
-        var skipped: Int = 0
+        var skipped = 0
         while merge.isValid {
             let key = merge.key
             let trailer = merge.trailer
@@ -145,7 +145,7 @@ public struct StoreIterator: ~Copyable {
     }
 
     private mutating func seekPastLastKey() throws(StorageError) {
-        let next: [UInt8] = [UInt8](lastKey.bytes) + [0]
+        let next = [UInt8](lastKey.bytes) + [0]
         try next.withRawBytes { (next) throws(StorageError) in try merge.seek(next) }
     }
 

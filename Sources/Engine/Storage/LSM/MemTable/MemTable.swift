@@ -58,7 +58,7 @@ final class MemTable: Sendable {
     func entries(in ranges: RangeTombstones, atMost limit: UInt64) -> UInt64 {
         var count: UInt64 = 0
         for fragment in ranges.fragments where count < limit {
-            var node: SkipListNode = fragment.start.withUnsafeBytes { list.firstNode(from: $0) }
+            var node = fragment.start.withUnsafeBytes { list.firstNode(from: $0) }
             while node != 0, count < limit, fragment.end.withUnsafeBytes({ compare(list.key(of: node), $0) }) < 0 {
                 count += 1
                 node = list.node(after: node)

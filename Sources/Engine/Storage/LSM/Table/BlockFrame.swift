@@ -50,7 +50,7 @@ enum BlockFrame {
         of block: UnsafeRawBufferPointer, kind: BlockKind, compression: BlockCompression, identity: TableIdentity,
         offset: UInt64
     ) -> [UInt8] {
-        var trailer: [UInt8] = [compression.rawValue, kind.rawValue, 0, 0]
+        var trailer = [compression.rawValue, kind.rawValue, 0, 0]
         let head = UInt32(compression.rawValue) | UInt32(kind.rawValue) << 8
         trailer.append(littleEndian: checksum(block, head, identity, offset))
         return trailer

@@ -122,7 +122,7 @@ final class Table: Sendable {
     /// Estimates the share of the entries that come before `key`, from 0 to 1. Reads nothing from the disk.
     func share(before key: [UInt8]) -> Double {
         if metadata.largest.lexicographicallyPrecedes(key) { return 1 }
-        let row: Int = key.withUnsafeBytes { indexView.value.lowerBound($0) }
+        let row = key.withUnsafeBytes { indexView.value.lowerBound($0) }
         return Double(row) / Double(max(1, indexView.value.count))
     }
 

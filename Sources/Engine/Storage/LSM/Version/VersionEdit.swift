@@ -130,7 +130,7 @@ struct ManifestState: Hashable {
         for table in tables where table.number >= StorageLimits.countMax || table.sequenceMax > SkipList.sequenceMax {
             return "table \(table.number) has counters that are out of range"
         }
-        var numbers: [UInt64] = tables.map(\.number)
+        var numbers = tables.map(\.number)
         numbers.sort()
         for (one, other) in zip(numbers, numbers.dropFirst()) where one == other {
             return "table \(one) is there twice"
