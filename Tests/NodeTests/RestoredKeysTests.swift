@@ -36,7 +36,7 @@ import Testing
         let disk = SimulatedFileSystem(seed: 1)
         let folder = "kv/\(engine.rawValue)"
         let key: [UInt8] = [1]
-        let header = RecordHeader(modRevision: 20, createRevision: 15, version: 2, lease: 3, deadline: 900)
+        let header = ValueHeader(modRevision: 20, createRevision: 15, version: 2, lease: 3, deadline: 900)
         let lease = LeaseRow(id: 3, grantedSeconds: 60, deadline: 61_000, renewal: 1)
         var state = KeyspaceState(marker: 77, base: 10)
         state.revision = 20

@@ -59,7 +59,7 @@ private func recordStarts(_ bytes: [UInt8]) -> [Int] {
     var position = DataFile.headerBytes
     while position < bytes.count {
         starts.append(position)
-        let header = bytes.withUnsafeBytes { RecordHeader(UnsafeRawBufferPointer(rebasing: $0[position...])) }
+        let header = bytes.withUnsafeBytes { HashRecordHeader(UnsafeRawBufferPointer(rebasing: $0[position...])) }
         guard let header else { break }
         position += header.recordBytes
     }
@@ -69,7 +69,7 @@ private func recordStarts(_ bytes: [UInt8]) -> [Int] {
 private func sealRecord(_ bytes: inout [UInt8], at start: Int, _ checksums: RecordChecksum) {
     let sum = bytes.withUnsafeBytes { buffer -> UInt32? in
         let rest = UnsafeRawBufferPointer(rebasing: buffer[start...])
-        guard let header = RecordHeader(rest), header.recordBytes <= rest.count else { return nil }
+        guard let header = HashRecordHeader(rest), header.recordBytes <= rest.count else { return nil }
         return checksums.of(UnsafeRawBufferPointer(rebasing: rest[..<header.recordBytes]), at: UInt32(start))
     }
     if let sum { bytes.put(sum, at: start) }

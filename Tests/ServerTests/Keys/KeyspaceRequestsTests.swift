@@ -326,8 +326,8 @@ extension FakeUsers {
 
     @Test func aReadIsAbandonedAtItsDeadline() {
         let desk = Desk()
-        var late = desk.next()
-        late.timeout = 0
+        let late = desk.next()
+        late.sender.timeout = 0
         desk.requests.submit(.keyspace(steps(read(.all)), session: nil, consistency: .linearizable), late)
         desk.submit(steps(read(.all)))
         #expect(desk.store.seen.abandonments.map { $0() } == [true, false])
