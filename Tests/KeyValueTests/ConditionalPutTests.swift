@@ -1,11 +1,12 @@
 // A conditional put on raw bytes must give the log, the answers, the rows and the events of its transaction.
 import Base
 import Storage
+import SuiteTraits
 import Testing
 
 @testable import KeyValue
 
-@Suite struct ConditionalPutTests {
+@Suite(.shared) struct ConditionalPutTests {
     private func draw(_ random: inout SeededRandom, _ body: (BorrowedPut) -> Void) {
         let bytes = [UInt8(1 + random.below(4)), UInt8(random.below(3)), UInt8(random.below(3))]
         let milliseconds: Int64? = [nil, nil, 1, 5, 100_000][random.below(5)]

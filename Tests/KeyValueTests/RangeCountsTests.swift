@@ -1,11 +1,12 @@
 // Counts that follow the changes of a real machine must equal those of a walk, and must spare the walk.
 import Base
 import Storage
+import SuiteTraits
 import Testing
 
 @testable import KeyValue
 
-@Suite struct RangeCountsTests {
+@Suite(.shared) struct RangeCountsTests {
     private func name(_ number: Int) -> [UInt8] { [0x61, UInt8(number >> 8), UInt8(number & 0xFF)] }
 
     private func put(_ number: Int, expiry: KeyExpiry = .never) -> TransactionStep {

@@ -1,10 +1,11 @@
 // A memtable with an index leaves out a put of an empty value that the key has already. Nobody may notice.
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Storage
 
-@Suite struct RepeatedPutTests {
+@Suite(.shared) struct RepeatedPutTests {
     @Test func aRepeatTakesNoMemoryButAPutAfterAnyChangeCounts() throws {
         let fileSystem = SimulatedFileSystem(seed: 1)
         try fileSystem.createDirectory("kv")
