@@ -34,7 +34,6 @@ struct RESPAnswers {
     var inFlight: Int { queue.openCount }
     /// The tag of the oldest of them, or else of the next request.
     var oldest: UInt64 { queue.oldest }
-    var hasOutput: Bool { output.readableBytes > 0 }
 
     var allowsRequest: Bool {
         !hasLast && !isBlocked && queue.count < RESPLimits.pipelinedRequestsMax

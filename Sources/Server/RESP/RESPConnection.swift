@@ -7,7 +7,6 @@
 import Base
 import Cluster
 import FrontEndKit
-import Glibc
 import KeyValue
 import NIOCore
 
@@ -34,8 +33,6 @@ final class RESPConnection: StreamHandler {
     /// Reads wait in the request layer until their answers have room.
     private var isBackedUp = false
     private var isStalled = false
-    /// Input has arrived since the last step, so the loop is in the middle of its pass.
-    private var hasRead: Bool = false
 
     private var parser: RESPParser? = RESPParser()
     private let transaction: RESPTransaction = RESPTransaction()
@@ -70,13 +67,10 @@ final class RESPConnection: StreamHandler {
 // MARK: - The flow
 
 extension RESPConnection {
-    func receive(_ bytes: ByteBuffer) {
-        parser?.append(bytes)
-        hasRead = true
-    }
+    func receive(_ bytes: ByteBuffer) { parser?.append(bytes) }
 
     var takesInput: Bool { !isStalled }
-    var isAnswered: Bool { answers.count == 0 && !answers.hasOutput }
+    var isAnswered: Bool { answers.count == 0 }
 
     var nextRequest: (number: UInt64, isUnfinished: Bool) {
         (answers.oldest, !isStalled && parser?.bufferedBytes ?? 0 > 0)
@@ -98,13 +92,6 @@ extension RESPConnection {
                 requests.resume(self)
             }
             requests.together { isStalled = !startRequests(channel) }
-            if xFlush, hasRead, !isStalled, !isBackedUp, !answers.hasLast, answers.hasOutput {
-                hasRead = false
-                requests.sendAtEndOfPass(self)
-                isTouched = true
-                break
-            }
-            hasRead = false
             guard writeAnswers(), isStalled || isBackedUp else { break }
         }
         if flow.isInputClosed, !isStalled, isAnswered { flow.end() }
@@ -257,8 +244,7 @@ extension RESPConnection {
 
     private func currentSender() -> KeySender {
         if let sender, sender.caller === access.caller { return sender }
-        let new = KeySender(self, caller: access.caller)
-        new.timeout = UInt64(RESPLimits.answerMillisecondsMax) * 1_000_000
+        let new = KeySender(self, caller: access.caller, timeout: UInt64(RESPLimits.answerMillisecondsMax) * 1_000_000)
         sender = new
         return new
     }
@@ -313,5 +299,3 @@ extension KeyOperation {
         }
     }
 }
-
-private let xFlush: Bool = getenv("X_FLUSH") != nil

@@ -29,7 +29,6 @@ package final class KeyDispatcher {
     private var knownBreak: UInt64 = 0
     /// Nearly always one.
     private var readers: [(consistency: ReadConsistency, batch: RequestBatch)] = []
-    private var senders: [any KeyClient] = []
     private var isHandOverDue = false
 
     init(on loop: any EventLoop, store: @escaping RequestLayer.Store) {
@@ -44,12 +43,6 @@ package final class KeyDispatcher {
 
     /// Runs `body`, which submits a connection's requests. That makes their metrics cheaper.
     package func together(_ body: () -> Void) { open.tallying(body) }
-
-    /// Lets a client send its answers when the loop has read all its sockets.
-    package func sendAtEndOfPass(_ client: any KeyClient) {
-        scheduleHandOver()
-        senders.append(client)
-    }
 
     /// Submits any operation.
     package func submit(_ operation: KeyOperation, _ request: KeyTicket) {
@@ -268,19 +261,15 @@ package final class KeyDispatcher {
     // MARK: The end of a pass
 
     private func beginBatch() -> RequestBatch {
-        scheduleHandOver()
+        if !exchange(&isHandOverDue, with: true) {
+            // NIO runs tasks once it has handled every socket that was ready.
+            loop.assumeIsolatedUnsafeUnchecked().execute { self.handOver() }
+        }
         return open.beginBatch()
-    }
-
-    private func scheduleHandOver() {
-        guard !exchange(&isHandOverDue, with: true) else { return }
-        // NIO runs tasks once it has handled every socket that was ready.
-        loop.assumeIsolatedUnsafeUnchecked().execute { self.handOver() }
     }
 
     private func handOver() {
         isHandOverDue = false
-        defer { for client in exchange(&senders, with: []) { client.sendAnswers() } }
         guard let reads else { return }
         if let batch = writers.take() { propose(batch, to: reads.store) }
         for (consistency, batch) in exchange(&readers, with: []) {

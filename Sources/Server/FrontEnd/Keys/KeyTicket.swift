@@ -51,13 +51,17 @@ package final class KeySender {
     let client: any KeyClient
     package let caller: Caller
     /// Nanoseconds after which a request is given up.
-    package var timeout: UInt64 = UInt64(PendingRequests.defaultMilliseconds) * 1_000_000
+    package var timeout: UInt64
     /// The client's own ID for the request; see ``FailedRequests``.
     package var id: String?
     /// The span that the request belongs to.
     package var trace: InstrumentationContext?
 
-    package init(_ client: any KeyClient, caller: Caller) {
+    package init(
+        _ client: any KeyClient, caller: Caller,
+        timeout: UInt64 = UInt64(PendingRequests.defaultMilliseconds) * 1_000_000
+    ) {
+        self.timeout = timeout
         self.client = client
         self.caller = caller
     }
