@@ -29,7 +29,7 @@ final class DirectKeyRoutes {
     private let connection: AcceptedConnection
 
     /// Nil once the connection is closed.
-    var dispatcher: RouteDispatcher?
+    private var dispatcher: RouteDispatcher?
     private var arrival: Arrival?
     /// The operation that the request layer has, and its answer until that is written.
     private var running: KeyOperation?
@@ -45,6 +45,10 @@ final class DirectKeyRoutes {
     }
 
     var isBusy: Bool { running != nil }
+
+    func open(in dispatcher: RouteDispatcher) { self.dispatcher = dispatcher }
+
+    func close() { dispatcher = nil }
 
     /// False if the request is for Hummingbird.
     func begin(_ head: HTTPRequest) -> Bool {

@@ -9,7 +9,7 @@ import ServerConfig
 /// The gateway's requests of one connection, one at a time. It lives on the connection's event loop.
 final class GatewayRoutes {
     /// Nil once the connection is closed.
-    var dispatcher: RouteDispatcher?
+    private var dispatcher: RouteDispatcher?
     /// Whether the parts that come next belong to a request of the gateway.
     private(set) var isReading: Bool = false
 
@@ -27,6 +27,8 @@ final class GatewayRoutes {
     }
 
     var isBusy: Bool { calls?.isBusy == true }
+
+    func open(in dispatcher: RouteDispatcher) { self.dispatcher = dispatcher }
 
     func close() {
         (dispatcher, answerShare) = (nil, nil)

@@ -45,16 +45,16 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        flow.owner = self
-        keys?.dispatcher = self
-        gateway?.dispatcher = self
+        flow.drive(self)
+        keys?.open(in: self)
+        gateway?.open(in: self)
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
         self.context = nil
-        flow.owner = nil
+        flow.drive(nil)
         waiting.removeAll()
-        keys?.dispatcher = nil
+        keys?.close()
         gateway?.close()
     }
 

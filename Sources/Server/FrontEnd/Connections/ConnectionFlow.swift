@@ -81,7 +81,7 @@ package final class ConnectionFlow {
     /// That of the handler through which all reads and writes pass. Nil once closed.
     package private(set) var context: ChannelHandlerContext?
     /// Nil once closed, which breaks the cycle.
-    package var owner: (any FlowOwner)?
+    private var owner: (any FlowOwner)?
 
     private let timeouts: Timeouts
     private let gate: ConnectionGate
@@ -116,6 +116,9 @@ package final class ConnectionFlow {
     package var unsentBytes: Int { unsent.count }
     /// Whether the socket has taken every write that was awaited.
     package var isFlushed: Bool { openWrites == 0 }
+
+    /// Sets the protocol that the flow drives; nil once that has left the pipeline.
+    package func drive(_ owner: (any FlowOwner)?) { self.owner = owner }
 
     package func attach(to context: ChannelHandlerContext) {
         self.context = context

@@ -13,7 +13,7 @@ where InboundIn == ByteBuffer, OutboundIn == ByteBuffer {
 
 extension StreamHandler {
     package func handlerAdded(context: ChannelHandlerContext) {
-        flow.owner = self
+        flow.drive(self)
         flow.attach(to: context)
         flow.watchRequests()
     }
