@@ -36,7 +36,9 @@ struct KeyspaceEntry {
         now = stamp.keyspace?.unixMilliseconds ?? .min
         rows = writer.rows
         history = HistoryWriter(rows: writer.rows, limits: limits)
-        events = ChangeList(after: state.revision, reserving: payloadBytes + payloadBytes / 4 + 16)
+        // With history, an event also holds the value that it replaces.
+        let eventBytes = (payloadBytes + payloadBytes / 4) * (state.hasHistory ? 2 : 1)
+        events = ChangeList(after: state.revision, reserving: eventBytes + 16)
     }
 
     /// What the entry has found out about the next sweep of the history.
