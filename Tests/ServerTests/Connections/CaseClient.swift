@@ -34,7 +34,7 @@ final class CaseClient {
     private static let key = "a/" + String(repeating: "k", count: 40)
 
     let users: FakeUsers
-    let store: HeldStore
+    let store: OneValueStore
     let socket = CaseSocket()
     let gate: ConnectionGate
     private let spoken: ClientProtocol
@@ -45,7 +45,7 @@ final class CaseClient {
     init(_ spoken: ClientProtocol, valueBytes: Int = 0) async throws {
         self.spoken = spoken
         users = try await FakeUsers()
-        store = HeldStore(value: Self.mark + String(repeating: "v", count: valueBytes))
+        store = OneValueStore(value: Self.mark + String(repeating: "v", count: valueBytes))
         let authenticator = users.authenticator()
         gate = authenticator.connections
         let accepted = try await channel.testingEventLoop.executeInContext { [channel, socket, store] in
@@ -159,7 +159,7 @@ final class CaseClient {
     }
 
     private static func serve(
-        _ spoken: ClientProtocol, on channel: any Channel, _ store: HeldStore, _ authenticator: Authenticator
+        _ spoken: ClientProtocol, on channel: any Channel, _ store: OneValueStore, _ authenticator: Authenticator
     ) throws -> AcceptedConnection {
         let (gate, pipeline, metrics) = (authenticator.connections, channel.pipeline.syncOperations, RequestMetrics())
         let (layer, logger) = (RequestLayer { .success(store) }, Logger(label: "test"))
@@ -192,7 +192,7 @@ final class CaseClient {
     }
 
     /// It answers Produce with the store's value as the name of a topic.
-    private static func kafkaServer(_ store: HeldStore, _ authenticator: Authenticator) -> KafkaServer {
+    private static func kafkaServer(_ store: OneValueStore, _ authenticator: Authenticator) -> KafkaServer {
         let member = Member(name: "n1", incarnation: "a", address: "127.0.0.1:1")
         let node = ServiceGate(directory: PeerDirectory(member: member, expected: 1, formed: nil))
         let services = KafkaServices(
@@ -213,7 +213,7 @@ final class CaseClient {
 }
 
 /// Every key has the same value. Reads can be held back.
-final class HeldStore: PlainKeysOnly {
+final class OneValueStore: PlainKeysOnly {
     let value: String
     private let held = Mutex<[@Sendable () -> Void]?>(nil)
 
