@@ -66,6 +66,8 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
     func channelReadComplete(context: ChannelHandlerContext) { flow.proceed() }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        // No turn follows the close, and Hummingbird would take the end of its input for the end of a body.
+        if passedCount > 0, !context.channel.isActive { return context.fireErrorCaught(error) }
         waiting.append(.failure(error))
         flow.proceedLater()
     }

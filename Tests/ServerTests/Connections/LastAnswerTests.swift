@@ -1,4 +1,5 @@
 // A connection that ends sends its last answer in full, unless the client never reads it.
+import Logging
 import NIOCore
 import NIOEmbedded
 import NIOHTTP1
@@ -93,6 +94,25 @@ private final class FullSocket: ChannelOutboundHandler {
             channel.embeddedEventLoop.advanceTime(by: .seconds(ending == .respQuit ? 15 : 120))
             #expect(socket.closes == [.all])
         }
+    }
+
+    @Test(arguments: ["Content-Length: 9\r\n\r\nhalf", "Transfer-Encoding: chunked\r\n\r\n4\r\nhalf\r\n"])
+    func aRouteLearnsThatTheNodeHasCutItsBody(rest: String) throws {
+        let (channel, gate) = (EmbeddedChannel(), ConnectionGate())
+        let accepted = try gate.accept(channel, on: .http)
+        let keys = DirectKeyRoutes(
+            requests: FakeStore().layer.requests(on: channel.eventLoop),
+            operations: KeyMetrics(RequestMetrics(), of: .http),
+            authenticator: .off, connection: accepted)
+        try channel.pipeline.syncOperations.addHandlers(
+            RequestDecoder.handlers(for: accepted, gate: gate, keys: keys, etcd: nil, logger: Logger(label: "test")))
+        try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
+        channel.pipeline.fireChannelRead(ByteBuffer(string: "PUT /v1/kv/k HTTP/1.1\r\nHost: a\r\n" + rest))
+        channel.pipeline.fireChannelReadComplete()
+        try channel.throwIfErrorCaught()
+        channel.close(promise: nil)
+        channel.embeddedEventLoop.run()
+        #expect(throws: HTTPParserError.invalidEOFState) { try channel.throwIfErrorCaught() }
     }
 
     @Test(arguments: Ending.allCases) func aFullCloseDoesNotWait(ending: Ending) throws {

@@ -185,7 +185,7 @@ extension ConnectionFlow {
         guard let context else { return }
         lastInput = context.eventLoop.now
         discardedBytes += bytes
-        if discardedBytes > Self.discardedBytesMax, stage > .finishing { cut() }
+        if discardedBytes > Self.discardedBytesMax, stage != .finishing { cut() }
     }
 
     package func noteInputClosed() {
