@@ -3,6 +3,7 @@
 // stream gives its events back and waits in line as a mere cursor. While there is no room, slow readers are cut.
 //
 // NIO reads its sockets only when no task is due. So a turn must never begin before a whole pause without writes.
+import Cluster
 import FrontEndKit
 import KeyValue
 import NIOCore
@@ -34,7 +35,8 @@ final class WatchOutput {
         let begun: Int
     }
 
-    let leader: LeaderMonitor
+    /// Made for the first stream that needs a leader.
+    private var leaderless: LeaderlessClock?
     private let budget: OutputBudget
     private let loop: any EventLoop
     private var writes: [ObjectIdentifier: Write] = [:]
@@ -60,8 +62,18 @@ final class WatchOutput {
     init(budget: OutputBudget, on loop: any EventLoop) {
         self.budget = budget
         self.loop = loop
-        leader = LeaderMonitor(on: loop)
     }
+
+    /// Ends a stream when its node has lost the leader, so that its client resumes at another node.
+    func followLeader(of node: any NodeStatusService, for stream: WatchStream) {
+        if leaderless == nil { leaderless = LeaderlessClock(on: loop) { node.status().leader != nil } }
+        leaderless?.add(stream, seconds: WatchStream.leaderlessSecondsMax) { [self] in
+            forget(stream)
+            stream.end(WatchStream.noLeader)
+        }
+    }
+
+    func forget(_ stream: WatchStream) { leaderless?.remove(stream) }
 
     /// The number of a batch's first events that are whole revisions and need no room.
     static func smallCount(of events: [KeyEvent]) -> Int {

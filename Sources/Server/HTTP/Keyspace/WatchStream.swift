@@ -26,6 +26,10 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
     static let heartbeat: TimeAmount = .seconds(15)
     /// How long a client may take to read the last event when the node stops.
     static let stopTimeMax: TimeAmount = .seconds(1)
+    /// An ordinary election is shorter.
+    static let leaderlessSecondsMax: Int = 3
+    static let noLeader: HTTPProblem = HTTPProblem(
+        status: .serviceUnavailable, message: "this node knows no leader; use another")
 
     /// The open streams of a listener.
     final class Count: Sendable {
@@ -127,7 +131,7 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
         output = count.output(on: context.eventLoop)
-        if let node { output?.leader.add(self, of: node) }
+        if let node { output?.followLeader(of: node, for: self) }
         count.value.add(1, ordering: .relaxed)
         send(Self.head)
         send(text.position(named: "ready"))
@@ -138,7 +142,7 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
 
     func handlerRemoved(context: ChannelHandlerContext) {
         self.context = nil
-        output?.leader.remove(self)
+        output?.forget(self)
         count.value.subtract(1, ordering: .relaxed)
         deadline?.cancel()
         watch.close()
@@ -205,7 +209,7 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
         guard context != nil, !isEnded else { return }
         switch result {
         case .success(let batch?):
-            if batch.events.isEmpty, let node, node.status().leader == nil { return end(LeaderMonitor.noLeader) }
+            if batch.events.isEmpty, let node, node.status().leader == nil { return end(Self.noLeader) }
             deliver(batch)
         case .success(nil): end(Self.stopping)
         case .failure(let reason as WatchEnd): end(HTTPProblem(reason))

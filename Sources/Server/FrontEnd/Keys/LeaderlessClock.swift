@@ -1,9 +1,9 @@
 // Tells streams that their node has been without a leader for too long, so that their clients go to another member. An
 // ordinary election must not end a stream, and no stream needs a timer of its own.
-import NIOCore
+package import NIOCore
 
 /// The streams of one event loop that need a leader.
-final class LeaderlessClock {
+package final class LeaderlessClock {
     private struct Entry {
         let addedTick: Int
         let ticksMax: Int
@@ -19,19 +19,19 @@ final class LeaderlessClock {
     private var lastTickWithLeader: Int = 0
     private var isTickDue: Bool = false
 
-    init(on loop: any EventLoop, hasLeader: @escaping () -> Bool) {
+    package init(on loop: any EventLoop, hasLeader: @escaping () -> Bool) {
         self.loop = loop
         self.hasLeader = hasLeader
     }
 
     /// - Parameter expire: runs at each tick while the stream has lacked a leader for `seconds` or longer.
-    func add(_ stream: AnyObject, seconds: Int, expire: @escaping () -> Void) {
+    package func add(_ stream: AnyObject, seconds: Int, expire: @escaping () -> Void) {
         entries[ObjectIdentifier(stream)] = Entry(
             addedTick: ticks, ticksMax: seconds * Self.ticksPerSecond, expire: expire)
         scheduleTick()
     }
 
-    func remove(_ stream: AnyObject) { entries[ObjectIdentifier(stream)] = nil }
+    package func remove(_ stream: AnyObject) { entries[ObjectIdentifier(stream)] = nil }
 
     private func scheduleTick() {
         guard !isTickDue, !entries.isEmpty else { return }
