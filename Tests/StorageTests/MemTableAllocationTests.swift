@@ -58,10 +58,10 @@ import Testing
     func aRefusedReservationKeepsNothing(kind: AllocatorKind) throws {
         let table = try MemTable(capacity: 16 << 10, source: PageSource(kind), seed: 1)
         let empty = table.list.usedBytes
-        #expect(!table.reserve(try Self.batch(count: 20, valueBytes: 1000)))
+        #expect(try !Self.batch(count: 20, valueBytes: 1000).lend { table.reserve($0) })
         #expect(table.list.usedBytes == empty && table.list.firstNode == 0)
         // These nodes are never inserted: they go with the memtable, whose heap traps if an entry is left.
-        #expect(table.reserve(try Self.batch(count: 10, valueBytes: 1000)))
+        #expect(try Self.batch(count: 10, valueBytes: 1000).lend { table.reserve($0) })
         #expect(table.list.usedBytes > empty + 10_000 && table.list.firstNode == 0)
     }
 
