@@ -9,6 +9,7 @@ import Testing
 @testable import FrontEndKit
 @testable import HTTPFrontEnd
 @testable import RESPFrontEnd
+@testable import ServerConfig
 
 /// A socket whose writes stay pending until the client reads. It records closes.
 private final class FullSocket: ChannelOutboundHandler {
