@@ -60,6 +60,8 @@ import Testing
         let client = try await CaseClient(spoken)
         try client.users.apply(.revokeToken(user: "ada", id: client.users.token.id))
         try await client.ask()
+        // Kafka has no answer for this, and closes.
+        await client.wait(seconds: 2)
         try await client.expect { $0.isClosed || $0.socket.byteCount > 0 }
         #expect(client.answerCount == 0)
     }

@@ -150,6 +150,7 @@ extension ConnectionFlow {
         guard !isOccupied else { return }
         isOccupied = true
         while exchange(&isAdvanceWanted, with: false), let owner {
+            noteWritability()
             owner.advance()
             if stage == .finishing, owner.isAnswered { end() }
             if isReadWanted { read() }
