@@ -212,7 +212,7 @@ final class CaseClient {
     }
 }
 
-/// Every key has the same value. Reads can be held back.
+/// Every key has the same value. The test can make reads wait.
 final class OneValueStore: PlainKeysOnly {
     let value: String
     private let held = Mutex<[@Sendable () -> Void]?>(nil)

@@ -175,7 +175,7 @@ extension ConnectionFlow {
         if isAdvanceWanted { proceedLater() }
     }
 
-    /// Passes the channel's wish to read on, or keeps it until the owner takes input again.
+    /// Passes a read on to the channel, or keeps it pending until the owner takes input again.
     package func read() {
         isReadWanted = stage == .open && owner?.takesInput == false
         if !isReadWanted { context?.read() }
