@@ -37,6 +37,12 @@ public enum FeatureLevel {
     /// The journal of a node's logs, which an older version would not replay.
     package static let journal: UInt32 = 7
 
+    /// Compacted topics: their settings and those added with them (keys from 7 on), and rounds of cleaning.
+    package static let compaction: UInt32 = 7
+
+    /// Passwords with credentials for SCRAM.
+    package static let scram: UInt32 = 7
+
     /// The first byte of the controller's command that raises the level.
     public static let commandTag: UInt8 = 16
 
