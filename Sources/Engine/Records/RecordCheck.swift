@@ -7,6 +7,8 @@ struct ElementLimits {
     var records: Int = .max
     var headers: Int = .max
     var headersPerRecord: Int = .max
+    /// 0 if every record needs a key; -1 is the length of none.
+    var keyLengthMin: Int = -1
 
     /// For a walk that builds nothing.
     static var unlimited: ElementLimits { ElementLimits() }
@@ -72,7 +74,7 @@ struct RecordCheck {
         let end = place + length
         place += 1
         guard let timestampDelta = Self.short(window, &place), Self.short(window, &place) == index,
-            let key = Self.short(window, &place), key >= -1, key <= end - place
+            let key = Self.short(window, &place), key >= limits.keyLengthMin, key <= end - place
         else { return false }
         place += max(key, 0)
         guard let value = Self.short(window, &place), value >= -1, value <= end - place else { return false }
@@ -122,7 +124,10 @@ struct RecordCheck {
         guard offsetDelta == Int64(index) else {
             throw Self.wrong("record \(index) has the offset delta \(offsetDelta)")
         }
-        try field(before: end, index)
+        guard try field(before: end, index) || limits.keyLengthMin < 0 else {
+            throw RecordsError(
+                .notAllowed, "record \(index) has no key, and the topic is compacted; give every record a key")
+        }
         try field(before: end, index)
         let headers = try varint()
         guard headers >= 0, headers <= Int64(max(end - before - position, 0) / 2) else {
@@ -248,9 +253,16 @@ extension RecordBatchView {
     ///   transit; another code if the content is invalid or not allowed.
     /// - Complexity: O(bytes), one pass of CRC-32C and one over the records.
     public static func admitting(_ bytes: [UInt8]) throws(RecordsError) -> RecordBatchView {
+        try admitting(bytes, needsKeys: false)
+    }
+
+    /// The same for a topic that may take only records with keys.
+    package static func admitting(_ bytes: [UInt8], needsKeys: Bool) throws(RecordsError) -> RecordBatchView {
         let view = try RecordBatchView(validating: bytes)
         try view.checkAttributes()
-        let newest = try view.newestOfCheckedRecords(within: .admission)
+        var limits = ElementLimits.admission
+        if needsKeys { limits.keyLengthMin = 0 }
+        let newest = try view.newestOfCheckedRecords(within: limits)
         guard newest != view.maxTimestamp else { return view }
         var corrected = bytes
         corrected.withUnsafeMutableBytes { raw in

@@ -6,7 +6,7 @@
 public struct RecordReader: Sendable {
     /// The records' bytes, decompressed.
     private let content: ArraySlice<UInt8>
-    private var position: Int
+    private var position: Int = 0
     private var index = 0
     private let batch: RecordBatchView
     private let buildsHeaders: Bool
@@ -15,29 +15,11 @@ public struct RecordReader: Sendable {
         self.batch = batch
         self.buildsHeaders = buildsHeaders
         guard let codec = RecordCodec(rawValue: batch.compression) else { throw batch.unknownCodec }
-        if codec == .none {
-            content = batch.bytes
-            position = RecordBatchView.headerBytes
-        } else {
-            content = try Self.decompressed(batch, codec)
-            position = 0
-        }
-        let start = position
+        content = try codec.records(of: batch.bytes)
         let limits: ElementLimits = buildsHeaders ? .reading : .unlimited
         try content.read { (raw) throws(RecordsError) in
-            var check = RecordCheck(UnsafeRawBufferPointer(rebasing: raw[start...]), within: limits)
+            var check = RecordCheck(raw, within: limits)
             try check.run(count: batch.count, baseTimestamp: batch.baseTimestamp)
-        }
-    }
-
-    private static func decompressed(
-        _ batch: RecordBatchView, _ codec: RecordCodec
-    ) throws(RecordsError) -> ArraySlice<UInt8> {
-        try batch.bytes.read { (raw) throws(RecordsError) in
-            let chunks = try RecordChunks(codec, UnsafeRawBufferPointer(rebasing: raw[RecordBatchView.headerBytes...]))
-            var all: [UInt8] = []
-            while let chunk = try chunks.next() { all.append(contentsOf: chunk) }
-            return all[...]
         }
     }
 
