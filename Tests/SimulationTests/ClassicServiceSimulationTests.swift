@@ -111,7 +111,7 @@ extension Result where Failure == RequestError {
             try cluster.answer { broker.validate(partitions: 3, of: "t", completion: $0) }.get()
             let same = try cluster.answer { broker.validate(partitions: 2, of: "t", completion: $0) }
             #expect(same.kind == .invalidPartitions)
-            #expect(try cluster.answer { broker.validate(existenceOf: "u", completion: $0) }.kind == .unknownTopic)
+            #expect(try cluster.answer { broker.validate([], of: "u", completion: $0) }.kind == .unknownTopic)
             #expect(broker.describe().topics.filter { !$0.isInternal }.map(\.partitions.count) == [2])
         }
     }

@@ -62,8 +62,15 @@ public struct ProduceReceipt: Hashable, Sendable {
     public var baseOffset: UInt64
     /// The number of records in the batch.
     public var recordCount: UInt32
+    /// The time that the leader gave the records, if the topic has `LogAppendTime`.
+    package let appendTime: Int64?
     /// Creates a receipt for one batch.
     public init(baseOffset: UInt64, recordCount: UInt32) {
+        self.init(baseOffset: baseOffset, recordCount: recordCount, appendTime: nil)
+    }
+
+    init(baseOffset: UInt64, recordCount: UInt32, appendTime: Int64?) {
+        self.appendTime = appendTime
         self.baseOffset = baseOffset
         self.recordCount = recordCount
     }
@@ -71,7 +78,7 @@ public struct ProduceReceipt: Hashable, Sendable {
 
 /// What a fetch found: whole record batches (Kafka v2), back to back. The first may begin below the asked offset.
 public struct FetchedBatches: Sendable {
-    /// The encoded batches; empty at the end of the log.
+    /// The encoded batches; empty at the end of the log, and where compaction has left only holes before it.
     public var bytes: [UInt8]
     /// Offset to ask for next.
     public var nextOffset: UInt64
@@ -81,6 +88,10 @@ public struct FetchedBatches: Sendable {
     public var logStartOffset: UInt64
     /// Distinguishes this partition from a partition of a deleted topic with the same name.
     public var partitionID: UInt64 = 0
+    /// The number of records, if holes make it less than the number of offsets.
+    var recordCount: UInt64?
+    /// Whether the batches come from a compacted partition's base, so that they may end before ``nextOffset``.
+    package var mayHaveHoles: Bool { recordCount != nil }
     /// Creates the result of a fetch.
     public init(bytes: [UInt8], nextOffset: UInt64, highWatermark: UInt64, logStartOffset: UInt64) {
         self.bytes = bytes
@@ -135,6 +146,8 @@ public struct PartitionDescription: Hashable, Sendable {
     /// Those of ``replicas`` that this node does not know to be behind or away, and the leader. Only the leader knows
     /// which are behind.
     package var inSync: [String] = []
+    /// How far this node's replica is cleaned; nil without a replica, or if the topic is not compacted.
+    package var cleaning: CleaningStatus?
     /// Why the answering node's replica is out of service; nil if it is not.
     public var problem: String?
     /// Creates a description of a partition.
@@ -196,6 +209,12 @@ public struct ClusterDescription: Hashable, Sendable {
         self.controller = controller
         self.topics = topics
     }
+}
+
+/// A broker whose work on a batch depends on the topic.
+package protocol RecompressingService: Sendable {
+    /// Whether the topic stores batches in a codec of its own, so that producing may take too long for an event loop.
+    func recompresses(topic: String) -> Bool
 }
 
 /// The replicated log broker. `createTopic` is forwarded to the controller's leader; `produce` and `fetch` answer

@@ -12,10 +12,12 @@ public struct BrokerStatistics: Sendable {
         public let name: String?
         /// The topic's traffic counters.
         public let counters: TopicCounters
-        /// Bytes of the log files on this node.
+        /// Bytes of the log files and the cleaned records on this node.
         public fileprivate(set) var logBytes: UInt64 = 0
         /// Readable records in the partitions that this node leads.
         public fileprivate(set) var records: UInt64 = 0
+        /// Of a compacted topic on this node: the size of the cleaned records, and of those that are left to clean.
+        package fileprivate(set) var cleaning: (baseBytes: UInt64, dirtyBytes: UInt64)?
     }
 
     /// The topics, sorted by name. The entry without a name comes last.
@@ -33,20 +35,23 @@ public struct BrokerStatistics: Sendable {
     /// - Complexity: O(replicas of the cluster + segments on this node).
     public init(topics table: TopicTable, statuses: StatusTable, members: MembershipTable) {
         topics = table.counted.map { Topic(name: $0.name, counters: $0.counters) }
-        measurePartitions(table.partitions, statuses)
+        measurePartitions(of: table, statuses)
         measurePlacement(of: table.records, statuses, voters: members.current.voters)
     }
 
-    private mutating func measurePartitions(_ partitions: [Partition], _ statuses: StatusTable) {
+    private mutating func measurePartitions(of table: TopicTable, _ statuses: StatusTable) {
         var places: [ObjectIdentifier: Int] = [:]
         for (place, topic) in topics.enumerated() { places[ObjectIdentifier(topic.counters)] = place }
-        for partition in partitions {
+        for partition in table.partitions {
             producers += partition.producerCount
             guard let place = places[ObjectIdentifier(partition.counters)] else { continue }
-            topics[place].logBytes += partition.log.extents.reduce(0) { $0 + $1.byteCount }
+            topics[place].logBytes += partition.diskBytes
+            if table.record(partition.topic)?.settings.compacts == true {
+                let (status, sum) = (partition.cleaningStatus, topics[place].cleaning ?? (0, 0))
+                topics[place].cleaning = (sum.baseBytes + status.baseBytes, sum.dirtyBytes + status.dirtyBytes)
+            }
             guard statuses.status(of: partition.group)?.role == .leader else { continue }
-            let (start, end) = (partition.logStartOffset, partition.highWatermark)
-            topics[place].records += end - min(start, end)
+            topics[place].records += partition.recordCount
         }
     }
 

@@ -74,7 +74,9 @@ package struct FetchedPartitions: Sendable {
     ) -> [Int: ReadWindow] {
         var (places, reads): ([Int], [SegmentedLog.OffsetRead]) = ([], [])
         for (place, (source, position)) in zip(sources, positions).enumerated() {
-            guard case .success(let local) = source, position.offset < local.highWatermark else { continue }
+            guard case .success(let local) = source, position.offset < local.highWatermark,
+                position.offset >= local.baseEnd
+            else { continue }
             places.append(place)
             reads.append(SegmentedLog.OffsetRead(local.log, from: position.offset, maxBytes: position.maxBytes))
         }
@@ -95,11 +97,13 @@ package struct FetchedPartitions: Sendable {
         guard offset < found.highWatermark else { return found }
         if let budget, byteCount == 0 || byteCount < budget && missCount < Self.missesMax {
             let limit = max(min(budget - byteCount, position.maxBytes), 0)
-            found = try local.read(from: offset, maxBytes: limit, mayExceed: byteCount == 0, window: window) {
+            found = try local.read(
+                from: offset, maxBytes: limit, mayExceed: byteCount == 0, keepsHoles: true, window: window
+            ) {
                 damaged(local.group, $0)
             }
             byteCount += found.bytes.count
-            traffic.append((local.counters, found.nextOffset - offset, found.bytes.count))
+            traffic.append((local.counters, found.recordCount ?? found.nextOffset - offset, found.bytes.count))
             if found.bytes.isEmpty { missCount += 1 }
         }
         if found.nextOffset < found.highWatermark { isCut = true }

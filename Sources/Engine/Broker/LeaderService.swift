@@ -133,6 +133,7 @@ extension Partition {
         guard term < current else {
             return .success(term == current ? TermEnd(term: term, offset: max(highWatermark, log.nextOffset)) : nil)
         }
+        if let end = baseEnd(ofTerm: term) { return .success(end) }
         // Terms never fall along a log, so bisection finds the first entry of a later one.
         var (low, high): (UInt64, UInt64) = (log.firstIndex, log.lastIndex + 1)
         while low < high {

@@ -15,6 +15,8 @@ public final class Partition: Sendable {
     /// The Raft group that replicates it.
     public let group: GroupID
     let log: SegmentedLog
+    /// The cleaned records in front of the log; nil for a partition that can't be compacted.
+    let base: PartitionBase?
     /// Shared by all partitions of the topic.
     let counters: TopicCounters
 
@@ -50,9 +52,16 @@ public final class Partition: Sendable {
     public static let waitersMax = 4096
 
     /// Creates a partition over an open log. Get `counters` from ``TopicTable/counters(of:)``.
-    public init(
+    public convenience init(
         topic: String, number: UInt32, group: GroupID, log: SegmentedLog, counters: TopicCounters = TopicCounters()
     ) {
+        self.init(topic: topic, number: number, group: group, log: log, base: nil, counters: counters)
+    }
+
+    package init(
+        topic: String, number: UInt32, group: GroupID, log: SegmentedLog, base: PartitionBase?, counters: TopicCounters
+    ) {
+        self.base = base
         self.counters = counters
         self.topic = topic
         self.number = number
@@ -73,7 +82,12 @@ public final class Partition: Sendable {
     /// Term of the last entry that was applied.
     public var appliedTerm: UInt64 { state.withLock { $0.applied.term } }
     /// The first offset that can be read. Records in front of it may still be in the log's oldest file.
-    public var logStartOffset: UInt64 { max(log.firstOffset, firstOffsetKept) }
+    public var logStartOffset: UInt64 {
+        // The log comes first: it is trimmed behind a base only after the base is there.
+        let first = log.firstOffset
+        let (start, end) = base?.bounds ?? (0, nil)
+        return max(end == nil ? first : 0, start, firstOffsetKept)
+    }
 
     /// The offsets that can be read. Nil unless the replica has applied an entry of a leader that it still knows:
     /// without one, its end may be far behind the partition's.
@@ -85,35 +99,50 @@ public final class Partition: Sendable {
 
     /// Reads committed batches from `offset` on. Blocks on the disk.
     ///
+    /// The batches of a compacted partition have gaps between them, and there may be none before the high watermark.
     /// Calls `damaged` if the read finds log damage.
     /// - Throws: `offsetOutOfRange`, or `storage` if the log can't be read.
     public func read(
         from offset: UInt64, maxBytes: Int, damaged: (SegmentedLogError) -> Void = { _ in }
     ) throws(RequestError) -> FetchedBatches {
-        let found = try read(from: offset, maxBytes: maxBytes, mayExceed: true, damaged: damaged)
-        counters.countConsumed(records: found.nextOffset - offset, bytes: found.bytes.count)
+        let found = try read(from: offset, maxBytes: maxBytes, mayExceed: true, keepsHoles: false, damaged: damaged)
+        counters.countConsumed(records: found.recordCount ?? found.nextOffset - offset, bytes: found.bytes.count)
         return found
     }
 
     /// Reads without counting the batches as consumed.
-    /// - Parameter mayExceed: whether a first batch of more than `maxBytes` is returned, or none.
+    /// - Parameters:
+    ///   - mayExceed: whether a first batch of more than `maxBytes` is returned, or none.
+    ///   - keepsHoles: whether batches may have holes, as Kafka's clients know them.
     func read(
-        from offset: UInt64, maxBytes: Int, mayExceed: Bool, window: ReadWindow? = nil,
+        from offset: UInt64, maxBytes: Int, mayExceed: Bool, keepsHoles: Bool, window: ReadWindow? = nil,
         damaged: (SegmentedLogError) -> Void
     ) throws(RequestError) -> FetchedBatches {
         var found = try emptyBatches(at: offset)
         let highWatermark = found.highWatermark
         guard offset <= highWatermark else { throw outside(offset, found) }
         guard offset < highWatermark else { return found }
+        if let error = lateness(at: offset, end: highWatermark) { throw error }
         let frames: FrameBatch
         do throws(SegmentedLogError) {
-            frames = try log.readOffsets(from: offset, belowOffset: highWatermark, maxBytes: maxBytes, window: window)
+            if base?.exists == true,
+                try readBase(into: &found, maxBytes: maxBytes, mayExceed: mayExceed, keepsHoles: keepsHoles)
+            {
+                return found
+            }
+            frames = try log.readOffsets(
+                from: found.nextOffset, belowOffset: highWatermark, maxBytes: maxBytes, window: window)
         } catch {
             // Retention may have taken it away a moment ago.
             if offset < logStartOffset { throw removed(offset) }
             if error.isDamage { damaged(error) }
-            throw .storage("\(error)")
+            guard error.code == .outOfRange, base?.exists == true else { throw .storage("\(error)") }
+            // The cleaner may have moved it from the log to the base. Each retry needs another such change.
+            guard error.path == log.path, found.nextOffset < baseEnd else { throw .unavailable("\(error); try again") }
+            return try read(
+                from: offset, maxBytes: maxBytes, mayExceed: mayExceed, keepsHoles: keepsHoles, damaged: damaged)
         }
+        if found.nextOffset > offset { found.recordCount = frames.headers.reduce(0) { $0 + UInt64($1.recordCount) } }
         guard mayExceed || Int(frames.headers.first?.payloadCount ?? 0) <= maxBytes else { return found }
         found.bytes.reserveCapacity(frames.byteCount)
         for (position, header) in frames.headers.enumerated() {
@@ -139,20 +168,24 @@ public final class Partition: Sendable {
     }
 
     /// See ``TimeIndexService/newestIndexedTime(topic:partition:in:)``.
-    func newestIndexedTime(in offsets: Range<UInt64>) -> Int64? { times.withLock { $0.newest(in: offsets) } }
+    func newestIndexedTime(in offsets: Range<UInt64>) -> Int64? {
+        let version = base?.view.version ?? 0
+        return times.withLock { $0.version == version ? $0.newest(in: offsets) : nil }
+    }
 
     /// See ``TimeIndexService/skipRecords(olderThan:topic:partition:from:completion:)``. Blocks on the disk.
     func skipRecords(olderThan time: Int64, from offset: UInt64) -> UInt64 {
         let start = logStartOffset
         let from = max(offset, start)
+        let version = base?.view.version ?? 0
         let (known, indexed) = times.withLock { index in
+            if index.version < version { index = TimeIndex(version: version) }
             index.discard(before: start)
             return (index.firstCandidate(from: from, at: time), index.endOffset)
         }
         if let known { return known }
-        log.visitBatches(in: indexed..<max(indexed, highWatermark), bytesMax: TimeIndex.bytesPerStep) { batch, end in
-            let newest = batch.newestTimestamp
-            times.withLock { $0.append(newest: newest, bytes: batch.bytes.count, end: end) }
+        visitTimes(in: indexed..<max(indexed, highWatermark), bytesMax: TimeIndex.bytesPerStep) { newest, bytes, end in
+            times.withLock { if $0.version == version { $0.append(newest: newest, bytes: bytes, end: end) } }
             return newest < time
         }
         return times.withLock { $0.firstCandidate(from: from, at: time) ?? max($0.endOffset, from) }

@@ -133,11 +133,18 @@ public final class PartitionMachine: StateMachine, FrameStamper {
         return .success(entry.header.baseOffset)
     }
 
-    /// Moves past an entry that is not a batch, and applies it if it is a prefix trim.
+    /// Moves past an entry that is not a batch, and applies it if it is a prefix trim or a round of cleaning.
     public func observe(_ entry: CommittedEntry) {
         advance(to: entry.header)
-        guard entry.header.kind == .prefixTrim, let trim = PrefixTrim(payload: entry.payload) else { return }
-        partition.discard(before: trim.offset)
+        guard entry.header.kind == .prefixTrim, let removal = Removal(payload: entry.payload) else { return }
+        carryOut(removal)
+    }
+
+    private func carryOut(_ removal: Removal) {
+        switch removal {
+        case .trim(let trim): partition.discard(before: trim.offset)
+        case .round(let round): partition.base?.note(round)
+        }
     }
 
     /// Moves to an entry without reading its payload.
@@ -150,9 +157,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     /// entry was compacted away is not needed: the log already starts after its offset.
     private func carryOutTrims(through index: UInt64) {
         for recorded in recordedTrims where recorded.index <= index {
-            if partition.log.term(at: recorded.index) == recorded.term {
-                partition.discard(before: recorded.trim.offset)
-            }
+            if partition.log.term(at: recorded.index) == recorded.term { carryOut(recorded.removal) }
         }
         recordedTrims.removeAll { $0.index <= index }
     }
@@ -175,6 +180,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
         let now = partition.highWatermark
         if now > before {
             before = now
+            partition.base?.counters.countApply()
             partition.wake()
         }
     }

@@ -4,14 +4,15 @@ public import Cluster
 import SegmentedLog
 
 extension ReplicatedBroker {
-    /// Starts retention, interval syncs and the disk space check when they are due. Returns at once. Call it several
-    /// times a second.
+    /// Starts retention, cleaning, interval syncs and the disk space check when they are due. Returns at once. Call
+    /// it several times a second.
     /// - Parameters:
     ///   - now: nanoseconds of the clock that the broker was given.
     ///   - time: milliseconds since 1970.
     public func maintainLogs(now: UInt64, time: Int64) {
         disk.poll(now: now)
         retention.poll(now: now, time: time)
+        cleaner.poll(now: now, time: time)
         intervalFlush.poll(now: now)
     }
 
@@ -22,6 +23,11 @@ extension ReplicatedBroker {
     ) {
         locate(topic, number, timeout: Self.confirmationTimeout, completion) { [self] group in
             do throws(RequestError) {
+                guard topics.record(topic)?.settings.deletes != false else {
+                    throw .invalid(
+                        .compactedTopic,
+                        "topic \(topic) has cleanup.policy=compact, which keeps every key; set compact,delete first")
+                }
                 let partition = try readable(group, topic, number, from: .leader)
                 confirmEnd(of: partition, from: .leader, completion) { [self] in
                     deleteRecords(of: $0, before: offset, completion)
@@ -44,7 +50,7 @@ extension ReplicatedBroker {
             return completion(.failure(.invalid(.offsetOutOfRange, why)))
         }
         guard offset > start else { return completion(.success(start)) }
-        let (segments, removals) = (partition.log.extents, topics.removals)
+        let (segments, removals) = (partition.extents, topics.removals)
         PrefixTrim(offset: offset).propose(to: partition.group, through: inbox) { result in
             if case .success = result { removals.count(.request, in: partition, from: start, to: offset, of: segments) }
             completion(result.map { partition.logStartOffset })

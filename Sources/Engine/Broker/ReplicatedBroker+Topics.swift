@@ -9,15 +9,31 @@ extension ReplicatedBroker {
     ) {
         if let error = check(topic) { return completion(.failure(error)) }
         if topics.record(topic.name) == nil, let error = refusalOfPartitions { return completion(.failure(error)) }
-        // While older members can't read that command, a topic with default options uses the old command.
-        let isPlain = topic.replicationFactor == 0 && topic.initialSettings == TopicSettings()
-        let old = ControllerCommand.createTopic(name: topic.name, partitions: topic.partitions)
-        propose(topic.command, olderForm: isPlain ? old.encoded : nil) { result in
+        propose(topic.command, olderForm: olderForm(of: topic)) { result in
             switch result {
             case .failure(.invalid(.topicExists, _)) where ifNotExists: completion(.success(()))
             default: completion(result)
             }
         }
+    }
+
+    /// The command for members of older versions. The oldest ones know only topics with default options.
+    private func olderForm(of topic: NewTopic) -> [UInt8]? {
+        guard let settings = TopicSettings.Change.olderForm(of: topic.initialSettings.changes) else { return nil }
+        var older = topic
+        older.settings = settings
+        if let readable = ifAllowed(older.command) { return readable }
+        guard topic.replicationFactor == 0, settings.isEmpty else { return nil }
+        return ControllerCommand.createTopic(name: topic.name, partitions: topic.partitions).encoded
+    }
+
+    private func ifAllowed(_ command: ControllerCommand) -> [UInt8]? {
+        inbox.allows(command.requiredLevel) ? command.encoded : nil
+    }
+
+    /// The replicas that a partition gets with a replication factor; 0 is the default factor.
+    private func replicas(withFactor factor: UInt32) -> Int {
+        min(Int(factor == 0 ? BrokerLimits.replicationFactorDefault : factor), members.current.voters.count)
     }
 
     /// Even empty partitions have files, which must not take the last of a full disk.
@@ -26,6 +42,7 @@ extension ReplicatedBroker {
     private func check(_ topic: NewTopic) -> RequestError? {
         BrokerLimits.check(topic: topic.name, partitions: topic.partitions) ?? BrokerLimits.check(access: topic.name)
             ?? checkFactor(topic.replicationFactor, of: topic.name)
+            ?? topic.initialSettings.problem(replicas: replicas(withFactor: topic.replicationFactor))
     }
 
     private func checkFactor(_ factor: UInt32, of name: String) -> RequestError? {
@@ -75,9 +92,21 @@ extension ReplicatedBroker: TopicAdministration {
     ) {
         if let error = checkFactor(replicationFactor, of: name) { return completion(.failure(error)) }
         find(name, completion) { [self] topic in
-            let command = TopicCommand.change(id: topic.id, replicationFactor: replicationFactor, settings: settings)
-            propose(.topics(command), completion: completion)
+            if let error = check(settings, factor: replicationFactor, of: topic) { return completion(.failure(error)) }
+            func command(_ settings: [TopicSettings.Change]) -> ControllerCommand {
+                .topics(.change(id: topic.id, replicationFactor: replicationFactor, settings: settings))
+            }
+            let older = TopicSettings.Change.olderForm(of: settings).flatMap { ifAllowed(command($0)) }
+            propose(command(settings), olderForm: older, completion: completion)
         }
+    }
+
+    /// - Parameter factor: 0 if the replication factor stays.
+    private func check(_ changes: [TopicSettings.Change], factor: UInt32, of topic: TopicRecord) -> RequestError? {
+        let count =
+            factor == 0 && topic.isEverywhere
+            ? members.current.voters.count : replicas(withFactor: factor == 0 ? topic.replicationFactor : factor)
+        return topic.settings.applying(changes).problem(replicas: count)
     }
 
     /// Assigns a partition to the named nodes, the preferred leader first. A dry run only validates the request.
@@ -182,9 +211,12 @@ extension ReplicatedBroker: TopicValidation {
     }
 
     package func validate(
-        existenceOf name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+        _ changes: [TopicSettings.Change], of name: String,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
-        find(name, completion) { _ in completion(.success(())) }
+        find(name, completion) { [self] topic in
+            completion(check(changes, factor: 0, of: topic).map { .failure($0) } ?? .success(()))
+        }
     }
 
     /// Applies a command to a copy of the controller's state. Placing replicas takes too long for the host's thread.
@@ -204,9 +236,7 @@ extension ReplicatedBroker: TopicValidation {
 
 extension NewTopic {
     /// The settings with which the topic begins.
-    package var initialSettings: TopicSettings {
-        settings.reduce(into: TopicSettings()) { $0.apply($1) }
-    }
+    package var initialSettings: TopicSettings { TopicSettings().applying(settings) }
 
     fileprivate var command: ControllerCommand {
         let factor = replicationFactor == 0 ? BrokerLimits.replicationFactorDefault : replicationFactor

@@ -1,5 +1,6 @@
 // The broker service of one node: checks requests, finds the group, proposes batches, reads committed ones. Answers
 // `notLeader` with the leader's address instead of forwarding data; topic creation is small and is forwarded.
+import Base
 public import Cluster
 import Raft
 import Records
@@ -19,7 +20,10 @@ public final class ReplicatedBroker: BrokerService {
     private let clock: @Sendable () -> UInt64
     private let budget: ProduceBudget
     let retention: Retention
+    let cleaner: LogCleaner
     let intervalFlush: IntervalFlush
+    /// Milliseconds since 1970.
+    private let wallClock: @Sendable () -> Int64
     /// The monitor of this node's free disk space.
     public let disk: DiskWatermark
     let producerIDs: ProducerIDs
@@ -30,11 +34,26 @@ public final class ReplicatedBroker: BrokerService {
     private static let replicaTimeout: UInt64 = 500_000_000
 
     /// Creates the broker of a node. Disk reads run on `blocking`; `clock` returns monotonic nanoseconds.
-    public init(
+    public convenience init(
         inbox: HostInbox, topics: TopicTable, controller: ControllerView, statuses: StatusTable, clusterID: String,
         members: MembershipTable, member: Member, disk: DiskWatermark, blocking: any BlockingExecutor,
         clock: @escaping @Sendable () -> UInt64
     ) {
+        self.init(
+            inbox: inbox, topics: topics, controller: controller, statuses: statuses, clusterID: clusterID,
+            members: members, member: member, disk: disk, blocking: blocking, cleaning: LogCleaner.Options(),
+            wallClock: WallClock.unixMilliseconds, clock: clock)
+    }
+
+    package init(
+        inbox: HostInbox, topics: TopicTable, controller: ControllerView, statuses: StatusTable, clusterID: String,
+        members: MembershipTable, member: Member, disk: DiskWatermark, blocking: any BlockingExecutor,
+        cleaning: LogCleaner.Options, wallClock: @escaping @Sendable () -> Int64,
+        clock: @escaping @Sendable () -> UInt64
+    ) {
+        self.wallClock = wallClock
+        cleaner = LogCleaner(
+            topics: topics, statuses: statuses, inbox: inbox, disk: disk, blocking: blocking, options: cleaning)
         self.inbox = inbox
         self.topics = topics
         self.controller = controller
@@ -72,30 +91,49 @@ public final class ReplicatedBroker: BrokerService {
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
     ) {
-        let admitted: RecordBatchView
-        do throws(RequestError) {
-            admitted = try BrokerLimits.admit(batch)
-        } catch {
-            return completion(.failure(error))
-        }
-        // The slice is a whole array, so this copies nothing.
-        let checked = CheckedBatch(
-            bytes: Array(admitted.bytes), records: UInt32(admitted.count), acks: acks,
-            leaderTimeout: UInt64(waitMilliseconds) * 1_000_000, completion: completion)
+        let (record, timeout) = (topics.record(topic), UInt64(waitMilliseconds) * 1_000_000)
+        guard let checked = check(batch, for: record, acks: acks, timeout: timeout, completion) else { return }
         // Only a batch that has to wait needs closures.
-        if let record = topics.record(topic), let group = record.group(of: partition),
-            BrokerLimits.check(access: topic) == nil
-        {
+        if let record, let group = record.group(of: partition), BrokerLimits.check(access: topic) == nil {
             return enqueue(checked, for: group, topic, partition, record)
         }
-        locate(topic, partition, timeout: checked.leaderTimeout, completion) { [self] group in
-            enqueue(checked, for: group, topic, partition, topics.record(topic))
+        locate(topic, partition, timeout: timeout, completion) { [self] group in
+            let found = topics.record(topic)
+            guard let settings = found?.settings, settings != record?.settings,
+                settings.compacts || settings.usesAppendTime || settings.codec != nil
+            else { return enqueue(checked, for: group, topic, partition, found) }
+            // This is the host's thread, which must not read or compress records.
+            let isTaken = blocking.offer { [self] in
+                guard let again = check(batch, for: found, acks: acks, timeout: timeout, completion) else { return }
+                enqueue(again, for: group, topic, partition, found)
+            }
+            if !isTaken { completion(.failure(.tooManyReads)) }
+        }
+    }
+
+    /// Validates a batch and gives it the form in which the topic stores it. Returns nil after it has refused it.
+    private func check(
+        _ batch: [UInt8], for topic: TopicRecord?, acks: Acks, timeout: UInt64,
+        _ completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
+    ) -> CheckedBatch? {
+        let settings = topic?.settings ?? TopicSettings()
+        let time = settings.usesAppendTime ? wallClock() : nil
+        do {
+            let admitted = try BrokerLimits.admit(batch, needsKeys: settings.compacts)
+            // The slice is a whole array, so this copies nothing unless the topic changes the batch.
+            return CheckedBatch(
+                bytes: try admitted.rewritten(codec: settings.codec, appendTime: time), records: UInt32(admitted.count),
+                appendTime: time, acks: acks, leaderTimeout: timeout, completion: completion)
+        } catch {
+            completion(.failure(error as? RequestError ?? .invalid(.invalidRecord, "\(error)")))
+            return nil
         }
     }
 
     private struct CheckedBatch: Sendable {
         let bytes: [UInt8]
         let records: UInt32
+        let appendTime: Int64?
         let acks: Acks
         /// In nanoseconds.
         let leaderTimeout: UInt64
@@ -106,6 +144,9 @@ public final class ReplicatedBroker: BrokerService {
         _ batch: CheckedBatch, for group: GroupID, _ topic: String, _ partition: UInt32, _ record: TopicRecord?
     ) {
         if let error = refusal(of: group, topic, partition, record, batch.bytes.count, timeout: batch.leaderTimeout) {
+            return batch.completion(.failure(error))
+        }
+        if batch.acks == .quorum, let error = record.flatMap({ shortage(of: partition, in: $0) }) {
             return batch.completion(.failure(error))
         }
         if budget.enterAtOnce(bytes: batch.bytes.count) { return propose(batch, to: group) }
@@ -119,11 +160,14 @@ public final class ReplicatedBroker: BrokerService {
     /// Proposes a batch that the budget has room for.
     private func propose(_ batch: CheckedBatch, to group: GroupID) {
         let (count, records, acks, completion) = (batch.bytes.count, batch.records, batch.acks, batch.completion)
+        let time = batch.appendTime
         var proposal = Proposal(
             payload: batch.bytes, operations: records, wait: acks == .quorum ? .applied : .appended, mayForward: false,
             leaderPatience: batch.leaderTimeout
         ) { [budget] result in
-            if acks != .none { completion(result.map { ProduceReceipt(baseOffset: $0, recordCount: records) }) }
+            if acks != .none {
+                completion(result.map { ProduceReceipt(baseOffset: $0, recordCount: records, appendTime: time) })
+            }
             budget.leave(bytes: count)
         }
         proposal.isChecked = true
@@ -156,6 +200,16 @@ public final class ReplicatedBroker: BrokerService {
         let leader = leader(of: group)
         guard leader != nil || timeout == 0 else { return nil }
         return .notLeader(leader: leader)
+    }
+
+    /// Why a majority is fewer replicas than the topic asks for, as it is after members were removed.
+    private func shortage(of partition: UInt32, in topic: TopicRecord) -> RequestError? {
+        guard let least = topic.settings[.minInSyncReplicas], partition < topic.partitionCount else { return nil }
+        let count = topic.isEverywhere ? members.current.voters.count : topic.partitions[Int(partition)].replicas.count
+        guard least > count / 2 + 1 else { return nil }
+        return .unavailable(
+            "\(topic.name)-\(partition) has \(count) replicas, whose majority is below min.insync.replicas=\(least); "
+                + "add replicas, or lower the setting")
     }
 
     /// The node to redirect to for a partition; nil if this node holds the partition or knows no other holder.
@@ -338,6 +392,7 @@ public final class ReplicatedBroker: BrokerService {
             logStartOffset: local?.logStartOffset ?? 0, highWatermark: local?.highWatermark ?? 0,
             problem: statuses.outage(of: record.group)?.reason)
         description.offsets = local?.offsets(given: status)
+        if topic.settings.compacts { description.cleaning = local?.cleaningStatus }
         description.isLedHere = status?.role == .leader && description.leader != nil
         description.isLeaderLost = statuses.isLeaderLost(of: record.group)
         let missing = inbox.counters.missingReplicas.withLock { $0 }
@@ -445,6 +500,10 @@ extension ReplicatedBroker: TimeIndexService {
     }
 }
 
+extension ReplicatedBroker: RecompressingService {
+    package func recompresses(topic: String) -> Bool { topics.hasCodec(topic) }
+}
+
 extension BrokerLimits {
     /// Validates a record batch. Every batch must pass this check before it is proposed.
     /// - Returns: the number of records.
@@ -453,14 +512,14 @@ extension BrokerLimits {
     public static func check(batch: [UInt8]) throws(RequestError) -> UInt32 { UInt32(try admit(batch).count) }
 
     /// Validates a record batch as ``check(batch:)`` does, and returns the form in which it is stored.
-    static func admit(_ batch: [UInt8]) throws(RequestError) -> RecordBatchView {
+    static func admit(_ batch: [UInt8], needsKeys: Bool = false) throws(RequestError) -> RecordBatchView {
         guard batch.count <= batchBytesMax else {
             throw .invalid(
                 .batchTooLarge,
                 "the batch has \(batch.count) bytes; at most \(batchBytesMax) are allowed, send smaller ones")
         }
         do throws(RecordsError) {
-            return try RecordBatchView.admitting(batch)
+            return try RecordBatchView.admitting(batch, needsKeys: needsKeys)
         } catch {
             throw error.code.isDamage
                 ? .invalid(.corruptBatch, "the record batch is malformed: \(error)")

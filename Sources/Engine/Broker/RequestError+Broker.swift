@@ -32,4 +32,6 @@ extension RequestError.Invalid {
     public static let accessNotFound = Self(rawValue: 39)
     /// The access table does not allow a change: a name is taken, for example.
     public static let accessConflict = Self(rawValue: 40)
+    /// The topic's `cleanup.policy` does not allow records to be deleted.
+    package static let compactedTopic: Self = Self(rawValue: 41)
 }

@@ -1,4 +1,4 @@
-// Snapshots that consist of one small file beside the log: a partition's producer table or the controller's state. A
+// Snapshots whose state is one small file beside the log: a partition's producer table or the controller's state. A
 // crash at any step of an installation leaves either the old state and log or the new ones. The file's content is
 // opaque here. All methods block.
 public import Cluster
@@ -31,14 +31,24 @@ public struct SnapshotFolder: Sendable {
     func checkpoint(
         _ number: UInt64, _ bytes: [UInt8], at point: SnapshotPoint, nextOffset: UInt64 = 0
     ) throws(SnapshotFailure) -> SnapshotCheckpoint {
+        try checkpoint(number) { target in
+            (bytes, SnapshotCheckpoint(folder: target, point: point, nextOffset: nextOffset, files: []))
+        }
+    }
+
+    /// The same for a snapshot with further files.
+    /// - Parameter fill: puts those into the folder, and returns the state and the checkpoint without the state's file.
+    func checkpoint(
+        _ number: UInt64, fill: (String) throws -> (state: [UInt8], checkpoint: SnapshotCheckpoint)
+    ) throws(SnapshotFailure) -> SnapshotCheckpoint {
         let target = "\(path)/\(Self.checkpointPrefix)\(number)"
         do {
             try fileSystem.removeTree(target)
             try fileSystem.createDirectory(target)
+            var (bytes, checkpoint) = try fill(target)
             try fileSystem.replaceFile("\(target)/\(fileName)", with: bytes)
-            return SnapshotCheckpoint(
-                folder: target, point: point, nextOffset: nextOffset,
-                files: [try SnapshotManifest.File(fileName, in: target, fileSystem)])
+            checkpoint.files.insert(try SnapshotManifest.File(fileName, in: target, fileSystem), at: 0)
+            return checkpoint
         } catch {
             try? fileSystem.removeTree(target)
             throw SnapshotFailure("\(error)")
@@ -46,8 +56,11 @@ public struct SnapshotFolder: Sendable {
     }
 
     /// The received state; nil when the snapshot has other files.
-    func received(_ manifest: SnapshotManifest) throws(SnapshotFailure) -> [UInt8]? {
-        guard manifest.files.map(\.name) == [fileName] else { return nil }
+    /// - Parameter isFurther: whether a file may come beside the state.
+    func received(
+        _ manifest: SnapshotManifest, isFurther: (String) -> Bool = { _ in false }
+    ) throws(SnapshotFailure) -> [UInt8]? {
+        guard manifest.files.map(\.name).filter({ !isFurther($0) }) == [fileName] else { return nil }
         do throws(FileIOError) {
             return try fileSystem.readFile("\(incoming)/\(fileName)", bytesMax: Self.fileBytesMax)
         } catch {

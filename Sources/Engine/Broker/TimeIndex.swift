@@ -29,9 +29,13 @@ struct TimeIndex {
         var bytes: Int
     }
 
+    /// The version of the partition's base. Cleaning may remove a span's newest record.
+    let version: UInt64
     private var spans: [Span] = []
     /// The first offset that the index does not cover.
     private(set) var endOffset: UInt64 = 0
+
+    init(version: UInt64 = 0) { self.version = version }
 
     /// Forgets the records before the log's start.
     mutating func discard(before start: UInt64) {

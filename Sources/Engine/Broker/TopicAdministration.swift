@@ -58,6 +58,8 @@ package protocol TopicValidation: AnyObject, Sendable {
     func validate(
         partitions count: UInt32, of name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
 
-    /// Checks that there is a topic whose settings could be changed.
-    func validate(existenceOf name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
+    /// Checks changes of a topic's settings.
+    func validate(
+        _ changes: [TopicSettings.Change], of name: String,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
 }

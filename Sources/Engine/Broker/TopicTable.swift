@@ -21,6 +21,10 @@ public final class TopicTable: Sendable {
     private let sharedCounters = TopicCounters()
     /// What was removed from the partitions that this node leads.
     public let removals = RemovalCounters()
+    /// What the cleaner has done for the partitions of this node.
+    package let cleaning: CleaningCounters = CleaningCounters()
+    /// Whether any topic has had a codec of its own.
+    private let hasCodecs: Atomic<Bool> = Atomic(false)
 
     /// The maximum number of topics with their own counters. Later topics are counted together.
     public static let countedTopicsMax = 100
@@ -69,7 +73,13 @@ public final class TopicTable: Sendable {
         for partition in partitions { partition.expire(now: now) }
     }
 
+    /// Whether a topic stores batches in a codec of its own.
+    func hasCodec(_ name: String) -> Bool {
+        hasCodecs.load(ordering: .relaxed) && record(name)?.settings.codec != nil
+    }
+
     func insert(_ record: TopicRecord) {
+        if record.settings.codec != nil { hasCodecs.store(true, ordering: .relaxed) }
         content.withLock { content in
             content.topics[record.name] = record
             content.names[record.id] = record.name

@@ -33,6 +33,8 @@ public final class Diagnostics: Sendable {
         case logReadFailed = "log_read_failed"
         /// A log could not be cut at the front.
         case trimFailed = "trim_failed"
+        /// A round of cleaning failed for a compacted partition, and is tried again.
+        case cleaningFailed = "cleaning_failed"
         /// The files of a replica that moved away could not be deleted.
         case removalFailed = "removal_failed"
         /// A peer's batch could not be decoded, or its append had wrong offsets, and was dropped.
@@ -71,7 +73,7 @@ public final class Diagnostics: Sendable {
                 .diskHasRoom, .featureLevelRaised:
                 .notice
             case .tornTail, .unreadableCommand, .undecodableBatch, .checkpointFailed, .snapshotFailed, .logReadFailed,
-                .acceptFailed, .storageStalled, .removalFailed:
+                .acceptFailed, .storageStalled, .removalFailed, .cleaningFailed:
                 .warning
             case .damagedReplica, .groupUnavailable, .maintenanceStalled, .quorumLost, .diskLow, .diskFull: .error
             }

@@ -33,7 +33,8 @@ public enum EvidenceCheck {
         for stem in names.sorted() {
             let names = numbered.first { $0.stem == stem } ?? ReplicaNames(stem)
             let log = logs.first { $0.directory == "\(directory)/\(names.folder)" }
-            if let problem = problem(of: stem, raft, log, fileSystem) { found.append("\(names.title): \(problem)") }
+            let problem = problem(of: stem, raft, log, fileSystem) ?? baseProblem(of: names, raft, log, fileSystem)
+            if let problem { found.append("\(names.title): \(problem)") }
         }
         return found
     }
@@ -73,6 +74,23 @@ public enum EvidenceCheck {
                 + "recorded as durable"
         }
         return membersProblem("\(raft)/\(name).members", term: record.term, lastIndex: last, fileSystem)
+    }
+
+    /// A partition's cleaned records must be intact, and reach to its log.
+    private static func baseProblem(
+        of names: ReplicaNames, _ raft: String, _ log: SegmentedLog.Verification?, _ fileSystem: any FileSystem
+    ) -> String? {
+        // The next start replaces all files of a snapshot whose installation was interrupted.
+        guard let log, let first = log.firstOffset, let next = log.nextOffset, first <= next,
+            (try? fileSystem.exists("\(log.directory)/install")) == false
+        else { return nil }
+        let members = MembershipFile(path: "\(raft)/\(names.stem).members", fileSystem: fileSystem)
+        do throws(SegmentedLogError) {
+            try BaseFolder(log.directory, of: names.group, beside: members, on: fileSystem).verify(before: first..<next)
+            return nil
+        } catch {
+            return "\(error)"
+        }
     }
 
     /// The membership file is written before a group runs, so it must exist if the term is above 0.

@@ -18,7 +18,7 @@ extension GroupOpener {
     }
 
     enum OpenedReplica: Sendable {
-        case records(OpenedGroup, trims: [RecordedTrim])
+        case records(OpenedGroup, PartitionBase, trims: [RecordedTrim])
         case coordinator(OpenedCoordinator)
     }
 
@@ -78,7 +78,7 @@ extension GroupOpener {
                             manifest, of: partition.group, log: log, membershipFile: members, fileSystem: fileSystem)
                     }
                 }
-                replica = try openRecords(files, damage: damage ?? foreign)
+                replica = try openRecords(of: partition.group, files, damage: damage ?? foreign)
             }
             try onDisk { () throws(FileIOError) in try owner.note(in: folder, fileSystem) }
             return replica
@@ -88,13 +88,16 @@ extension GroupOpener {
         }
     }
 
-    private func openRecords(_ files: GroupFiles, damage: String?) throws(NodeError) -> OpenedReplica {
+    private func openRecords(of id: GroupID, _ files: GroupFiles, damage: String?) throws(NodeError) -> OpenedReplica {
         let group = try open(files, damage: damage)
         do throws(SegmentedLogError) {
-            return .records(group, trims: try RecordedTrim.all(in: group.log))
+            let folder = BaseFolder(group.log.path, of: id, beside: membershipFile(of: files.name), on: fileSystem)
+            let base = try PartitionBase(folder, before: group.log, counters: cleaning)
+            return .records(group, base, trims: try RecordedTrim.all(in: group.log))
         } catch {
-            guard error.isDamage else { throw .log(error) }
-            return .records(try open(files, damage: "\(error)"), trims: [])
+            // With a damage, the replica has begun with an empty folder.
+            guard error.isDamage, damage == nil else { throw .log(error) }
+            return try openRecords(of: id, files, damage: "\(error)")
         }
     }
 
@@ -174,7 +177,8 @@ extension GroupOpener {
     private func finishRemoval(of doomed: [(stem: String, folder: String)]) throws(NodeError) {
         try onDisk { () throws(FileIOError) in
             for (stem, _) in doomed {
-                for ending in ["state", "members"] where try fileSystem.exists("\(raftFolder)/\(stem).\(ending)") {
+                for ending in ["state", "members", BaseFolder.evidenceEnding]
+                where try fileSystem.exists("\(raftFolder)/\(stem).\(ending)") {
                     try fileSystem.remove("\(raftFolder)/\(stem).\(ending)")
                 }
             }

@@ -20,6 +20,7 @@ struct GroupOpener: Sendable {
     /// Returns monotonic nanoseconds.
     let clock: @Sendable () -> UInt64
     var journal: LogJournal?
+    var cleaning: CleaningCounters = CleaningCounters()
 
     var raftFolder: String { options.directory + "/node/raft" }
 

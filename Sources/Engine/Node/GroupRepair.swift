@@ -18,6 +18,8 @@ public enum GroupRepair {
         public var recordedIndex: UInt64
         /// The entries missing between the saved state and the log's start, if any.
         public internal(set) var lostFront: ClosedRange<UInt64>?
+        /// The offsets of a compacted partition whose cleaned records are known to be lost.
+        package internal(set) var lostOffsets: [Range<UInt64>] = []
         /// Where damaged folders are kept.
         public internal(set) var kept: [String] = []
     }
@@ -60,19 +62,21 @@ public enum GroupRepair {
                 if let group = names.group { try store.reconcileGroups(of: group, epoch: gaps.epoch) { _ in nil } }
             }
         }
-        let (log, kept) = try salvageRecords(of: names, in: directory, fileSystem)
+        let (log, kept, lost) = try salvageRecords(of: names, in: directory, fileSystem)
         if cluster?.members.count == 1 {
             try lowerOffsets(of: names.title, to: log.nextOffset, in: directory, gaps: gaps, fileSystem)
         }
         var report = try settle(names.stem, in: directory, on: log, gaps: gaps, fileSystem: fileSystem)
         if let kept { report.kept = [kept] }
+        report.lostOffsets = lost
         return report
     }
 
-    /// Returns a partition's log with its good frames, and the folder where the damaged one is kept.
+    /// Returns a partition's log with its good frames, the folder where the damaged one is kept, and the offsets that
+    /// its base has lost.
     private static func salvageRecords(
         of names: ReplicaNames, in directory: String, _ fileSystem: any FileSystem
-    ) throws(NodeError) -> (log: SegmentedLog, kept: String?) {
+    ) throws(NodeError) -> (log: SegmentedLog, kept: String?, lost: [Range<UInt64>]) {
         let folder = "\(directory)/\(names.folder)"
         let exists = try onDisk { () throws(FileIOError) in try fileSystem.exists(folder) }
         do throws(SegmentedLogError) {
@@ -83,13 +87,16 @@ public enum GroupRepair {
                 } else {
                     try SegmentedLog.open(directory: folder, fileSystem: fileSystem, floor: nil)
                 }
+            let members = MembershipFile(path: "\(directory)/node/raft/\(names.stem).members", fileSystem: fileSystem)
+            let base = BaseFolder(folder, of: names.group, beside: members, on: fileSystem)
+            let lost = names.group == nil ? [] : try base.salvage(kept, before: log)
             do throws(SegmentedLogError) {
                 try fitMembers(names.stem, in: directory, to: log, fileSystem)
             } catch {
                 // Opening the replica rewrites a damaged membership file from the log, or reports it.
                 guard error.isDamage else { throw error }
             }
-            return (log, kept)
+            return (log, kept, lost)
         } catch {
             throw .log(error)
         }

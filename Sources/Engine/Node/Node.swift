@@ -45,7 +45,7 @@ public final class Node {
         public var seed: UInt64
         /// Whether the cluster shall keep old revisions of keys while this node leads; nil leaves it as it is.
         package var history: Bool?
-        /// Unix time in milliseconds, for the deadlines of keys.
+        /// Unix time in milliseconds, for the deadlines of keys and the append times of records.
         package var wallClock: @Sendable () -> Int64 = WallClock.unixMilliseconds
         /// Where reads run that walk many keys; nil: with all other reads.
         package var scanning: (any BlockingExecutor)?
@@ -55,6 +55,8 @@ public final class Node {
         package var journal: LogJournal.Options?
         /// Where the journal is made and checkpointed; nil: where partitions are opened.
         package var journaling: (any BlockingExecutor)?
+        /// Where and how fast compacted partitions are cleaned.
+        package var cleaning: LogCleaner.Options = LogCleaner.Options()
         /// The disk's reserve when the node started.
         var reserveBytes: UInt64 = DiskSpace.reserveBytesMax
         /// Creates the default options for a data folder.
@@ -115,7 +117,7 @@ public final class Node {
             on: options.journaling ?? opening)
         let opener = GroupOpener(
             clusterID: cluster.id, options: options, fileSystem: fileSystem, registry: registry, members: host.members,
-            diagnostics: inbox.diagnostics, budget: budget, clock: clock, journal: journal)
+            diagnostics: inbox.diagnostics, budget: budget, clock: clock, journal: journal, cleaning: topics.cleaning)
         let founding = ClusterMembership(founders: cluster.founders).initial
         try opener.finishRemovals()
         let consumerGroups = ReplicatedGroups(
@@ -155,7 +157,7 @@ public final class Node {
             {
                 (keyValue.store?.memory.unwrittenBytes ?? 0) + consumerGroups.unwrittenBytes
             },
-            blocking: blocking, clock: clock)
+            blocking: blocking, cleaning: options.cleaning, wallClock: options.wallClock, clock: clock)
         administration = ReplicatedAdministration(
             inbox: inbox, statuses: statuses, members: host.members, clusterID: cluster.id)
     }

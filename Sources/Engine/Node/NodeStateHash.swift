@@ -1,6 +1,6 @@
 // Hashes a node's replicated state: nodes that applied the same entries return the same hash. The snapshot is taken on
 // the host's thread and read on a thread that may block.
-import Broker
+package import Broker
 public import Cluster
 import KeyValue
 import Raft
@@ -23,6 +23,8 @@ public struct GroupStateHash: Hashable, Sendable {
     public var sessions: UInt64
     /// The number of the users' keys.
     public var keys: UInt64
+    /// The last finished round of a partition whose hash covers cleaned records.
+    package var round: CleaningRound.Goal?
 
     /// Creates the result of a hash request.
     public init(
@@ -44,7 +46,7 @@ public protocol StateHashService: AnyObject, Sendable {
     ///   - group: the group to hash.
     ///   - index: wait until this entry is applied; nil: don't wait. A log is hashed through this entry; a state that
     ///     is already past it is hashed as it is now.
-    ///   - from: the first log entry to cover; nil: the log's first.
+    ///   - from: the first log entry to cover; nil: the log's first, or all records of a compacted partition.
     ///   - isOver: polled from any thread during hashing; return true to cancel.
     ///   - completion: receives the hash.
     func stateHash(
@@ -75,6 +77,7 @@ public final class NodeStateHash: StateHashService {
     private let inbox: HostInbox
     private let store: (any KeyValueStore)?
     private let controller: ControllerView
+    private let topics: TopicTable
     private let blocking: any BlockingExecutor
     private let clock: @Sendable () -> UInt64
     private let pending = Atomic<Int>(0)
@@ -92,6 +95,7 @@ public final class NodeStateHash: StateHashService {
         self.clock = clock
         store = node.store
         controller = node.controller
+        topics = node.topics
     }
 
     /// Cancels all running, waiting and future hashes.
@@ -124,7 +128,11 @@ public final class NodeStateHash: StateHashService {
                     case .success(let applied):
                         guard admit(completion) else { return }
                         let last = min(index ?? applied, applied)
-                        run(completion, unless: isOver) { Self.hash(log, id, from: from, through: last, unless: $0) }
+                        let partition = from == nil ? topics.partition(id) : nil
+                        run(completion, unless: isOver) {
+                            Self.hash(partition, through: last, unless: $0)
+                                ?? Self.hash(log, id, from: from, through: last, unless: $0)
+                        }
                     }
                 }
             })
@@ -170,6 +178,22 @@ public final class NodeStateHash: StateHashService {
                     group: .keyValue, applied: applied, hash: found.keys, sessions: found.apart, keys: found.count))
         } catch {
             return .failure(.storage("\(error)"))
+        }
+    }
+
+    /// Nil unless the partition has cleaned records.
+    private static func hash(
+        _ partition: Partition?, through last: UInt64, unless isCancelled: () -> Bool
+    ) -> Result<GroupStateHash, RequestError>? {
+        do throws(RequestError) {
+            guard let partition, let found = try partition.cleanedHash(through: last, unless: isCancelled) else {
+                return nil
+            }
+            var hash = GroupStateHash(group: partition.group, applied: last, hash: found.hash, first: found.first)
+            hash.round = found.round
+            return .success(hash)
+        } catch {
+            return .failure(isCancelled() ? givenUp : error)
         }
     }
 

@@ -36,6 +36,8 @@ final class PartitionKeeper: Sendable {
         var folders: [String: GroupID] = [:]
         /// Partitions that wait for another one's folder.
         var waiting: [String: GroupID] = [:]
+        /// The bases of the open partitions. The cleaner must leave one before its folder is renamed.
+        var bases: [GroupID: PartitionBase] = [:]
         /// Closed, and to be deleted together.
         var doomed: [HeldPartition] = []
         /// This node has caught up with the controller since startup; see ``confirm(on:)``.
@@ -227,8 +229,8 @@ final class PartitionKeeper: Sendable {
     private func open(_ partitions: [HeldPartition], damage: String? = nil) {
         guard !partitions.isEmpty else { return }
         blocking.run { [self] in
-            // A coordinator that is being reopened still has its store open.
-            for partition in partitions { consumerGroups.close(partition.group) }
+            // A replica that is being reopened still has its store or its base open.
+            for partition in partitions { closeFiles(of: partition.group) }
             opener.open(partitions, damage: damage, on: blocking) { opened in
                 inbox.post(
                     .run { [self] host in
@@ -237,6 +239,12 @@ final class PartitionKeeper: Sendable {
                     }, lane: .control)
             }
         }
+    }
+
+    /// Blocks.
+    private func closeFiles(of group: GroupID) {
+        consumerGroups.close(group)
+        state.withLock { $0.bases.removeValue(forKey: group) }?.close()
     }
 
     private func finish(_ item: GroupOpener.OpenedPartition, damage: String?, on host: ClusterHost) {
@@ -270,9 +278,10 @@ final class PartitionKeeper: Sendable {
             let machine = GroupsMachine(
                 coordinator: opened.coordinator, snapshots: opened.snapshots, diagnostics: opener.diagnostics)
             opened.group.start(held.group, on: host, machine: machine, durability: durability)
-        case .records(let group, let trims):
+        case .records(let group, let base, let trims):
+            state.withLock { $0.bases[held.group] = base }
             let partition = Partition(
-                topic: held.topic, number: held.number, group: held.group, log: group.log,
+                topic: held.topic, number: held.number, group: held.group, log: group.log, base: base,
                 counters: topics.counters(of: held.topic))
             let files = PartitionSnapshots(
                 partition: partition, membershipFile: opener.membershipFile(of: held.stem),
@@ -323,7 +332,7 @@ final class PartitionKeeper: Sendable {
                 defer { state.doomed = [] }
                 return state.doomed
             }
-            for partition in doomed { consumerGroups.close(partition.group) }
+            for partition in doomed { closeFiles(of: partition.group) }
             let result = Result { () throws(NodeError) in try opener.remove(doomed) }
             inbox.post(.run { [self] host in finishRemoval(of: doomed, result, on: host) }, lane: .control)
         }

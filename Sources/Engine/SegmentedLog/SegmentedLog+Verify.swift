@@ -44,6 +44,9 @@ extension SegmentedLog {
         public var lastIndex: UInt64?
         /// Index of the entry before the newest segment.
         public var newestHead: UInt64 = 0
+        /// The offset at which the oldest segment begins, and the one after the last record; nil if not known.
+        package var firstOffset: UInt64?
+        package var nextOffset: UInt64?
 
         /// Whether the log ends with a torn write, which recovery cuts off.
         public var isTorn: Bool { findings.contains { $0.severity == .tornTail } }
@@ -122,6 +125,7 @@ extension SegmentedLog {
             }
         }
         result.lastIndex = previous?.lastIndex
+        result.nextOffset = previous?.nextOffset
         return result
     }
 }
@@ -145,6 +149,7 @@ extension LogOpening {
                         + " \(previous.lastIndex)"))
         }
         result.newestHead = head.lastIndex
+        result.firstOffset = result.firstOffset ?? head.nextOffset
         let (file, size) = try open(path, .read)
         let scan = try scan(file, stem, head, size)
         let end = scan.segment.byteCount

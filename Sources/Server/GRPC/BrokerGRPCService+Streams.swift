@@ -69,6 +69,7 @@ extension BrokerGRPCService {
     ) async throws {
         try await pump(request) { offset, offsets in
             // Send the start offset first, so that the client can resume there if the stream breaks before any record.
+            // A stream that ends in holes sends its last offset in the same way, or the client would ask again.
             try await response.write(
                 .with {
                     $0.startOffset = offset
@@ -164,7 +165,10 @@ extension BrokerGRPCService {
                 operations.consume.count(received: 0, sent: fetched.bytes.count)
                 observation.end(.ok)
                 offset = max(from, fetched.nextOffset)
-                guard fetched.bytes.isEmpty else { continue }
+                if fetched.mayHaveHoles, !request.follow, offset >= offsets.highWatermark {
+                    try await begin(offset, offsets)
+                }
+                guard offset == from else { continue }
                 guard request.follow else {
                     throw RequestError.storage(
                         "the log ends at \(offset), before the high watermark \(offsets.highWatermark)"

@@ -34,7 +34,7 @@ extension RequestError {
             case .topicExists: .errorTopicAlreadyExists
             case .invalidPartitions: .errorInvalidPartitions
             case .invalidReplicationFactor: .errorInvalidReplicationFactor
-            case .invalidSetting: .errorInvalidConfig
+            case .invalidSetting, .compactedTopic: .errorInvalidConfig
             case .tooManyPartitions: .errorPolicyViolation
             case .corruptBatch: .errorCorruptMessage
             case .batchTooLarge, .valueTooLong, .keyTooLong: .errorMessageTooLarge

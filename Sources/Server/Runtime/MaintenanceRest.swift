@@ -1,5 +1,5 @@
-// Makes the store's maintenance yield to the log. A compaction at full speed takes a processor and the disk for
-// seconds, although it is rarely urgent. It reads no clock itself.
+// Makes the store's maintenance and the cleaner yield to the log. A compaction at full speed takes a processor and
+// the disk for seconds, although it is rarely urgent. It reads no clock itself.
 
 /// The pause after one step of maintenance.
 struct MaintenanceRest {

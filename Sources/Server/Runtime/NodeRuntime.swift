@@ -44,6 +44,9 @@ package final class NodeRuntime: Sendable {
     private let journal: Mutex<LogJournal?> = Mutex(nil)
     /// Hashes whole stores and logs, and prepares backups: one at a time, at low priority.
     private let hashing = BlockingPool(name: "strata-hash", threads: 1, niceness: WorkerThread.bulkNiceness)
+    /// Cleans compacted partitions, at low priority.
+    private let cleaning: BlockingPool = BlockingPool(
+        name: "strata-clean", threads: 1, niceness: WorkerThread.bulkNiceness)
     private let stateHash = Mutex<NodeStateHash?>(nil)
     /// Runs snapshot tasks in order, apart from reads and log writes. Independent tasks run on `chunkThreads`.
     private let snapshotThread = BlockingPool(
@@ -78,7 +81,7 @@ package final class NodeRuntime: Sendable {
     /// The parts of a running node that other threads may use.
     package struct Services: Sendable {
         var keyValue: ReplicatedKeyValue
-        var broker: any BrokerService & TimeIndexService & LeaderService
+        var broker: any BrokerService & TimeIndexService & LeaderService & RecompressingService
         package var topics: any TopicAdministration & TopicValidation
         var consumerGroups: ReplicatedGroups
         var administration: any ClusterAdministration
@@ -118,6 +121,7 @@ package final class NodeRuntime: Sendable {
                 var options = options
                 options.scanning = scanning
                 options.journaling = journaling
+                options.cleaning = LogCleaner.Options(on: cleaning, pace: Self.restAfter)
                 options.journal = LogJournal.Options()
                 options.journal?.pause = { MonotonicClock.sleep(until: MonotonicClock.now() + $0) }
                 options.watchMatching = WatchHub.Matching(on: watching) {
@@ -173,12 +177,26 @@ package final class NodeRuntime: Sendable {
         for thread in storage { thread.stop() }
         snapshotThread.stop()
         chunkThreads.stop()
-        for pool in [applying, fetching, opening, hashing, scanning, watching, blocking, journaling] { pool.stop() }
+        for pool in [cleaning, applying, fetching, opening, hashing, scanning, watching, blocking, journaling] {
+            pool.stop()
+        }
         do throws(FileIOError) {
             // A disk that is stuck must not hold up the exit.
             if storage.allSatisfy({ $0.busySince == nil }) { try journal.withLock { $0 }?.close() }
         } catch {
             logger.warning("the journal stays for the next start", metadata: ["why": "\(error)"])
+        }
+    }
+
+    /// Runs a step of cleaning, and then leaves the machine to the clients for as long as they write.
+    private static func restAfter(_ step: () -> Void, _ load: () -> LogCleaner.Load) {
+        let (begun, activity) = (MonotonicClock.now(), load().activity)
+        step()
+        var rest = MaintenanceRest(afterStepFrom: begun, to: MonotonicClock.now(), applied: activity)
+        while true {
+            let (load, now) = (load(), MonotonicClock.now())
+            guard let pause = rest.next(now: now, slack: load.slack, applied: load.activity) else { return }
+            MonotonicClock.sleep(until: now + pause)
         }
     }
 

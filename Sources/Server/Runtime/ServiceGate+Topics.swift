@@ -17,9 +17,10 @@ extension ServiceGate: TopicValidation {
     }
 
     package func validate(
-        existenceOf name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+        _ changes: [TopicSettings.Change], of name: String,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
         guard let current else { return completion(.failure(notYet)) }
-        current.topics.validate(existenceOf: name, completion: completion)
+        current.topics.validate(changes, of: name, completion: completion)
     }
 }

@@ -128,6 +128,12 @@ extension ServiceGate: BrokerService {
     }
 }
 
+extension ServiceGate: RecompressingService {
+    package func recompresses(topic: String) -> Bool {
+        services.withLock { $0?.broker }?.recompresses(topic: topic) == true
+    }
+}
+
 extension ServiceGate: TimeIndexService {
     package func skipRecords(
         olderThan time: Int64, topic: String, partition: UInt32, from offset: UInt64,

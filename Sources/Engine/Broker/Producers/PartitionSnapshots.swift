@@ -1,6 +1,6 @@
-// A partition's snapshot: the producer table and the position where the log starts, never the records. A follower
-// receives it when it needs entries the log no longer has. Methods block, and may run on the host's thread only if
-// their comment says so.
+// A partition's snapshot: the producer table and the position where the log starts, and the cleaned records of a
+// compacted partition. A follower receives it when it needs entries the log no longer has. Methods block, and may run
+// on the host's thread only if their comment says so.
 public import Cluster
 public import FileIO
 public import Raft
@@ -23,6 +23,9 @@ public final class PartitionSnapshots: SnapshotStore {
     private let files = Mutex(())
     /// A task of ``readInBackground()`` or ``saveInBackground()`` is under way.
     private let isBusy = Atomic<Bool>(false)
+
+    /// The first entries that backups have yet to read.
+    private let holds: Mutex<[LogIndex]> = Mutex([])
 
     private static let tableName = "producers"
 
@@ -55,7 +58,25 @@ public final class PartitionSnapshots: SnapshotStore {
     /// The last entry covered by a table saved since startup; index 0 if none was saved.
     public var flushed: SnapshotPoint { saved.withLock { $0 } }
     /// The entry that holds the first retained record. Log compaction must keep it.
-    public var firstIndexKept: LogIndex? { partition.log.index(holdingOffset: partition.firstOffsetKept) }
+    public var firstIndexKept: LogIndex? {
+        let retained = partition.firstOffsetKept
+        let kept = partition.log.index(holdingOffset: retained)
+        guard let base = partition.base, base.exists else { return kept }
+        let cleaned = partition.log.index(holdingOffset: base.firstOffsetInLog(retained: retained))
+        return min(cleaned, max(kept, holds.withLock { $0.min() } ?? .max))
+    }
+
+    /// Whether the log alone is the partition, from its first entry on.
+    package var isLogWhole: Bool { partition.log.firstIndex == 1 && partition.baseEnd == 0 }
+
+    /// Keeps cleaning from trimming the log until the returned closure is called. Retention still trims it.
+    package func holdLog() -> @Sendable () -> Void {
+        let first = partition.log.firstIndex
+        holds.withLock { $0.append(first) }
+        return { [self] in
+            holds.withLock { holds in _ = holds.firstIndex(of: first).map { holds.remove(at: $0) } }
+        }
+    }
 
     // MARK: the table
 
@@ -153,6 +174,8 @@ public final class PartitionSnapshots: SnapshotStore {
                 // The file must never cover entries that a power cut could remove from the log.
                 if partition.log.durableIndex < point.index { try partition.log.sync() }
                 try fileSystem.replaceFile(folder.file, with: table.encoded(for: group))
+                // The log may now lose the entries that say where the partition starts, and which round is due.
+                if let base = partition.base, base.exists { try base.commit { partition.logStartOffset } }
             } catch {
                 throw SnapshotFailure("\(error)")
             }
@@ -162,9 +185,12 @@ public final class PartitionSnapshots: SnapshotStore {
 
     // MARK: to another member
 
-    /// Writes the producer table to a checkpoint folder, as a snapshot at the log's head.
+    /// Writes the producer table to a checkpoint folder, as a snapshot at the log's head or the base's end.
     public func checkpoint(_ number: UInt64) throws(SnapshotFailure) -> SnapshotCheckpoint {
         try exclusively { () throws(SnapshotFailure) in
+            if let base = partition.base, base.exists {
+                return try folder.checkpoint(number) { try checkpoint(of: base, in: $0) }
+            }
             let head = partition.log.head
             guard head.index > 0 else {
                 throw SnapshotFailure("the log of \(partition.title) begins with its first entry; nobody needs more")
@@ -173,6 +199,42 @@ public final class PartitionSnapshots: SnapshotStore {
                 number, try known().table.encoded(for: group), at: SnapshotPoint(index: head.index, term: head.term),
                 nextOffset: head.offset)
         }
+    }
+
+    private func checkpoint(
+        of base: PartitionBase, in target: String
+    ) throws -> (state: [UInt8], checkpoint: SnapshotCheckpoint) {
+        let log = partition.log
+        // The log begins at or before the end of any later manifest that holds offsets.
+        var (head, manifest) = (log.head, try base.link(into: target, start: partition.logStartOffset))
+        let (table, applied) = try known()
+        guard table.endOffset >= manifest.end else {
+            throw SnapshotFailure("\(partition.title) has not caught up with its cleaned records")
+        }
+        if manifest.end > head.offset {
+            let boundary = min(log.index(holdingOffset: manifest.end) - 1, applied.index)
+            let last = manifest.end > log.firstOffset ? try log.entry(holdingOffset: manifest.end - 1) : 0
+            (head.index, head.offset) = (max(boundary, last), manifest.end)
+            head.term = log.term(at: head.index) ?? 0
+        }
+        guard head.index > 0, head.term > 0 else {
+            throw SnapshotFailure("the log of \(partition.title) has no entry at which a snapshot could begin")
+        }
+        manifest.note(start: min(partition.logStartOffset, head.offset), round: manifest.round)
+        try base.folder.write(manifest, to: target)
+        var files = [try SnapshotManifest.File(BaseFolder.manifestName, in: target, fileSystem)]
+        for file in manifest.files {
+            files.append(try SnapshotManifest.File(file.name, in: target, fileSystem))
+            guard files.last?.checksum != file.checksum else { continue }
+            let damage = BaseFile.damage("its checksum does not match", "\(log.path)/\(file.name)")
+            damaged(damage)
+            throw damage
+        }
+        let point = SnapshotPoint(index: head.index, term: head.term)
+        return (
+            table.encoded(for: group),
+            SnapshotCheckpoint(folder: target, point: point, nextOffset: head.offset, files: files)
+        )
     }
 
     /// Does nothing: a transfer only reads its checkpoint.
@@ -184,6 +246,7 @@ public final class PartitionSnapshots: SnapshotStore {
     public func check(_ manifest: SnapshotManifest) throws(SnapshotFailure) {
         do throws(SnapshotFailure) {
             _ = try Self.received(manifest, of: group, in: folder)
+            try checkBase(of: manifest)
         } catch {
             // The same files would fail again.
             try? fileSystem.removeTree(incomingFolder)
@@ -191,10 +254,32 @@ public final class PartitionSnapshots: SnapshotStore {
         }
     }
 
+    private func checkBase(of snapshot: SnapshotManifest) throws(SnapshotFailure) {
+        let files = snapshot.files.filter { BaseFolder.owns($0.name) }
+        guard !files.isEmpty else { return }
+        let manifest: BaseManifest?
+        do throws(SegmentedLogError) {
+            manifest = try partition.base?.folder.read(in: incomingFolder)
+        } catch {
+            throw SnapshotFailure("the received files are refused: \(error)")
+        }
+        let listed = manifest?.files.map {
+            SnapshotManifest.File(name: $0.name, byteCount: $0.byteCount, checksum: $0.checksum)
+        }
+        guard let manifest, listed == files.filter({ $0.name != BaseFolder.manifestName }),
+            manifest.holdsOffsets ? manifest.end == snapshot.nextOffset : manifest.end <= snapshot.nextOffset
+        else {
+            throw SnapshotFailure("the received files are refused: their cleaned records don't fit the log")
+        }
+    }
+
     private static func received(
         _ manifest: SnapshotManifest, of group: GroupID, in folder: SnapshotFolder
     ) throws(SnapshotFailure) -> ProducerTable {
-        guard let table = try folder.received(manifest).flatMap({ ProducerTable(encoded: $0, for: group) }),
+        guard
+            let table = try folder.received(manifest, isFurther: BaseFolder.owns).flatMap({
+                ProducerTable(encoded: $0, for: group)
+            }),
             table.endOffset >= manifest.nextOffset
         else {
             throw SnapshotFailure(
@@ -203,15 +288,18 @@ public final class PartitionSnapshots: SnapshotStore {
         return table
     }
 
-    /// Replaces the producer table, the membership and the log with a received snapshot.
+    /// Replaces the producer table, the base, the membership and the log with a received snapshot.
     public func install(_ manifest: SnapshotManifest, log: SegmentedLog) throws(SnapshotFailure) {
         try exclusively { () throws(SnapshotFailure) in
             let table = try Self.received(manifest, of: group, in: folder)
             try folder.decide(manifest)
-            try folder.finish(
-                manifest, with: table.encoded(for: group), log: log, membershipFile: membershipFile)
-            saved.withLock { $0 = manifest.point }
-            partition.install(table, at: manifest.point, nextOffset: manifest.nextOffset)
+            func finish() throws(SnapshotFailure) {
+                try folder.finish(manifest, with: table.encoded(for: group), log: log, membershipFile: membershipFile)
+                saved.withLock { $0 = manifest.point }
+                partition.install(table, at: manifest.point, nextOffset: manifest.nextOffset)
+            }
+            guard let base = partition.base else { return try finish() }
+            try base.install(from: incomingFolder, rest: finish)
         }
     }
 
@@ -222,6 +310,22 @@ public final class PartitionSnapshots: SnapshotStore {
     ) throws(SnapshotFailure) {
         let folder = folder(log.path, fileSystem)
         let table = try received(manifest, of: group, in: folder)
+        do throws(SegmentedLogError) {
+            _ = try BaseFolder(log.path, of: group, beside: membershipFile, on: fileSystem).install(
+                from: folder.incoming)
+        } catch {
+            throw SnapshotFailure("\(error)")
+        }
         try folder.finish(manifest, with: table.encoded(for: group), log: log, membershipFile: membershipFile)
+    }
+}
+
+extension SegmentedLog {
+    /// The index of the entry that holds an offset. Blocks.
+    fileprivate func entry(holdingOffset offset: UInt64) throws(SegmentedLogError) -> LogIndex {
+        guard let header = try readOffsets(from: offset, belowOffset: .max, maxBytes: 0).headers.first else {
+            throw SegmentedLogError(.outOfRange, "no entry holds offset \(offset)", path: path)
+        }
+        return header.index
     }
 }

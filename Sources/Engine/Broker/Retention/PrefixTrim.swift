@@ -31,11 +31,25 @@ public struct PrefixTrim: Hashable, Sendable {
     }
 }
 
-/// A prefix trim found when a log is opened. If it is not committed yet, another entry may still overwrite it.
+/// What a frame of kind `prefixTrim` says.
+enum Removal: Hashable, Sendable {
+    case trim(PrefixTrim)
+    case round(CleaningRound)
+
+    init?(payload: ArraySlice<UInt8>) {
+        guard
+            let removal = PrefixTrim(payload: payload).map(Removal.trim)
+                ?? CleaningRound(payload: payload).map(Removal.round)
+        else { return nil }
+        self = removal
+    }
+}
+
+/// A prefix trim or a round of cleaning, found when a log is opened. Unless it is committed, it may be overwritten.
 public struct RecordedTrim: Hashable, Sendable {
     var index: UInt64
     var term: UInt64
-    var trim: PrefixTrim
+    var removal: Removal
 
     /// Reads the removals of a log that was just opened. Blocks.
     /// - Complexity: one read for each of them.
@@ -43,8 +57,8 @@ public struct RecordedTrim: Hashable, Sendable {
         var found: [RecordedTrim] = []
         for control in log.recovery.controlFrames where control.kind == .prefixTrim {
             let frames = try log.read(from: control.index, through: control.index, maxBytes: 0)
-            guard let header = frames.headers.first, let trim = PrefixTrim(payload: frames.payload(0)) else { continue }
-            found.append(RecordedTrim(index: header.index, term: header.term, trim: trim))
+            guard let header = frames.headers.first, let removal = Removal(payload: frames.payload(0)) else { continue }
+            found.append(RecordedTrim(index: header.index, term: header.term, removal: removal))
         }
         return found
     }

@@ -1,7 +1,7 @@
 // Checks this node's partitions every few seconds, off the host's thread. A leader proposes to remove records beyond
 // the age or size limit; every replica applies that (PrefixTrim.swift) and deletes its own files. Only closed segments
 // can be deleted, so every replica also closes an active segment that is too old or fully trimmed. It must never remove
-// records that a topic's settings keep.
+// records that a topic's settings keep. The leader of a compacted partition also proposes its rounds of cleaning here.
 public import Cluster
 import Raft
 import Records
@@ -13,9 +13,13 @@ public final class Retention: Sendable {
     /// Nanoseconds between retention checks.
     public static let interval: UInt64 = 5_000_000_000
 
+    /// The bytes of one partition whose age a check compares with `min.compaction.lag.ms`.
+    private static let lagBytesPerCheck: Int = 512 * 1024 * 1024
+
     /// Cached batch timestamps of a partition, so that a segment is not scanned at every check.
     private struct KnownTimes {
         var ages = SegmentAges()
+        var planner: RoundPlanner = RoundPlanner()
         /// The time of the first batch of the active segment, which begins at this offset.
         var active: (firstOffset: UInt64, time: Int64)?
     }
@@ -68,7 +72,15 @@ public final class Retention: Sendable {
             var times = known[partition.group] ?? KnownTimes()
             let segments = partition.log.extents
             times.ages.begin(segments, now: now, time: time)
-            removeRecords(of: partition, segments, topic.settingsInForce, &times.ages, time: time)
+            // A new leader learns first what is committed.
+            let status = statuses.status(of: partition.group)
+            let leads = status?.role == .leader && partition.appliedTerm == status?.term
+            if leads, topic.settings.deletes {
+                removeRecords(of: partition, topic.settingsInForce, &times.ages, time: time)
+            }
+            if topic.settings.compacts { clean(partition, leads: leads, topic.settings, &times.planner, time: time) }
+            // A backup may have kept the log when the cleaner was done with it.
+            if segments.count > 1, segments[0].endOffset <= partition.baseEnd { resumeTrimming(of: partition.group) }
             closeSegment(of: partition, segments, topic.settingsInForce, &times, time: time)
             held[partition.group] = times
         }
@@ -78,21 +90,20 @@ public final class Retention: Sendable {
         }
     }
 
-    /// If this node leads the partition, proposes to remove the records beyond the retention limits.
+    /// Proposes to remove the records beyond the retention limits, of a partition that this node leads.
     private func removeRecords(
-        of partition: Partition, _ segments: [SegmentedLog.Extent], _ settings: TopicSettings,
-        _ ages: inout SegmentAges, time: Int64
+        of partition: Partition, _ settings: TopicSettings, _ ages: inout SegmentAges, time: Int64
     ) {
-        // A new leader learns first what is committed.
-        guard let status = statuses.status(of: partition.group), status.role == .leader,
-            partition.appliedTerm == status.term
-        else { return }
         let policy = RetentionPolicy(settings)
         let (start, end) = (partition.logStartOffset, partition.highWatermark)
-        let first = policy.firstOffsetKept(of: segments, highWatermark: end, time: time) {
-            ages.time(of: $0, in: partition, policy)
+        let (segments, baseEnd) = (partition.extents, partition.baseEnd)
+        let expired = Self.expiredEnd(ofBase: partition, policy, time: time)
+        let kept = policy.firstOffsetKept(of: segments, highWatermark: end, time: time) { segment in
+            guard segment.endOffset > baseEnd else { return segment.endOffset <= expired ? 0 : nil }
+            return ages.time(of: segment, in: partition, policy)
         }
-        guard let first, first > start else { return }
+        let first = max(kept ?? 0, expired)
+        guard first > start else { return }
         // The part that the size limit alone would remove.
         let tooMuch = RetentionPolicy(milliseconds: nil, bytes: policy.bytes).firstOffsetKept(
             of: segments, highWatermark: end, time: time, newestTime: { _ in nil })
@@ -102,6 +113,39 @@ public final class Retention: Sendable {
             removals.count(.size, in: partition, from: start, to: tooMuch ?? start, of: segments)
             removals.count(.age, in: partition, from: start, to: first, of: segments)
         }
+    }
+
+    /// The end of the expired batches at the start of the base. Its files join old records with new ones, so they are
+    /// not removed whole.
+    private static func expiredEnd(ofBase partition: Partition, _ policy: RetentionPolicy, time: Int64) -> UInt64 {
+        let (start, end) = (partition.logStartOffset, partition.baseEnd)
+        guard start < end, policy.milliseconds != nil else { return start }
+        var (expired, last) = (start, start)
+        partition.visitTimes(in: start..<end, bytesMax: SegmentAges.bytesPerCheck) { newest, _, next in
+            last = next
+            // A batch whose time says nothing goes with the next one that expires.
+            guard SegmentAges.counts(newest, arrival: time) else { return true }
+            if policy.isExpired(newest, at: time) { expired = next }
+            return expired == next
+        }
+        let hasMore = partition.base?.view.manifest.file(from: last) != nil
+        return expired == last && !hasMore ? end : expired
+    }
+
+    /// Proposes a round of cleaning if this node leads, has finished the last round, and another is due.
+    private func clean(
+        _ partition: Partition, leads: Bool, _ settings: TopicSettings, _ planner: inout RoundPlanner, time: Int64
+    ) {
+        let end = partition.highWatermark
+        guard leads, let base = partition.base, base.dueRound == nil else { return planner.skip(end: end) }
+        let first = min(max(partition.baseEnd, partition.logStartOffset), end)
+        let look = RoundPlanner.Look(
+            manifest: base.view.manifest, dirty: first..<end, leftoverBytes: partition.log.bytes(in: 0..<first),
+            isDiskTight: inbox.diskBudget.isTight, time: time)
+        let round = planner.plan(look, settings, bytes: partition.dirtyBytes) { offsets, body in
+            partition.visitTimes(in: offsets, bytesMax: Self.lagBytesPerCheck) { newest, _, end in body(newest, end) }
+        }
+        round?.propose(to: partition.group, through: inbox)
     }
 
     /// Starts a new segment when the active one is fully trimmed or too old.
@@ -123,7 +167,10 @@ public final class Retention: Sendable {
         }
         // The next append reports a write failure.
         guard (try? partition.log.beginSegment()) == true else { return }
-        let group = partition.group
+        resumeTrimming(of: partition.group)
+    }
+
+    private func resumeTrimming(of group: GroupID) {
         inbox.post(.run { $0.noteSegmentClosed(of: group) }, lane: .control)
     }
 

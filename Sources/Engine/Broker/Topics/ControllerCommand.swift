@@ -101,14 +101,12 @@ public enum TopicCommand: Hashable, Sendable {
 
     /// The feature level that the cluster needs before this command may be proposed.
     var requiredLevel: UInt32 {
-        if case .rack = self { return FeatureLevel.racks }
-        let setsFlush =
-            switch self {
-            case .create(_, _, _, let settings): settings[.flush] != nil
-            case .change(_, _, let changes): changes.contains { $0.key == .flush }
-            default: false
-            }
-        return setsFlush ? FeatureLevel.topicFlush : FeatureLevel.topicPlacement
+        switch self {
+        case .rack: FeatureLevel.racks
+        case .create(_, _, _, let settings): settings.changes.map(\.requiredLevel).max() ?? FeatureLevel.topicPlacement
+        case .change(_, _, let changes): changes.map(\.requiredLevel).max() ?? FeatureLevel.topicPlacement
+        default: FeatureLevel.topicPlacement
+        }
     }
 
     private static func text(_ bytes: ArraySlice<UInt8>?) -> String? {

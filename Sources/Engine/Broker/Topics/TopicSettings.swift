@@ -2,7 +2,7 @@
 // defaults. A setting that this version does not know makes a command unreadable.
 import Base
 public import Cluster
-import SegmentedLog
+import Records
 
 /// When the records of a topic reach the disks. The raw value is its number in the controller's log and never changes.
 public enum FlushPolicy: UInt64, CaseIterable, Hashable, Sendable {
@@ -19,58 +19,9 @@ public enum FlushPolicy: UInt64, CaseIterable, Hashable, Sendable {
 
 /// The settings of one topic. Only explicitly set values are stored.
 public struct TopicSettings: Hashable, Sendable {
-    /// One setting; the raw value is its number in the controller's log and never changes.
-    public enum Key: UInt8, CaseIterable, Hashable, Sendable {
-        /// `retention.ms`: the age at which segments are removed.
-        case retentionMilliseconds = 1
-        /// `retention.bytes`: the partition size beyond which the oldest segments are removed.
-        case retentionBytes = 2
-        /// `segment.bytes`: the size at which a new segment starts.
-        case segmentBytes = 3
-        /// `max.message.bytes`: the maximum size of a record batch.
-        case maxMessageBytes = 4
-        /// `segment.ms`: the age at which a new segment starts.
-        case segmentMilliseconds = 5
-        /// `flush`: the ``FlushPolicy``. Needs `FeatureLevel.topicFlush`.
-        case flush = 6
-
-        /// The setting's name, such as `retention.ms`.
-        public var name: String {
-            switch self {
-            case .retentionMilliseconds: "retention.ms"
-            case .retentionBytes: "retention.bytes"
-            case .segmentBytes: "segment.bytes"
-            case .maxMessageBytes: "max.message.bytes"
-            case .segmentMilliseconds: "segment.ms"
-            case .flush: "flush"
-            }
-        }
-
-        /// The valid stored values. Users write `unlimited` as -1.
-        var range: ClosedRange<UInt64> {
-            switch self {
-            case .retentionMilliseconds: 1...TopicSettings.unlimited
-            case .retentionBytes: 1...TopicSettings.unlimited
-            case .segmentBytes: 64 * 1024...1 << 30
-            case .maxMessageBytes: 64...UInt64(BrokerLimits.batchBytesMax)
-            case .segmentMilliseconds: 1...TopicSettings.unlimited
-            case .flush: 0...FlushPolicy.os.rawValue
-            }
-        }
-
-        /// Formats a stored value for users.
-        func text(_ value: UInt64) -> String {
-            if self == .flush { return (FlushPolicy(rawValue: value) ?? .sync).name }
-            return value == TopicSettings.unlimited ? "-1" : "\(value)"
-        }
-
-        var mayBeUnlimited: Bool {
-            self == .retentionMilliseconds || self == .retentionBytes || self == .segmentMilliseconds
-        }
-    }
-
-    /// The stored value for "no limit".
+    /// The stored value for -1. It and all larger ones mean "no limit".
     static let unlimited: UInt64 = 1 << 62
+    static let deleteRetentionMillisecondsDefault: UInt64 = 24 * 3600 * 1000
     /// Records are kept for a week unless a topic says otherwise.
     public static let retentionMillisecondsDefault: UInt64 = 7 * 24 * 3600 * 1000
     /// A segment that is not full is closed after a week, so that retention also works for quiet topics.
@@ -87,22 +38,32 @@ public struct TopicSettings: Hashable, Sendable {
     /// How old the newest record of a segment may get, in milliseconds; nil: any age.
     public var retentionMilliseconds: UInt64? {
         let value = values[.retentionMilliseconds] ?? Self.retentionMillisecondsDefault
-        return value == Self.unlimited ? nil : value
+        return value >= Self.unlimited ? nil : value
     }
     /// The bytes that a partition keeps at least when old segments are removed for size; nil: no limit.
-    public var retentionBytes: UInt64? { values[.retentionBytes].flatMap { $0 == Self.unlimited ? nil : $0 } }
+    public var retentionBytes: UInt64? { values[.retentionBytes].flatMap { $0 >= Self.unlimited ? nil : $0 } }
     /// The size at which a new segment starts; nil for the default.
     public var segmentBytes: UInt64? { values[.segmentBytes] }
     /// How old the first record of a segment may get before another segment is begun, in milliseconds; nil: any age.
     public var segmentMilliseconds: UInt64? {
         let value = values[.segmentMilliseconds] ?? Self.segmentMillisecondsDefault
-        return value == Self.unlimited ? nil : value
+        return value >= Self.unlimited ? nil : value
     }
     /// The maximum size of a record batch.
     public var maxMessageBytes: Int { Int(values[.maxMessageBytes] ?? UInt64(BrokerLimits.batchBytesMax)) }
 
     /// When records reach the disks.
     public var flush: FlushPolicy { values[.flush].flatMap(FlushPolicy.init(rawValue:)) ?? .sync }
+
+    /// Whether each key keeps only its newest record.
+    package var compacts: Bool { values[.cleanupPolicy] ?? 0 != 0 }
+    /// Whether `retention.ms`, `retention.bytes` and requests remove old records.
+    package var deletes: Bool { values[.cleanupPolicy] != 1 }
+    /// The text of `cleanup.policy`.
+    package var cleanupPolicy: String { Key.cleanupPolicy.text(values[.cleanupPolicy] ?? 0) }
+    var usesAppendTime: Bool { values[.timestampType] == 1 }
+    /// The codec in which batches are stored; nil for that of their producer.
+    var codec: RecordCodec? { values[.compressionType].flatMap { RecordCodec(rawValue: Int($0) - 1) } }
 
     /// The explicitly set values, as names and text.
     public var described: [(name: String, value: String)] {
@@ -111,22 +72,44 @@ public struct TopicSettings: Hashable, Sendable {
         }
     }
 
-    /// What `Server topics` prints for every setting, defaults included.
+    /// What `Server topics` prints: the settings that were given, and the defaults that matter for such a topic.
     public var effective: [(name: String, value: String, isDefault: Bool)] {
-        Key.allCases.map { key in
-            let fallback =
-                switch key {
-                case .retentionMilliseconds: "\(Self.retentionMillisecondsDefault)"
-                case .retentionBytes: "-1"
-                case .segmentBytes: "\(SegmentedLog.Options().segmentBytes)"
-                case .maxMessageBytes: "\(BrokerLimits.batchBytesMax)"
-                case .segmentMilliseconds: "\(Self.segmentMillisecondsDefault)"
-                case .flush: FlushPolicy.sync.name
-                }
-            let given = values[key].map(key.text)
-            return (key.name, given ?? fallback, given == nil)
+        Key.allCases.filter {
+            $0.rawValue <= Key.cleanupPolicy.rawValue || values[$0] != nil || compacts && $0.tunesCleaning
         }
+        .map { ($0.name, text(of: $0, replicas: 1), values[$0] == nil) }
     }
+
+    /// The value in force of one setting, for a topic whose partitions have this many replicas.
+    package func text(of key: Key, replicas: Int) -> String {
+        if let value = values[key] { return key.text(value) }
+        return key == .minInSyncReplicas ? "\(replicas / 2 + 1)" : key.definition.fallback
+    }
+
+    /// Why these settings promise what a topic with this many replicas would not do; nil if they don't.
+    package func problem(replicas: Int) -> RequestError? {
+        if let least = values[.minInSyncReplicas], least > replicas / 2 + 1 {
+            return .invalid(
+                .invalidSetting,
+                "min.insync.replicas can't be \(least): a write waits for a majority, which is \(replicas / 2 + 1) of "
+                    + "\(replicas) replicas; give at most that, or more replicas")
+        }
+        if flush != .sync, let key = [Key.flushMessages, .flushMilliseconds].first(where: { isBounded($0) }) {
+            return .invalid(.invalidSetting, "\(key.name) needs flush=sync, not \(flush.name); leave one of them out")
+        }
+        guard values[.minCompactionLagMilliseconds] ?? 0 > values[.maxCompactionLagMilliseconds] ?? .max else {
+            return nil
+        }
+        return .invalid(.invalidSetting, "min.compaction.lag.ms is above max.compaction.lag.ms; change one of them")
+    }
+
+    private func isBounded(_ key: Key) -> Bool { values[key] ?? .max < Self.unlimited }
+
+    /// The changes that lead from the defaults to these settings.
+    var changes: [Change] { Key.allCases.compactMap { key in values[key].map { Change(key, $0) } } }
+
+    /// The settings after some changes.
+    package func applying(_ changes: [Change]) -> TopicSettings { changes.reduce(into: self) { $0.apply($1) } }
 
     /// Carries out one change.
     public mutating func apply(_ change: Change) { values[change.key] = change.value }
@@ -146,47 +129,39 @@ public struct TopicSettings: Hashable, Sendable {
 
         /// Parses a setting from its name and text.
         ///
-        /// The text is a number, -1 for no limit, a policy name for `flush`, or empty for the default.
+        /// The text is as Kafka takes it, or empty for the default.
         /// - Throws: `invalidSetting`, which names the setting and what it takes.
         public init(name: String, value text: String) throws(RequestError) {
             guard let key = Key.allCases.first(where: { $0.name == name }) else { throw Self.unknown(name) }
             self.key = key
-            if text.isEmpty { return }
-            if key == .flush {
-                guard let policy = FlushPolicy.allCases.first(where: { $0.name == text }) else {
-                    throw .invalid(
-                        .invalidSetting,
-                        "flush can't be \"\(text.excerpt)\"; give sync (on disk before a record is acknowledged), "
-                            + "interval (once a second) or os (when the system writes it)")
-                }
-                value = policy.rawValue
-                return
-            }
-            if text == "-1", key.mayBeUnlimited {
-                value = TopicSettings.unlimited
-                return
-            }
-            // Kafka's clients also write "no limit" as the largest number that they have.
-            let ceiling = key.mayBeUnlimited ? TopicSettings.unlimited : .max
-            guard let number = UInt64(text).map({ min($0, ceiling) }), key.range.contains(number) else {
-                let rest = key.mayBeUnlimited ? "to \(Int64.max), or -1 for no bound" : "to \(key.range.upperBound)"
-                throw .invalid(
-                    .invalidSetting,
-                    "\(name) can't be \"\(text.excerpt)\"; give a number from \(key.range.lowerBound) \(rest)")
-            }
-            value = number
+            if !text.isEmpty { value = try key.value(of: text) }
         }
 
         private static func unknown(_ name: String) -> RequestError {
-            if name == "min.insync.replicas" || name == "min.insync" {
-                return .invalid(
-                    .invalidSetting,
-                    "\(name) has no meaning here: a write with acks=quorum is acknowledged when a majority of the "
-                        + "replicas has it on disk, never by fewer; leave it out")
-            }
-            let names = Key.allCases.map(\.name).joined(separator: ", ")
+            let names = Key.allCases.filter { !$0.hasOneValue }.map(\.name).joined(separator: ", ")
             return .invalid(
                 .invalidSetting, "there is no setting \"\(name.excerpt)\"; the settings of a topic are \(names)")
+        }
+
+        /// The feature level from which all members can read the change.
+        var requiredLevel: UInt32 {
+            if key.rawValue > Key.flush.rawValue || value ?? 0 > TopicSettings.unlimited {
+                return FeatureLevel.compaction
+            }
+            return key == .flush ? FeatureLevel.topicFlush : FeatureLevel.topicPlacement
+        }
+
+        /// Changes with the same effect that members below `FeatureLevel.compaction` can read; nil if there are none.
+        static func olderForm(of changes: [Change]) -> [Change]? {
+            var older: [Change] = []
+            for change in changes {
+                if change.key.rawValue <= Key.flush.rawValue {
+                    older.append(Change(change.key, change.value.map { min($0, TopicSettings.unlimited) }))
+                } else if let value = change.value, change.key.text(value) != change.key.definition.fallback {
+                    return nil
+                }
+            }
+            return older
         }
 
         /// Whether the value is in the setting's range.

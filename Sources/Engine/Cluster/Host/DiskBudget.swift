@@ -42,7 +42,7 @@ package final class DiskBudget: Sendable {
     package var reserveBytes: UInt64 { reserve.load(ordering: .relaxed) }
 
     /// See `DiskSpace.isTight`.
-    var isTight: Bool { tight.load(ordering: .relaxed) }
+    package var isTight: Bool { tight.load(ordering: .relaxed) }
 
     /// Whether the disk of any live member is nearly full.
     package var isAnyMemberLow: Bool { anyLow.load(ordering: .relaxed) }

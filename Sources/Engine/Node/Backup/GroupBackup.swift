@@ -23,6 +23,15 @@ public final class GroupBackup: Sendable {
         public var bytes: [UInt8]
     }
 
+    /// Keeps a partition's entries from being cleaned away for as long as it lives.
+    final class LogHold: Sendable {
+        private let release: @Sendable () -> Void
+
+        init(release: @escaping @Sendable () -> Void) { self.release = release }
+
+        deinit { release() }
+    }
+
     private struct Progress {
         /// Files of the checkpoint that are not read to their end.
         var files: ArraySlice<SnapshotManifest.File>
@@ -49,13 +58,15 @@ public final class GroupBackup: Sendable {
     private let folder: String?
     private let fileSystem: any FileSystem
     private let log: SegmentedLog
+    private let hold: LogHold?
     private let progress: Mutex<Progress>
 
     /// - Parameters:
     ///   - checkpoint: nil for a partition whose log begins with its first entry.
     ///   - applied: the newest applied entry, read after the checkpoint was made.
     init(
-        of store: any SnapshotStore, _ checkpoint: SnapshotCheckpoint?, log: SegmentedLog, applied: LogIndex,
+        of store: any SnapshotStore, _ checkpoint: SnapshotCheckpoint?, log: SegmentedLog, hold: LogHold?,
+        applied: LogIndex,
         fileSystem: any FileSystem
     ) {
         let point = checkpoint?.point ?? SnapshotPoint()
@@ -66,7 +77,7 @@ public final class GroupBackup: Sendable {
         lastIndex = isLogData ? applied : point.index
         folder = checkpoint?.folder
         self.fileSystem = fileSystem
-        self.log = log
+        (self.log, self.hold) = (log, hold)
         progress = Mutex(Progress(files: (checkpoint?.files ?? [])[...], nextIndex: isLogData ? point.index + 1 : nil))
     }
 

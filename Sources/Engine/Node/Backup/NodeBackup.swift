@@ -1,5 +1,6 @@
 // Backs up a running node's groups one at a time, without blocking writers. On any replica, a backup covers all writes
 // that were acknowledged before it was requested.
+import Broker
 public import Cluster
 import FileIO
 import Raft
@@ -41,11 +42,12 @@ public final class NodeBackup: BackupService {
         _ id: GroupID, _ store: any SnapshotStore, _ log: SegmentedLog,
         _ completion: @escaping @Sendable (Result<GroupBackup, RequestError>) -> Void
     ) {
+        let partition = store as? PartitionSnapshots
+        let hold = partition.map { GroupBackup.LogHold(release: $0.holdLog()) }
         let checkpoint: SnapshotCheckpoint?
         do throws(SnapshotFailure) {
             // A partition with a complete log needs no checkpoint.
-            let isWhole = store.format == GroupBackup.partitionFormat && log.firstIndex == 1
-            checkpoint = isWhole ? nil : try store.checkpoint(.random(in: 1 ... .max))
+            checkpoint = partition?.isLogWhole == true ? nil : try store.checkpoint(.random(in: 1 ... .max))
         } catch {
             return completion(.failure(.unavailable("\(id) can't be copied: \(error)")))
         }
@@ -59,7 +61,8 @@ public final class NodeBackup: BackupService {
                     }
                     completion(
                         result.map {
-                            GroupBackup(of: store, checkpoint, log: log, applied: $0, fileSystem: store.fileSystem)
+                            GroupBackup(
+                                of: store, checkpoint, log: log, hold: hold, applied: $0, fileSystem: store.fileSystem)
                         })
                 }
             })

@@ -213,6 +213,10 @@ struct StorageRepairCommand: ParsableCommand {
             StandardOutput.write(
                 "LOST: entries \(report.lastIndex + 1) to \(report.recordedIndex) of \(name), which were durable")
         }
+        for lost in report.lostOffsets {
+            StandardOutput.write(
+                "LOST: the cleaned records at offsets \(lost.lowerBound) to \(lost.upperBound - 1) of \(name)")
+        }
         for kept in report.kept { StandardOutput.write("what is damaged is kept as \(kept)") }
         StandardOutput.write("\(name) continues after entry \(report.lastIndex)")
     }

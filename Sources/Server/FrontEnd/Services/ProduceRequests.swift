@@ -1,6 +1,6 @@
 // Hands admitted record batches to the broker, each with its deadline, metrics and span, and brings the results back to
 // their event loop. Small batches that a loop reads in one pass reach the host together, whatever their partitions. The
-// broker decompresses a compressed batch to check it, so that needs a task beside the loops.
+// broker decompresses a compressed batch to check it, and compresses for some topics; that needs a task of its own.
 import Base
 package import Broker
 package import Cluster
@@ -47,12 +47,14 @@ package final class ProduceRequests: @unchecked Sendable {
     /// What all connections of a front end share.
     package struct Service: Sendable {
         fileprivate let broker: any BrokerService
+        fileprivate let codecs: (any RecompressingService)?
         fileprivate let inbox: HostInbox?
         fileprivate let metrics: OperationMetrics
 
         /// - Parameter inbox: of the broker's host; with nil each batch goes alone.
         package init(broker: any BrokerService, inbox: HostInbox?, metrics: OperationMetrics) {
             (self.broker, self.inbox, self.metrics) = (broker, inbox, metrics)
+            codecs = broker as? any RecompressingService
         }
     }
 
@@ -103,7 +105,8 @@ package final class ProduceRequests: @unchecked Sendable {
         let open = Open(
             client: client, tag: tag, byteCount: batch.bytes.count, span: span, begun: now)
         scheduleSweep()
-        let isCompressed = RecordBatchView.isCompressed(batch.bytes)
+        let isCompressed =
+            RecordBatchView.isCompressed(batch.bytes) || service.codecs?.recompresses(topic: batch.topic) == true
         if !isOrdered, isCompressed || batch.bytes.count > Self.largeBytes {
             return sendInOwnTask(batch, as: begin(batch, open, now: now))
         }

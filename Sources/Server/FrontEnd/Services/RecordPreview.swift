@@ -83,10 +83,12 @@ package struct RecordPreview: Hashable, Sendable {
         var found: [RecordPreview] = []
         var end = offsets.highWatermark
         var bytes = 0
+        // How far before `end` the next read begins. It doubles in the holes of a compacted partition.
+        var span: UInt64 = 1
         while end > offsets.logStartOffset, found.count < recordsMax, bytes < readBytesMax {
             let left = Int64((deadline - .now) / .milliseconds(1))
             guard left > 0 else { throw RequestError.unavailable("the records were not read in time; try again") }
-            let last = end - 1
+            let last = end - min(span, end - offsets.logStartOffset)
             let result = await PendingRequests.shared.run(.read, within: left) {
                 broker.fetch(
                     topic: topic, partition: partition, offset: last, maxBytes: 1, waitMilliseconds: 0, from: .any,
@@ -98,6 +100,16 @@ package struct RecordPreview: Hashable, Sendable {
             guard fetched.partitionID == offsets.partitionID else {
                 throw RequestError.unavailable("the topic was deleted and created again; try again")
             }
+            let batch = SparseBatch(firstOf: fetched.bytes[...])?.offsets
+            guard let batch, batch.lowerBound < end else {
+                (end, span) = (last, min(span * 2, end))
+                continue
+            }
+            guard batch.upperBound >= end else {
+                span = max(span / 2, 1)
+                continue
+            }
+            span = 1
             let wanted = offsets.logStartOffset..<end
             let count = recordsMax - found.count
             let tail = try await besideEventLoops { try Tail(of: fetched.bytes, in: wanted, count: count) }

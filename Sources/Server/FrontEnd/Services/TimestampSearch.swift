@@ -55,7 +55,9 @@ package struct TimestampSearch: Sendable {
         while true {
             next = try await skip(olderThan: time, from: next, below: offsets.highWatermark)
             guard next < offsets.highWatermark else { return found }
-            for batch in try await batches(at: next) where next < offsets.highWatermark {
+            let (batches, end) = try await batches(at: next)
+            defer { next = max(next, end) }
+            for batch in batches where next < offsets.highWatermark {
                 if let match = Self.match(in: batch, from: next, at: time, findsNewest: findsNewest) {
                     guard findsNewest, match.timestamp < .max else { return match }
                     (found, time) = (match, match.timestamp + 1)
@@ -79,18 +81,19 @@ package struct TimestampSearch: Sendable {
         return next
     }
 
-    /// Returns at least one batch.
-    private func batches(at offset: UInt64) async throws -> [RecordBatchView] {
+    /// Returns at least one batch, or none and the offset after the holes that a compacted partition has there.
+    private func batches(at offset: UInt64) async throws -> (batches: [RecordBatchView], holesEnd: UInt64) {
         let fetched = try await pending.run(.read, until: end) {
             broker.fetch(
                 topic: topic, partition: partition, offset: offset, maxBytes: Self.fetchBytes, waitMilliseconds: 0,
                 from: replica, completion: $0)
         }.get()
+        if fetched.bytes.isEmpty, fetched.nextOffset > offset { return ([], fetched.nextOffset) }
         let batches = RecordBatchView.split(fetched.bytes).batches
         guard !batches.isEmpty else {
             throw RequestError.storage("the record batch at offset \(offset) of \(topic)-\(partition) can't be read")
         }
-        return batches
+        return (batches, offset)
     }
 
     /// Looks at a batch's records from `start` on. The match is at `start` if only the batch's header can be read.

@@ -58,7 +58,8 @@ enum ConfigHandlers {
             guard let topic = topics[Array(name.utf8)] else {
                 return .failure(KafkaFailure(.unknownTopicOrPartition, "there is no topic \(name.excerpt)"))
             }
-            return .success(TopicConfigs.described(topic.settings))
+            return .success(
+                TopicConfigs.described(topic.settings, replicas: topic.partitions.first?.replicas.count ?? 1))
         }
     }
 
@@ -78,9 +79,10 @@ enum ConfigHandlers {
             Config("broker.id", name, .int, from: .brokerFile), Config("node.id", name, .int, from: .brokerFile),
             Config("default.replication.factor", "\(factor)", .int, from: .builtIn),
             Config("delete.topic.enable", "true", .boolean, from: .builtIn),
+            Config("log.cleaner.enable", "true", .boolean, from: .builtIn),
             Config("num.partitions", "\(settings.defaultPartitions)", .int, from: .brokerFile),
         ]
-        let defaults = TopicConfigs.described(TopicSettings()).compactMap { (config) -> Config? in
+        let defaults = TopicConfigs.described(TopicSettings(), replicas: factor).compactMap { (config) -> Config? in
             guard let name = namesOfDefaults[config.name] else { return nil }
             var renamed = config
             renamed.name = name
@@ -96,6 +98,10 @@ enum ConfigHandlers {
         "retention.bytes": "log.retention.bytes", "retention.ms": "log.retention.ms",
         "segment.bytes": "log.segment.bytes", "segment.ms": "log.roll.ms",
         "unclean.leader.election.enable": "unclean.leader.election.enable",
+        "min.insync.replicas": "min.insync.replicas", "delete.retention.ms": "log.cleaner.delete.retention.ms",
+        "min.compaction.lag.ms": "log.cleaner.min.compaction.lag.ms",
+        "max.compaction.lag.ms": "log.cleaner.max.compaction.lag.ms",
+        "min.cleanable.dirty.ratio": "log.cleaner.min.cleanable.ratio",
     ]
 
     // MARK: AlterConfigs and IncrementalAlterConfigs
@@ -127,10 +133,18 @@ enum ConfigHandlers {
 
     static func change(_ request: IncrementalAlterConfigsRequest, _ context: KafkaContext) async -> AlterConfigsResponse
     {
+        let relative = request.resources.filter {
+            $0.type == topicType && $0.configs.contains(where: TopicConfigs.isRelative)
+        }
+        let topics = await KafkaCalls(context, .settings).topics(named: relative.map(\.name))
         let alterations = request.resources.map { resource in
+            let present = resource.configs.contains(where: TopicConfigs.isRelative) ? topics : .success([:])
+            let changes = present.flatMap {
+                TopicConfigs.changes(resource.configs, to: $0[Array(resource.name.utf8)]?.settings ?? TopicSettings())
+            }
             let text = TopicConfigs.text(of: resource.configs.map { .init(name: $0.name, value: $0.value) })
             return Alteration(
-                type: resource.type, name: resource.name, changes: TopicConfigs.changes(resource.configs),
+                type: resource.type, name: resource.name, changes: changes,
                 detail: "settings [\(text)]")
         }
         return await alter(alterations, isDryRun: request.validateOnly, context)
@@ -155,7 +169,7 @@ enum ConfigHandlers {
                     .changeTopic(resource.name), unless: problem, detail: isDryRun ? nil : resource.detail
                 ) { engine, completion in
                     if isDryRun || changes.isEmpty {
-                        return engine.topics.validate(existenceOf: resource.name, completion: completion)
+                        return engine.topics.validate(changes, of: resource.name, completion: completion)
                     }
                     engine.topics.changeTopic(
                         resource.name, replicationFactor: 0, settings: changes, completion: completion)

@@ -195,7 +195,7 @@ struct KafkaCalls: Sendable {
         case .invalidTopicName: .invalidTopic
         case .topicExists: .topicAlreadyExists
         case .invalidPartitions: .invalidPartitions
-        case .tooManyPartitions: .policyViolation
+        case .tooManyPartitions, .compactedTopic: .policyViolation
         case .invalidReplicationFactor: .invalidReplicationFactor
         case .invalidSetting: .invalidConfig
         case .offsetOutOfRange: .offsetOutOfRange

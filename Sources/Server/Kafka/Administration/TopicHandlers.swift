@@ -61,7 +61,9 @@ enum TopicHandlers {
         (answer.name, answer.errorCode, answer.errorMessage) = (topic.name, result.errorCode, result.refusal?.message)
         guard result.refusal == nil else { return answer }
         (answer.partitions, answer.replicationFactor) = (Int32(clamping: topic.partitions), wanted.replicationFactor)
-        answer.configs = TopicConfigs.described(topic.initialSettings).map { described in
+        let factor = topic.replicationFactor == 0 ? BrokerLimits.replicationFactorDefault : topic.replicationFactor
+        let replicas = min(Int(factor), services.members().count)
+        answer.configs = TopicConfigs.described(topic.initialSettings, replicas: replicas).map { described in
             var config = CreateTopicsResponse.Config()
             (config.name, config.value, config.source) = (described.name, described.value, described.source)
             return config

@@ -109,6 +109,7 @@ struct ProduceAnswer {
         switch result {
         case .success(let receipt):
             self[place].baseOffset = Int64(clamping: receipt.baseOffset)
+            self[place].logAppendTimeMs = receipt.appendTime ?? -1
             missing -= 1
         case .failure(let error):
             let failure = KafkaFailure(producing: error, isLeader: leadership != nil, version: version)

@@ -1,0 +1,124 @@
+// Decides when a compacted partition gets its next round of cleaning. The leader asks it at each check of retention. It
+// reads no clock and no file. It must never plan a round that takes a record younger than `min.compaction.lag.ms`, or a
+// tombstone that a consumer may still need.
+
+/// What one partition's leader remembers between its checks.
+struct RoundPlanner {
+    /// Calls its second argument with the newest time and the end of each batch in a range, until that returns false.
+    typealias Visit = (Range<UInt64>, (_ newest: Int64, _ end: UInt64) -> Bool) -> Void
+
+    /// A partition at one check.
+    struct Look {
+        let manifest: BaseManifest
+        /// The committed offsets that are not cleaned.
+        let dirty: Range<UInt64>
+        /// The bytes that the log still has of cleaned records.
+        let leftoverBytes: UInt64
+        let isDiskTight: Bool
+        /// Milliseconds since 1970.
+        let time: Int64
+    }
+
+    /// A round for fewer bytes waits for `smallRoundMilliseconds` after the last one, as each costs several syncs.
+    static let smallRoundBytes: UInt64 = 1 << 20
+    static let smallRoundMilliseconds: Int64 = 15_000
+    /// A replica has `delete.retention.ms` for a round, and at least this long.
+    static let roundMillisecondsMin: UInt64 = 300_000
+
+    /// The end at the last check. Later records stay, so that a consumer who keeps up sees every one.
+    private var lastEnd: UInt64 = 0
+    /// The records before this offset are older than the least lag that `ripeLag` names.
+    private var ripeEnd: UInt64 = 0
+    private var ripeLag: UInt64 = 0
+    /// An end that was seen at some time. It gives an age to records whose own time says nothing.
+    private var seen: (end: UInt64, time: Int64)?
+    /// The first offset that is not cleaned, and the time from which it ages.
+    private var oldest: (offset: UInt64, time: Int64)?
+    private var lastRoundBytes: UInt64 = 0
+
+    /// Notes the end of a partition whose round is not planned here and now.
+    mutating func skip(end: UInt64) { lastEnd = end }
+
+    /// Returns the next round if one is due. The replica must have finished all earlier ones.
+    /// - Parameter bytes: the log's size from the first dirty offset to a later one.
+    mutating func plan(
+        _ look: Look, _ settings: TopicSettings, bytes: (UInt64) -> UInt64, visit: Visit
+    ) -> CleaningRound? {
+        let (finished, first) = (look.manifest.finished, look.dirty.lowerBound)
+        let settled = min(exchange(&lastEnd, with: look.dirty.upperBound), look.dirty.upperBound)
+        let end = ripeEnd(
+            of: first..<max(first, settled), look, lag: settings[.minCompactionLagMilliseconds] ?? 0, visit)
+        let retention = settings[.deleteRetentionMilliseconds] ?? TopicSettings.deleteRetentionMillisecondsDefault
+        let tombstonesEnd = max(Self.tombstonesEnd(look, retention: retention), finished.tombstonesEnd)
+        let dirtyBytes = end > first ? bytes(end) : 0
+        let isCleaningDue =
+            end > first && (isWorthwhile(dirtyBytes, end: end, look, settings) || isOverdue(look, settings, visit))
+        guard isCleaningDue || tombstonesEnd > max(look.manifest.firstTombstone, finished.tombstonesEnd) else {
+            return nil
+        }
+        if isCleaningDue { lastRoundBytes = dirtyBytes }
+        // A round for tombstones alone reads only the files that have some.
+        let goal = CleaningRound.Goal(end: isCleaningDue ? end : finished.end, tombstonesEnd: tombstonesEnd)
+        return CleaningRound(
+            goal, time: look.time, lateTime: Self.time(look.time, plus: max(retention, Self.roundMillisecondsMin)))
+    }
+
+    /// A replica may serve a deleted value for `retention` after a round was proposed, and a consumer then has that
+    /// long again to reach the tombstone. The leader's own delay counts even if it is longer.
+    private static func tombstonesEnd(_ look: Look, retention: UInt64) -> UInt64 {
+        look.manifest.marks.last { mark in
+            time(max(time(mark.roundTime, plus: retention), mark.finishTime), plus: retention) <= look.time
+        }?.end ?? 0
+    }
+
+    private func isWorthwhile(_ bytes: UInt64, end: UInt64, _ look: Look, _ settings: TopicSettings) -> Bool {
+        // A round to the very end also frees the segments that earlier rounds had to leave, here and on the followers.
+        let freed = bytes + (end == look.dirty.upperBound ? max(look.leftoverBytes, lastRoundBytes) : 0)
+        if freed < Self.smallRoundBytes {
+            guard
+                look.time &- look.manifest.round.time >= Self.smallRoundMilliseconds
+                    || look.time < look.manifest.round.time
+            else { return false }
+        } else if look.isDiskTight, bytes >= Self.smallRoundBytes {
+            return true
+        }
+        let ratio = settings[.minCleanableDirtyRatio].map(Double.init(bitPattern:)) ?? 0.5
+        return Double(freed) >= ratio * Double(freed + look.manifest.byteCount)
+    }
+
+    private mutating func isOverdue(_ look: Look, _ settings: TopicSettings, _ visit: Visit) -> Bool {
+        guard let lag = settings[.maxCompactionLagMilliseconds], lag < TopicSettings.unlimited else { return false }
+        var time = oldest?.time ?? look.time
+        if oldest?.offset != look.dirty.lowerBound {
+            time = look.time
+            visit(look.dirty) { newest, _ in
+                if newest >= 0 { time = min(newest, time) }
+                return false
+            }
+            oldest = (look.dirty.lowerBound, time)
+        }
+        return Self.time(time, plus: lag) <= look.time
+    }
+
+    /// The end of the batches at the start of a range that are all older than `lag`.
+    private mutating func ripeEnd(of offsets: Range<UInt64>, _ look: Look, lag: UInt64, _ visit: Visit) -> UInt64 {
+        guard lag > 0 else { return offsets.upperBound }
+        var ripe = lag > ripeLag ? offsets.lowerBound : max(ripeEnd, offsets.lowerBound)
+        let seen = seen.flatMap { $0.end > ripe ? $0 : nil } ?? (end: look.dirty.upperBound, time: look.time)
+        visit(min(ripe, offsets.upperBound)..<offsets.upperBound) { newest, end in
+            let hasTime = SegmentAges.counts(newest, arrival: look.time)
+            guard hasTime || end <= seen.end, Self.time(hasTime ? newest : seen.time, plus: lag) <= look.time else {
+                return false
+            }
+            ripe = end
+            return true
+        }
+        (self.seen, ripeEnd, ripeLag) = (seen, ripe, lag)
+        return min(ripe, offsets.upperBound)
+    }
+
+    private static func time(_ time: Int64, plus milliseconds: UInt64) -> Int64 {
+        let (sum, overflows) = time.addingReportingOverflow(Int64(clamping: milliseconds))
+        return overflows ? .max : sum
+    }
+}
