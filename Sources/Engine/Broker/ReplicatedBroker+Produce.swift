@@ -1,0 +1,169 @@
+// Checks a produced batch, gives it the form in which its topic stores it, and proposes it to the partition's group.
+public import Cluster
+import Raft
+import Records
+
+extension ReplicatedBroker {
+    /// Appends one record batch without waiting for a leader.
+    public func produce(
+        topic: String, partition: UInt32, batch: [UInt8], acks: Acks,
+        completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
+    ) {
+        produce(
+            topic: topic, partition: partition, batch: batch, acks: acks, waitMilliseconds: 0, completion: completion)
+    }
+
+    /// Appends one record batch, waiting up to `waitMilliseconds` for a leader.
+    public func produce(
+        topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
+        completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
+    ) {
+        let (record, timeout) = (topics.record(topic), UInt64(waitMilliseconds) * 1_000_000)
+        guard let checked = check(batch, for: record, acks: acks, timeout: timeout, completion) else { return }
+        // Only a batch that has to wait needs closures.
+        if let record, let group = record.group(of: partition), BrokerLimits.check(access: topic) == nil {
+            return enqueue(checked, for: group, topic, partition, record)
+        }
+        locate(topic, partition, timeout: timeout, completion) { [self] group in
+            let found = topics.record(topic)
+            guard let settings = found?.settings, settings != record?.settings,
+                settings.compacts || settings.usesAppendTime || settings.codec != nil
+            else { return enqueue(checked, for: group, topic, partition, found) }
+            // This is the host's thread, which must not read or compress records.
+            let isTaken = blocking.offer { [self] in
+                guard let again = check(batch, for: found, acks: acks, timeout: timeout, completion) else { return }
+                enqueue(again, for: group, topic, partition, found)
+            }
+            if !isTaken { completion(.failure(.tooManyReads)) }
+        }
+    }
+
+    /// Validates a batch and gives it the form in which the topic stores it. Returns nil after it has refused it.
+    private func check(
+        _ batch: [UInt8], for topic: TopicRecord?, acks: Acks, timeout: UInt64,
+        _ completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
+    ) -> CheckedBatch? {
+        let settings = topic?.settings ?? TopicSettings()
+        let time = settings.usesAppendTime ? wallClock() : nil
+        do {
+            let admitted = try BrokerLimits.admit(batch, needsKeys: settings.compacts)
+            // The slice is a whole array, so this copies nothing unless the topic changes the batch.
+            return CheckedBatch(
+                bytes: try admitted.rewritten(codec: settings.codec, appendTime: time), records: UInt32(admitted.count),
+                appendTime: time, acks: acks, leaderTimeout: timeout, completion: completion)
+        } catch {
+            completion(.failure(error as? RequestError ?? .invalid(.invalidRecord, "\(error)")))
+            return nil
+        }
+    }
+
+    private struct CheckedBatch: Sendable {
+        let bytes: [UInt8]
+        let records: UInt32
+        let appendTime: Int64?
+        let acks: Acks
+        /// In nanoseconds.
+        let leaderTimeout: UInt64
+        let completion: @Sendable (Result<ProduceReceipt, RequestError>) -> Void
+    }
+
+    private func enqueue(
+        _ batch: CheckedBatch, for group: GroupID, _ topic: String, _ partition: UInt32, _ record: TopicRecord?
+    ) {
+        if let error = refusal(of: group, topic, partition, record, batch.bytes.count, timeout: batch.leaderTimeout) {
+            return batch.completion(.failure(error))
+        }
+        if batch.acks == .quorum, let error = record.flatMap({ shortage(of: partition, in: $0) }) {
+            return batch.completion(.failure(error))
+        }
+        if budget.enterAtOnce(bytes: batch.bytes.count) { return propose(batch, to: group) }
+        budget.enter(bytes: batch.bytes.count) { [self] in
+            propose(batch, to: group)
+        } refuse: {
+            batch.completion(.failure($0))
+        }
+    }
+
+    /// Proposes a batch that the budget has room for.
+    private func propose(_ batch: CheckedBatch, to group: GroupID) {
+        let (count, records, acks, completion) = (batch.bytes.count, batch.records, batch.acks, batch.completion)
+        let time = batch.appendTime
+        var proposal = Proposal(
+            payload: batch.bytes, operations: records, wait: acks == .quorum ? .applied : .appended, mayForward: false,
+            leaderPatience: batch.leaderTimeout
+        ) { [budget] result in
+            if acks != .none {
+                completion(result.map { ProduceReceipt(baseOffset: $0, recordCount: records, appendTime: time) })
+            }
+            budget.leave(bytes: count)
+        }
+        proposal.isChecked = true
+        inbox.post(.propose(group, proposal))
+        // The answer may release the producer's next batch, which must not overtake this one.
+        if acks == .none { completion(.success(ProduceReceipt(baseOffset: 0, recordCount: records))) }
+    }
+
+    /// Refuses batches that have waited for their turn for too long. Call it several times a second.
+    public func expireWaiting(now: UInt64) { budget.expire(now: now) }
+
+    /// Returns a reason to refuse a batch before it reaches the host. Nil also if a leader may still be found in time.
+    private func refusal(
+        of group: GroupID, _ topic: String, _ partition: UInt32, _ record: TopicRecord?, _ byteCount: Int,
+        timeout: UInt64
+    ) -> RequestError? {
+        // Any other node names the leader, so that the producer moves there.
+        if let refusal = disk.refusal, statuses.status(of: group)?.role == .leader { return refusal }
+        if let most = record?.settings.maxMessageBytes, byteCount > most {
+            return .invalid(
+                .batchTooLarge,
+                "the batch has \(byteCount) bytes; topic \(topic) takes at most \(most) (max.message.bytes)")
+        }
+        guard let status = statuses.status(of: group) else {
+            if let outage = statuses.outage(of: group) { return outage.error }
+            if let elsewhere = holder(of: partition, in: record) { return .notLeader(leader: elsewhere) }
+            return timeout > 0 ? nil : Self.opening(topic, partition)
+        }
+        if status.role == .leader { return nil }
+        let leader = leader(of: group)
+        guard leader != nil || timeout == 0 else { return nil }
+        return .notLeader(leader: leader)
+    }
+
+    /// Why a majority is fewer replicas than the topic asks for, as it is after members were removed.
+    private func shortage(of partition: UInt32, in topic: TopicRecord) -> RequestError? {
+        guard let least = topic.settings[.minInSyncReplicas], partition < topic.partitionCount else { return nil }
+        let count = topic.isEverywhere ? members.current.voters.count : topic.partitions[Int(partition)].replicas.count
+        guard least > count / 2 + 1 else { return nil }
+        return .unavailable(
+            "\(topic.name)-\(partition) has \(count) replicas, whose majority is below min.insync.replicas=\(least); "
+                + "add replicas, or lower the setting")
+    }
+}
+
+extension ReplicatedBroker: RecompressingService {
+    package func recompresses(topic: String) -> Bool { topics.hasCodec(topic) }
+}
+
+extension BrokerLimits {
+    /// Validates a record batch. Every batch must pass this check before it is proposed.
+    /// - Returns: the number of records.
+    /// - Throws: `batchTooLarge`; `corruptBatch` if bytes were lost or changed in transit; `invalidRecord` if the batch
+    ///   is intact but its content is not allowed.
+    public static func check(batch: [UInt8]) throws(RequestError) -> UInt32 { UInt32(try admit(batch).count) }
+
+    /// Validates a record batch as ``check(batch:)`` does, and returns the form in which it is stored.
+    static func admit(_ batch: [UInt8], needsKeys: Bool = false) throws(RequestError) -> RecordBatchView {
+        guard batch.count <= batchBytesMax else {
+            throw .invalid(
+                .batchTooLarge,
+                "the batch has \(batch.count) bytes; at most \(batchBytesMax) are allowed, send smaller ones")
+        }
+        do throws(RecordsError) {
+            return try RecordBatchView.admitting(batch, needsKeys: needsKeys)
+        } catch {
+            throw error.code.isDamage
+                ? .invalid(.corruptBatch, "the record batch is malformed: \(error)")
+                : .invalid(.invalidRecord, "the record batch is refused: \(error)")
+        }
+    }
+}
