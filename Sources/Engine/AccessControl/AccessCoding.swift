@@ -67,6 +67,7 @@ extension AccessTable {
             writer.write(UInt32(user.tokens.count))
             for token in user.tokens { writer.write(token: token) }
         }
+        if let decoySeed { writer.write(counted: decoySeed) }
         return writer.bytes
     }
 
@@ -85,11 +86,18 @@ extension ByteWriter {
     }
 
     fileprivate mutating func write(password: PasswordHash?) {
-        write(UInt8(password == nil ? 0 : 1))
+        write(UInt8(password == nil ? 0 : password?.scram == nil ? 1 : 2))
         guard let password else { return }
         for number in [password.rounds, password.blockSize, password.parallelism] { write(UInt32(clamping: number)) }
         write(counted: password.salt)
         write(counted: password.digest)
+        guard let scram = password.scram else { return }
+        write(UInt32(clamping: scram.iterations))
+        write(counted: scram.salt)
+        for keys in [scram[.sha256], scram[.sha512]] {
+            write(counted: keys.stored)
+            write(counted: keys.server)
+        }
     }
 
     fileprivate mutating func write(token: User.Token) {
@@ -128,7 +136,8 @@ private struct FieldReader {
         let version = try number(UInt64.self)
         let roles = try list(AccessLimits.rolesMax) { try Role(name: $0.text(), permissions: $0.permissions()) }
         let users = try list(AccessLimits.usersMax) { try $0.user() }
-        return AccessTable(version: version, roles: roles, users: users)
+        let decoySeed = isAtEnd ? nil : try bytes()
+        return AccessTable(version: version, roles: roles, users: users, decoySeed: decoySeed)
     }
 
     private mutating func user() throws -> User {
@@ -138,9 +147,19 @@ private struct FieldReader {
     }
 
     private mutating func password() throws -> PasswordHash? {
-        guard try flag() else { return nil }
-        return try PasswordHash(
+        let form = try number(UInt8.self)
+        guard form <= 2 else { throw Self.malformed }
+        guard form > 0 else { return nil }
+        var password = try PasswordHash(
             rounds: count(), blockSize: count(), parallelism: count(), salt: bytes(), digest: bytes())
+        if form == 2 {
+            password.scram = try ScramCredentials(iterations: count(), salt: bytes(), sha256: keys(), sha512: keys())
+        }
+        return password
+    }
+
+    private mutating func keys() throws -> ScramCredentials.Keys {
+        try ScramCredentials.Keys(stored: bytes(), server: bytes())
     }
 
     private mutating func token() throws -> User.Token {

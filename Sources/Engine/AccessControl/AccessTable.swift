@@ -5,6 +5,9 @@
 public struct AccessTable: Hashable, Sendable {
     /// The index of the entry that last changed the table; 0 before the bootstrap. Use it to invalidate caches.
     public private(set) var version: UInt64 = 0
+    /// A secret from which every node derives the same SCRAM salt for a name without credentials. It is the scrypt salt
+    /// of the first password with credentials for SCRAM, and never changes. Nil until there was such a password.
+    package private(set) var decoySeed: [UInt8]?
     private var usersByName: [String: User] = [:]
     private var rolesByName = Dictionary(uniqueKeysWithValues: Role.builtIn.map { ($0.name, $0) })
     /// Derived from the users: the owner of each token, by the token's id.
@@ -16,7 +19,8 @@ public struct AccessTable: Hashable, Sendable {
     public init() {}
 
     /// The table that a snapshot holds; nil if it has no administrator, or a role, user or token is invalid.
-    init?(version: UInt64, roles: [Role], users: [User]) {
+    init?(version: UInt64, roles: [Role], users: [User], decoySeed: [UInt8]?) {
+        self.decoySeed = decoySeed
         guard version > 0, Set(roles.map(\.name)).count == roles.count,
             users.contains(where: { $0.roles.contains(Role.admin.name) }),
             users.allSatisfy({ (1...version).contains($0.id) })
@@ -33,6 +37,7 @@ public struct AccessTable: Hashable, Sendable {
         } catch {
             return nil
         }
+        guard self.decoySeed == decoySeed, (8...64).contains(decoySeed?.count ?? 8) else { return nil }
         self.version = version
     }
 
@@ -128,6 +133,7 @@ public struct AccessTable: Hashable, Sendable {
     private mutating func store(_ user: User) {
         forget(user.name)
         usersByName[user.name] = user
+        if decoySeed == nil, user.password?.scram != nil { decoySeed = user.password?.salt }
         for token in user.tokens { tokenOwners[token.id] = user.name }
         deriveGrants(of: user)
     }

@@ -15,6 +15,8 @@ public struct PasswordHash: Hashable, Sendable {
     public let salt: [UInt8]
     /// 16 to 64 bytes. Compare them in constant time, not with `==`.
     public let digest: [UInt8]
+    /// The same password for SCRAM; nil if it was set while a member could not read such credentials.
+    package var scram: ScramCredentials?
 
     /// Holds the values as they are; ``AccessChange/validate()`` checks their ranges.
     public init(rounds: Int, blockSize: Int, parallelism: Int, salt: [UInt8], digest: [UInt8]) {
@@ -27,7 +29,7 @@ public struct PasswordHash: Hashable, Sendable {
 
     var isValid: Bool {
         guard (1...32).contains(blockSize), (1...16).contains(parallelism), (8...64).contains(salt.count),
-            (16...64).contains(digest.count), rounds > 1, rounds.nonzeroBitCount == 1
+            (16...64).contains(digest.count), rounds > 1, rounds.nonzeroBitCount == 1, scram?.isValid != false
         else { return false }
         return rounds <= Self.workBytesMax / (128 * blockSize * parallelism)
     }

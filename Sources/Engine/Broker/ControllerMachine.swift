@@ -127,7 +127,10 @@ public final class ControllerMachine: StateMachine {
             return BrokerLimits.check(topic: name, partitions: partitions) ?? checkBudget(command, in: view.current)
         case .featureLevel(let level):
             return level <= FeatureLevel.supported ? nil : Self.unreadable("a feature level of \(level)")
-        case .access: return view.current.accessFence
+        case .access:
+            let state = view.current
+            guard state.accessFence == nil, state.featureLevel < command.requiredLevel else { return state.accessFence }
+            return .unavailable("the command needs feature level \(command.requiredLevel); try again")
         case .membership, .topics: return checkBudget(command, in: view.current)
         }
     }

@@ -31,14 +31,35 @@ public final class ReplicatedAccess: AccessService {
         } catch {
             return completion(.failure(error))
         }
-        let command = ControllerCommand.access(change)
-        let proposal = Proposal(payload: command.encoded, requiredLevel: command.requiredLevel) { [self] result in
+        let proposal = self.proposal(of: change, behind: nil) { [self] result in
             switch result {
             case .success(let index): answer(onceApplied: index, completion)
             case .failure(let error): completion(.failure(AccessError(error)))
             }
         }
         inbox.post(.propose(.controller, proposal))
+    }
+
+    /// While a member can't read credentials for SCRAM, the proposal sets a password without them.
+    /// - Parameter previous: the entry that must be the leader's last; nil for no condition.
+    private func proposal(
+        of change: AccessChange, behind previous: LogIndex?,
+        completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+    ) -> Proposal {
+        func payload(_ change: AccessChange) -> [UInt8] {
+            let command = ControllerCommand.access(change).encoded
+            return previous.map { ConditionalCommand(command, behind: $0).encoded } ?? command
+        }
+        var proposal = Proposal(
+            payload: payload(change), requiredLevel: ControllerCommand.access(change).requiredLevel,
+            completion: completion)
+        // An older form waits for no level. So a new cluster gets none, and its first administrator waits for SCRAM.
+        if change.hasScram,
+            controller.access.wasBootstrapped || controller.current.featureLevel >= FeatureLevel.accessControl
+        {
+            proposal.olderForm = payload(change.withoutScram)
+        }
+        return proposal
     }
 
     /// The leader answers a forwarded change before the follower has applied it.
@@ -76,7 +97,6 @@ extension ReplicatedAccess: GuardedAccessService {
         _ change: AccessChange, _ objection: @escaping @Sendable (AccessTable) -> AccessError?, attempts: Int,
         _ completion: @escaping @Sendable (Result<Void, AccessError>) -> Void
     ) {
-        let command = ControllerCommand.access(change)
         let finish: @Sendable (Result<UInt64, RequestError>) -> Void = { [self] result in
             switch result {
             case .success(let index): answer(onceApplied: index, completion)
@@ -95,10 +115,7 @@ extension ReplicatedAccess: GuardedAccessService {
             if case .failure(let error) = result { return completion(.failure(AccessError(error))) }
             let seen = controller.snapshot
             if let error = objection(seen.state.access) { return completion(.failure(error)) }
-            let payload = ConditionalCommand(command.encoded, behind: seen.point.index).encoded
-            inbox.post(
-                .propose(
-                    .controller, Proposal(payload: payload, requiredLevel: command.requiredLevel, completion: finish)))
+            inbox.post(.propose(.controller, proposal(of: change, behind: seen.point.index, completion: finish)))
         }
         inbox.post(.read(.controller, read))
     }

@@ -72,6 +72,9 @@ struct ProducerHistory: Equatable, Sendable {
 
     var newest: Batch { batches[batches.count - 1] }
 
+    /// The sequence number of the newest record.
+    var lastSequence: UInt32 { (newest.endSequence &- 1) & Self.sequenceMask }
+
     /// Adds the producer's next batch. Those of another epoch are forgotten.
     mutating func append(_ producer: RecordBatch.Producer, count: UInt32, at baseOffset: UInt64) {
         if producer.epoch != epoch {

@@ -25,7 +25,7 @@ public enum ControllerCommand: Hashable, Sendable {
     public var requiredLevel: UInt32 {
         switch self {
         case .topics(let command): command.requiredLevel
-        case .access: FeatureLevel.accessControl
+        case .access(let change): change.hasScram ? FeatureLevel.scram : FeatureLevel.accessControl
         case .createTopic, .membership, .featureLevel: 0
         }
     }

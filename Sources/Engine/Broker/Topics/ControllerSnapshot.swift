@@ -30,7 +30,9 @@ public struct ControllerSnapshot: Hashable, Sendable {
     /// "STRATACO" read as little endian.
     private static let magic: UInt64 = 0x4f43_4154_4152_5453
     /// The magic number, the version behind it and the checksum at the end are the same in all versions.
-    private static let version: UInt32 = 2
+    private static let version: UInt32 = 3
+    /// A state that never had credentials for SCRAM keeps the version of members before ``FeatureLevel/scram``.
+    private static let versionWithoutScram: UInt32 = 2
     /// A state without users keeps the version that members before ``FeatureLevel/accessControl`` can read.
     private static let versionWithoutUsers: UInt32 = 1
     private static let headBytes = 12
@@ -40,11 +42,16 @@ public struct ControllerSnapshot: Hashable, Sendable {
     public var encoded: [UInt8] {
         var writer = ByteWriter()
         writer.write(Self.magic)
-        writer.write(state.access.wasBootstrapped ? Self.version : Self.versionWithoutUsers)
+        writer.write(Self.lowestVersion(for: state.access))
         writer.write(point.index)
         writer.write(point.term)
         state.encode(into: &writer)
         return Self.sealed(writer.bytes)
+    }
+
+    private static func lowestVersion(for access: AccessTable) -> UInt32 {
+        guard access.wasBootstrapped else { return versionWithoutUsers }
+        return access.decoySeed == nil ? versionWithoutScram : version
     }
 
     /// The bytes with their checksum behind them.
@@ -67,7 +74,7 @@ public struct ControllerSnapshot: Hashable, Sendable {
         guard let index = reader.read(UInt64.self), (1...Self.positionMax).contains(index),
             let term = reader.read(UInt64.self), term <= Self.positionMax,
             let state = ControllerState(&reader, asOf: index, hasUsers: version > Self.versionWithoutUsers),
-            reader.isAtEnd
+            reader.isAtEnd, version >= Self.lowestVersion(for: state.access)
         else { throw .damaged(path: path) }
         self.init(state, at: SnapshotPoint(index: index, term: term))
     }

@@ -20,6 +20,15 @@ package struct AccessRefusal: Error, Hashable, Sendable {
         .unauthenticated, "authentication is required; give a user and a password, a token, or a client certificate")
     static let wrongCredentials = AccessRefusal(
         .unauthenticated, "the credentials are wrong or no longer valid; check them, or ask an administrator")
+    /// The one answer to every wrong proof, so that it does not tell who has an older password.
+    static let wrongProof = AccessRefusal(
+        .unauthenticated,
+        "the credentials are wrong or no longer valid; a token, and a password from before the cluster had SCRAM, "
+            + "work only with PLAIN; set such a password again with `Server users change`")
+    static let malformedGreeting = AccessRefusal(
+        .unauthenticated,
+        "the first message of SCRAM is malformed, or asks for channel binding, a delegation token or another user's "
+            + "rights; check the client's settings")
     static let tooManyAttempts = AccessRefusal(
         .limited, "there are too many attempts to sign in; nothing was stored; try again in a few seconds")
     static let usersUnconfirmed = AccessRefusal(

@@ -197,3 +197,49 @@ package final class Authenticator: Sendable {
         return text.text
     }
 }
+
+// MARK: - SCRAM
+
+extension Authenticator {
+    /// Answers the first message of SCRAM. Authentication must not be off.
+    ///
+    /// A name without credentials gets a salt that is the same on every node and at every time, like a real one.
+    package func beginScram(_ hash: ScramHash, _ message: [UInt8], from origin: RequestOrigin)
+        async throws(AccessRefusal) -> ScramExchange
+    {
+        guard let table = table() else { throw refuse(.usersUnknown, origin) }
+        guard let greeting = ScramExchange.Greeting(message) else {
+            let refusal = refuse(.malformedGreeting, origin)
+            await clock.sleep(passwords.delay(for: nil, from: origin.host))
+            throw refusal
+        }
+        // Without a seed no name has credentials, so there is nothing to hide.
+        let decoy = ScramHash.sha256.sign(Array(greeting.user.utf8), with: table.decoySeed ?? hasher.decoy.salt)
+        let stored = table.user(named: greeting.user)?.password?.scram
+        return ScramExchange(
+            hash, greeting, serverNonce: Secret.hexadecimal(randomBytes: 16),
+            salt: stored?.salt ?? Array(decoy.prefix(PasswordHasher.saltBytes)),
+            iterations: stored?.iterations ?? hasher.scramIterations)
+    }
+
+    /// Checks the client's proof against the password that the user has now. A wrong one is answered late.
+    /// - Returns: the caller, and the server's final message. Use an exchange only once.
+    package func finishScram(_ exchange: ScramExchange, _ message: [UInt8], from origin: RequestOrigin)
+        async throws(AccessRefusal) -> (caller: Caller, answer: [UInt8])
+    {
+        guard let table = table() else { throw refuse(.usersUnknown, origin) }
+        let name = exchange.greeting.user
+        let user = table.user(named: name)
+        // No digest is all zeros, as far as anybody can find.
+        let zeros = [UInt8](repeating: 0, count: exchange.hash.digestBytes)
+        let keys = user?.password?.scram?[exchange.hash] ?? ScramCredentials.Keys(stored: zeros, server: zeros)
+        let answer = exchange.answer(to: message, keys: keys)
+        let verdict = passwords.count(isRight: answer != nil, of: name, from: origin.host)
+        if verdict == .right, let answer, let user, let password = user.password, password.scram != nil {
+            return (try admit(user, by: .password(password), origin), answer)
+        }
+        let refusal = refuse(verdict == .throttled ? .tooManyAttempts : .wrongProof, origin, user: user?.name)
+        await clock.sleep(passwords.delay(for: name, from: origin.host))
+        throw refusal
+    }
+}

@@ -39,6 +39,11 @@ final class PasswordChecks: Sendable {
         var running: [Digest: Task<Verdict, Never>] = [:]
         var hosts = RateTable(perSecond: failuresPerSecond, burstSeconds: burstSeconds)
         var names = RateTable(perSecond: 2 * failuresPerSecond, burstSeconds: burstSeconds)
+
+        mutating func remember(_ client: String) {
+            if clients.count >= cachedMax { clients.removeFirst() }
+            clients.insert(client)
+        }
     }
 
     private enum Step: Sendable {
@@ -88,6 +93,28 @@ final class PasswordChecks: Sendable {
         }
     }
 
+    /// Counts an attempt whose check costs no slow hash, such as a proof of SCRAM. The same throttle applies.
+    func count(isRight: Bool, of name: String, from host: String) -> Verdict {
+        guard AccessLimits.isName(name) else { return .wrong }
+        let client = Self.client(host, name)
+        return state.withLock { state in
+            let now = now()
+            let maySkip = state.clients.contains(client) && !state.misses.isFull(client, now: now)
+            if maySkip, isRight { return .right }
+            if state.hosts.isFull(host, now: now) || state.names.isFull(name, now: now) {
+                if maySkip { state.misses.add(1, to: client, now: now) }
+                return .throttled
+            }
+            guard isRight else {
+                state.hosts.add(1, to: host, now: now)
+                state.names.add(1, to: name, now: now)
+                return .wrong
+            }
+            state.remember(client)
+            return .right
+        }
+    }
+
     /// The delay of the answer to a failed attempt: 50 ms, and up to about a second more as failures add up.
     func delay(for name: String?, from host: String) -> Duration {
         let now = now()
@@ -111,8 +138,7 @@ final class PasswordChecks: Sendable {
                 state.names.add(-1, to: name, now: now)
                 while state.verified.count + 2 > Self.cachedMax { state.verified.removeFirst() }
                 state.verified.formUnion([attempt, anywhere])
-                if state.clients.count >= Self.cachedMax { state.clients.removeFirst() }
-                state.clients.insert(Self.client(host, name))
+                state.remember(Self.client(host, name))
                 return .right
             }
         }

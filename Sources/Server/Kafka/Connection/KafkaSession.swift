@@ -1,5 +1,6 @@
-// Who a Kafka connection belongs to. A client signs in by SASL PLAIN, or else by its certificate. Its permissions are
-// looked up for each request, so a connection ends with the first request after its credentials were revoked.
+// Who a Kafka connection belongs to. A client signs in by SASL, or else by its certificate. Its permissions are looked
+// up for each request, so a connection ends with the first request after its credentials were revoked.
+import AccessControl
 import FrontEndKit
 import NIOCore
 import ServerConfig
@@ -20,13 +21,25 @@ final class KafkaSession: Sendable {
         var terms: KafkaThrottle.Terms = KafkaThrottle.Terms()
     }
 
+    /// The SASL message that comes next.
+    private enum Step {
+        case first(SaslMechanism)
+        case proof(ScramExchange)
+    }
+
+    private struct State {
+        var caller: Caller?
+        var exchange: Exchange = .notBegun
+        var step: Step?
+    }
+
     let server: KafkaServer
     let connection: AcceptedConnection
     /// Where the client has reached this node.
     let localAddress: ListenAddress?
     let produceQueue: NIOLoopBound<ProduceQueue>
     private let origin: RequestOrigin
-    private let state: Mutex<(caller: Caller?, exchange: Exchange)> = Mutex((nil, .notBegun))
+    private let state: Mutex<State> = Mutex(State())
 
     init(_ server: KafkaServer, _ connection: AcceptedConnection, localAddress: SocketAddress?, on loop: any EventLoop)
     {
@@ -41,7 +54,10 @@ final class KafkaSession: Sendable {
 
     var exchange: Exchange { state.withLock { $0.exchange } }
 
-    func expectCredentials(_ exchange: Exchange) { state.withLock { $0.exchange = exchange } }
+    /// Begins a sign-in. A client that has signed in before stays that user until the new sign-in succeeds.
+    func expectCredentials(of mechanism: SaslMechanism, _ exchange: Exchange) {
+        state.withLock { $0 = State(caller: $0.caller, exchange: exchange, step: .first(mechanism)) }
+    }
 
     /// The caller of a public API.
     var anonymous: Caller { server.authenticator.anonymous(from: origin) }
@@ -59,13 +75,41 @@ final class KafkaSession: Sendable {
         return caller
     }
 
-    /// Checks a message of SASL PLAIN. Returns nil if the connection is this user's from now on.
-    func signIn(_ message: [UInt8]) async -> AccessRefusal? {
-        switch await server.authenticator.attempt(Credentials(plain: message), from: origin) {
-        case .success(let caller):
-            state.withLock { $0 = (caller, .notBegun) }
-            return nil
-        case .failure(let refusal): return refusal
+    /// Takes the client's next SASL message, and returns the server's. After the last one the connection is the user's.
+    func signIn(_ message: [UInt8]) async throws(AccessRefusal) -> [UInt8] {
+        let authenticator = server.authenticator
+        let caller: Caller
+        var answer: [UInt8] = []
+        // A step is used up by its first attempt, so that no challenge can be answered twice.
+        switch state.withLock({ Swift.exchange(&$0.step, with: nil) }) {
+        case nil: throw .noCredentials
+        case .first(.plain)?: caller = try await authenticator.authenticate(Credentials(plain: message), from: origin)
+        case .first(.scram(let hash))?:
+            let begun = try await authenticator.beginScram(hash, message, from: origin)
+            state.withLock { $0.step = .proof(begun) }
+            return begun.challenge
+        case .proof(let begun)?: (caller, answer) = try await authenticator.finishScram(begun, message, from: origin)
+        }
+        state.withLock { $0 = State(caller: caller) }
+        return answer
+    }
+}
+
+/// A way to sign in.
+enum SaslMechanism: Hashable, Sendable {
+    case plain
+    case scram(ScramHash)
+
+    /// In SCRAM the server proves that it knows the password, so a node without authentication can't offer it.
+    static func offered(in mode: AuthMode) -> [SaslMechanism] {
+        mode == .off ? [.plain] : [.plain, .scram(.sha256), .scram(.sha512)]
+    }
+
+    var name: String {
+        switch self {
+        case .plain: "PLAIN"
+        case .scram(.sha256): "SCRAM-SHA-256"
+        case .scram(.sha512): "SCRAM-SHA-512"
         }
     }
 }

@@ -1,4 +1,4 @@
-// The APIs with which a connection begins: ApiVersions, and SASL with the mechanism PLAIN.
+// The APIs with which a connection begins: ApiVersions, and SASL with the mechanisms PLAIN and SCRAM.
 import FrontEndKit
 import KafkaProtocol
 import NIOCore
@@ -12,8 +12,6 @@ extension KafkaAPI {
 }
 
 enum SessionHandlers {
-    private static let mechanism: String = "PLAIN"
-
     static func apiVersions(_: ApiVersionsRequest, _ context: KafkaContext) async -> ApiVersionsResponse {
         versions(of: context.session.server)
     }
@@ -35,13 +33,14 @@ enum SessionHandlers {
 
     static func handshake(_ request: SaslHandshakeRequest, _ context: KafkaContext) async -> SaslHandshakeResponse {
         var response = SaslHandshakeResponse()
-        response.mechanisms = [mechanism]
-        if request.mechanism == mechanism {
-            context.session.expectCredentials(context.version == 0 ? .inBareFrame : .inRequest)
+        let offered = SaslMechanism.offered(in: context.session.server.authenticator.mode)
+        response.mechanisms = offered.map(\.name)
+        if let mechanism = offered.first(where: { $0.name == request.mechanism }) {
+            context.session.expectCredentials(of: mechanism, context.version == 0 ? .inBareFrame : .inRequest)
         } else {
             response.errorCode = .unsupportedSaslMechanism
             context.note(RequestOutcome.rejected)
-            context.closeConnection(because: "its SASL mechanism is not \(mechanism)", sendingAnswer: true)
+            context.closeConnection(because: "its SASL mechanism is not offered", sendingAnswer: true)
         }
         return response
     }
@@ -53,10 +52,14 @@ enum SessionHandlers {
         var isFinal = true
         if context.session.exchange != .inRequest {
             (response.errorCode, response.errorMessage) = (.illegalSaslState, "send SaslHandshake first")
-        } else if let refusal = await context.session.signIn(request.authBytes) {
-            (response.errorCode, response.errorMessage) = (.saslAuthenticationFailed, refusal.message)
-            // Clients give up after this code. After a closed connection they try again.
-            isFinal = refusal.reason == .unauthenticated
+        } else {
+            do throws(AccessRefusal) {
+                response.authBytes = try await context.session.signIn(request.authBytes)
+            } catch {
+                (response.errorCode, response.errorMessage) = (.saslAuthenticationFailed, error.message)
+                // Clients give up after this code. After a closed connection they try again.
+                isFinal = error.reason == .unauthenticated
+            }
         }
         if let reason = response.errorMessage {
             context.note(isFinal ? RequestOutcome.rejected : .unavailable)
@@ -65,11 +68,15 @@ enum SessionHandlers {
         return response
     }
 
-    /// Checks the credentials that follow version 0 of the handshake. The answer is an empty frame, or none.
+    /// Takes a SASL message that follows version 0 of the handshake. The answer is a bare frame too, or none.
     static func authenticate(bare message: [UInt8], _ session: KafkaSession) async -> KafkaAnswer {
-        if let refusal = await session.signIn(message) {
-            return KafkaAnswer(closesBecause: refusal.message)
+        do throws(AccessRefusal) {
+            let answer = try await session.signIn(message)
+            var frame = ByteBuffer(integer: Int32(clamping: answer.count))
+            frame.writeBytes(answer)
+            return KafkaAnswer(frame: frame)
+        } catch {
+            return KafkaAnswer(closesBecause: error.message)
         }
-        return KafkaAnswer(frame: ByteBuffer(integer: Int32(0)))
     }
 }
