@@ -55,6 +55,7 @@ package struct KafkaErrorCode: RawRepresentable, Hashable, Sendable {
     package static var duplicateSequenceNumber: Self { Self(rawValue: 46) }
     package static var invalidProducerEpoch: Self { Self(rawValue: 47) }
     package static var transactionalIDAuthorizationFailed: Self { Self(rawValue: 53) }
+    package static var securityDisabled: Self { Self(rawValue: 54) }
     package static var kafkaStorageError: Self { Self(rawValue: 56) }
     package static var saslAuthenticationFailed: Self { Self(rawValue: 58) }
     package static var unknownProducerID: Self { Self(rawValue: 59) }

@@ -156,4 +156,66 @@ private typealias Role = AccessControl.Role
         }
         #expect(state.restored(on: member).access == state.access)
     }
+
+    private static func withScram(iterations: Int = 4096, salt: UInt8 = 0x55) -> PasswordHash {
+        func keys(_ count: Int) -> ScramCredentials.Keys {
+            ScramCredentials.Keys(stored: Array(repeating: 1, count: count), server: Array(repeating: 2, count: count))
+        }
+        var hash = PasswordHash(
+            rounds: password.rounds, blockSize: 8, parallelism: 1, salt: Array(repeating: salt, count: 8),
+            digest: password.digest)
+        hash.scram = ScramCredentials(
+            iterations: iterations, salt: Array(repeating: 3, count: 16), sha256: keys(32), sha512: keys(64))
+        return hash
+    }
+
+    @Test func aPasswordWithScramNeedsItsLevelAndHasAnOlderForm() throws {
+        let forms: [(PasswordHash) -> AccessChange] = [
+            { .bootstrap(name: "a", password: $0) }, { .addUser(name: "b", password: $0, roles: ["r"]) },
+            { .changeUser(name: "b", password: $0, roles: nil) },
+        ]
+        for form in forms {
+            let change = form(Self.withScram())
+            let encoded = change.encoded
+            #expect(AccessChange(encoded: encoded[...]) == change)
+            #expect(encoded.indices.allSatisfy { AccessChange(encoded: encoded[..<$0]) == nil })
+            #expect(ControllerCommand.access(change).requiredLevel == FeatureLevel.scram)
+            #expect(change.withoutScram == form(Self.password))
+            #expect(ControllerCommand.access(change.withoutScram).requiredLevel == FeatureLevel.accessControl)
+            for iterations in [0, ScramCredentials.iterationsMax + 1] {
+                #expect(AccessChange(encoded: form(Self.withScram(iterations: iterations)).encoded[...]) == nil)
+            }
+        }
+    }
+
+    @Test func aLeaderBelowTheLevelRefusesScram() {
+        let change = AccessChange.bootstrap(name: "a", password: Self.withScram())
+        for level in [FeatureLevel.accessControl, FeatureLevel.scram] {
+            var state = ControllerState(founders: [Member(name: "node1", incarnation: "i", address: "node1:1")])
+            _ = state.apply(.featureLevel(level), at: 1)
+            let view = ControllerView(ControllerSnapshot(state, at: SnapshotPoint(index: 1, term: 1)))
+            let machine = ControllerMachine(view: view, topics: TopicTable())
+            let refusal = machine.validate(ControllerCommand.access(change).encoded)
+            #expect((refusal == nil) == (level == FeatureLevel.scram))
+            #expect(machine.validate(ControllerCommand.access(change.withoutScram).encoded) == nil)
+        }
+    }
+
+    @Test func theStateKeepsTheSeedOfItsFirstScramPassword() throws {
+        var state = ControllerState(founders: [Member(name: "node1", incarnation: "i", address: "node1:1")])
+        _ = state.apply(.featureLevel(FeatureLevel.scram), at: 1)
+        let steps: [(change: AccessChange, version: UInt8)] = [
+            (Self.changes[0], 2), (.addUser(name: "b", password: Self.withScram(salt: 7), roles: []), 3),
+            (.changeUser(name: "a", password: Self.withScram(salt: 8), roles: nil), 3), (.removeUser(name: "b"), 3),
+        ]
+        for (step, index) in zip(steps, UInt64(2)...) {
+            _ = try state.apply(.access(step.change), at: index).result.get()
+            let file = ControllerSnapshot(state, at: SnapshotPoint(index: index, term: 1)).encoded
+            #expect(file[8] == step.version)
+            #expect(try ControllerSnapshot(encoded: file, from: "state").state == state)
+        }
+        #expect(state.access.decoySeed == [UInt8](repeating: 7, count: 8))
+        let table = state.access.encoded
+        #expect(table.indices.allSatisfy { AccessTable(encoded: table[..<$0]) == nil })
+    }
 }

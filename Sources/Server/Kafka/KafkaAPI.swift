@@ -6,7 +6,7 @@ import NIOCore
 
 /// One API.
 struct KafkaAPI: Sendable {
-    static let all: [KafkaAPI] = (session + cluster + records + groups + administration).sorted {
+    static let all: [KafkaAPI] = (session + cluster + records + groups + administration + tools).sorted {
         $0.key.rawValue < $1.key.rawValue
     }
 
@@ -64,7 +64,9 @@ extension KafkaAPIKey {
     /// Whether clients send it to a broker of their choice, so that no error code leads them to another.
     fileprivate var goesToAnyBroker: Bool {
         switch self {
-        case .findCoordinator, .initProducerID, .describeConfigs, .alterConfigs, .incrementalAlterConfigs: true
+        case .findCoordinator, .initProducerID, .describeConfigs, .alterConfigs, .incrementalAlterConfigs,
+            .describeAcls, .createAcls, .deleteAcls:
+            true
         default: false
         }
     }

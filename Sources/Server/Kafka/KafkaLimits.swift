@@ -26,6 +26,10 @@ enum KafkaLimits {
     static let leaderWaitMax: Duration = .seconds(2)
     /// The same for CreateTopics and CreatePartitions.
     static let creationWaitMax: Duration = .seconds(15)
+    /// How long DescribeProducers waits while partitions read their tables of producers.
+    static let producersWaitMax: Duration = .seconds(5)
+    /// The bindings in one answer to DescribeAcls.
+    static let aclBindingsMax: Int = 100_000
     /// The length of an error message.
     static let messageBytesMax: Int = 2048
     /// The idle time is Kafka's default, which clients expect.

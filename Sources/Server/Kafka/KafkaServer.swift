@@ -31,6 +31,8 @@ final class KafkaEngine: Sendable {
 /// What the handlers work with: this node's own view, and the admission for all else.
 package struct KafkaServices: Sendable {
     let nodeName: String
+    /// The absolute path of the node's data folder.
+    let dataFolder: String
     let members: @Sendable () -> [MemberAddress]
     let settings: KafkaSettings
     let metrics: RequestMetrics
@@ -42,9 +44,10 @@ package struct KafkaServices: Sendable {
     package init(
         nodeName: String, members: @escaping @Sendable () -> [MemberAddress], broker: any KafkaRecordService,
         groups: any KafkaGroupService, topics: any TopicAdministration & TopicValidation, inbox: HostInbox?,
-        settings: KafkaSettings, metrics: RequestMetrics
+        settings: KafkaSettings, metrics: RequestMetrics, dataFolder: String = "/"
     ) {
         self.nodeName = nodeName
+        self.dataFolder = dataFolder
         self.members = members
         self.settings = settings
         self.metrics = metrics

@@ -3,6 +3,7 @@
 import Cluster
 import EtcdFrontEnd
 import FileIO
+import Foundation
 import FrontEndKit
 import GRPCFrontEnd
 import HTTPFrontEnd
@@ -126,7 +127,7 @@ struct NodeStack {
         let operations = GRPCOperations(requests)
         let descriptors = try DescriptorIndex()
         var others: [any SharedPortProtocol] = [SharedPortHTTP(etcd: etcd, logger: logger)]
-        if let server: KafkaServer = kafka(configuration.kafka, gate, inbox, requests, authenticator, logger) {
+        if let server: KafkaServer = kafka(configuration, gate, inbox, requests, authenticator, logger) {
             others.append(server)
         }
         return GRPCListener(
@@ -150,13 +151,14 @@ struct NodeStack {
 
     /// Kafka's protocol, which shares the gRPC listener; nil if it is turned off.
     private static func kafka(
-        _ settings: KafkaSettings, _ gate: ServiceGate, _ inbox: HostInbox, _ requests: RequestMetrics,
+        _ configuration: ServerConfiguration, _ gate: ServiceGate, _ inbox: HostInbox, _ requests: RequestMetrics,
         _ authenticator: Authenticator, _ logger: Logger
     ) -> KafkaServer? {
-        guard settings.isEnabled else { return nil }
+        guard configuration.kafka.isEnabled else { return nil }
         let services = KafkaServices(
             nodeName: gate.directory.member.name, members: { gate.directory.view.members.map(\.memberAddress) },
-            broker: gate, groups: gate, topics: gate, inbox: inbox, settings: settings, metrics: requests)
+            broker: gate, groups: gate, topics: gate, inbox: inbox, settings: configuration.kafka, metrics: requests,
+            dataFolder: URL(fileURLWithPath: configuration.data).path)
         return KafkaServer(services: services, authenticator: authenticator, logger: logger)
     }
 }

@@ -81,7 +81,7 @@ package final class NodeRuntime: Sendable {
     /// The parts of a running node that other threads may use.
     package struct Services: Sendable {
         var keyValue: ReplicatedKeyValue
-        var broker: any BrokerService & TimeIndexService & LeaderService & RecompressingService
+        var broker: any BrokerService & TimeIndexService & LeaderService & RecompressingService & ReplicaInspection
         package var topics: any TopicAdministration & TopicValidation
         var consumerGroups: ReplicatedGroups
         var administration: any ClusterAdministration

@@ -152,6 +152,9 @@ def by_kafka_python(part: Part, stage: Stage) -> None:
                              wait_for_metadata=True)
         fill(stage, name)
         part.check("kafka-python lists topics", name in client.list_topics())
+        part.eventually("kafka-python finds the topic in the folders of three brokers",
+                        lambda: sum(f"'{name}'" in str(each) for each in client.describe_log_dirs()) == 3)
+        part.check("kafka-python describes producers", first in (found := client.describe_producers([first])), found)
         found = client.describe_configs([kafka.admin.ConfigResource("topic", name)])["topic"][name]
         part.check("kafka-python describes the changed setting alone", list(found) == ["retention.ms"], found)
         client.alter_configs([kafka.admin.ConfigResource("topic", name, {"retention.bytes": "1000000000"})])

@@ -9,10 +9,11 @@ from .stage import Stage, side_by_side
 from .wire import RETRIABLE, Wire, codes
 
 INVALID_CONFIG, FETCH_SESSION_ID_NOT_FOUND = 40, 70
+SECURITY_DISABLED: int = 54
 
 
 def declined(part: Part) -> None:
-    """SCRAM is in the part `security`."""
+    """GSSAPI is in the part `security`."""
     with part.cluster(1, tls="off") as cluster:
         stage = Stage(cluster)
         stage.command("produce", "--topic", "plain", "--message", "one")
@@ -62,10 +63,10 @@ def fetch_sessions(part: Part, stage: Stage) -> None:
 
 
 def acls(part: Part, stage: Stage) -> None:
-    """An example of the APIs that are not advertised."""
+    """The node has no authentication."""
     kinds = confluent_kafka.admin
     client = kinds.AdminClient(stage.settings.confluent)
     everything = kinds.AclBindingFilter(kinds.ResourceType.ANY, None, kinds.ResourcePatternType.ANY, None, None,
                                         kinds.AclOperation.ANY, kinds.AclPermissionType.ANY)
     error = client.describe_acls(everything).exception(WAIT_SECONDS)
-    part.check("ACLs are said to be unsupported", "not supported" in str(error), error)
+    part.check("ACLs are said to be disabled", error and error.args[0].code() == SECURITY_DISABLED, error)

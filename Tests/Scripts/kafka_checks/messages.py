@@ -13,6 +13,8 @@ from .wire import Message
 TIMEOUT_MS: int = 30_000
 LATEST, EARLIEST = -1, -2
 TOPIC_RESOURCE: int = 2
+EVERY_ACL: dict[str, Any] = {"resource_type_filter": 1, "resource_name_filter": None, "pattern_type_filter": 1,
+                             "principal_filter": None, "host_filter": None, "operation": 1, "permission_type": 1}
 
 
 def batch(*values: bytes, times: Iterable[int] = (), producer: tuple[int, int, int] = (-1, -1, -1),
@@ -161,3 +163,26 @@ def replace_settings(topic: str, name: str, value: str) -> Message:
 
 def describe_cluster() -> Message:
     return Message("DescribeCluster", {})
+
+
+def log_dirs(topic: str | None = None) -> Message:
+    return Message("DescribeLogDirs", {"topics": topic and [{"topic": topic, "partitions": [0]}]})
+
+
+def producers(topic: str, partitions: Iterable[int] = (0,)) -> Message:
+    return Message("DescribeProducers", {"topics": [{"name": topic, "partition_indexes": list(partitions)}]})
+
+
+def describe_acls() -> Message:
+    return Message("DescribeAcls", EVERY_ACL)
+
+
+def create_acl() -> Message:
+    """Lets ada read the topic `orders`."""
+    return Message("CreateAcls", {"creations": [{
+        "resource_type": TOPIC_RESOURCE, "resource_name": "orders", "resource_pattern_type": 3,
+        "principal": "User:ada", "host": "*", "operation": 3, "permission_type": 3}]})
+
+
+def delete_acls() -> Message:
+    return Message("DeleteAcls", {"filters": [EVERY_ACL]})

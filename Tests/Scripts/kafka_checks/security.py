@@ -1,7 +1,11 @@
-"""Each client with TLS, SASL PLAIN and a certificate. check-security runs the table of permissions over Kafka."""
+"""Each client with TLS, SASL and a certificate. check-security runs the table of permissions over Kafka."""
 import re
+import struct
+from typing import Any
 
-from secured_cluster import PASSWORD, dev_certs
+import confluent_kafka.admin as confluent
+from kafka.net.sasl.scram import ScramClient
+from secured_cluster import PASSWORD, WAIT_SECONDS, dev_certs
 from security_checks.part import Part
 
 from . import messages
@@ -12,6 +16,8 @@ from .wire import Closed, Wire, codes
 PAIRS: list[Pair] = [("key", "small"), ("key", "x" * 300_000)]
 RIGHTS: list[str] = ["read:topic:open-*", "write:topic:open-*", "read:group:open-*"]
 UNSUPPORTED_SASL_MECHANISM, SASL_AUTHENTICATION_FAILED = 33, 58
+ILLEGAL_SASL_STATE, POLICY_VIOLATION = 34, 44
+SCRAMS: list[str] = ["SCRAM-SHA-256", "SCRAM-SHA-512"]
 
 
 def security(part: Part) -> None:
@@ -22,11 +28,14 @@ def security(part: Part) -> None:
         ways = {"password": stage.settings.but(user="ada", password=PASSWORD),
                 "token": stage.settings.but(user="ada", password=token),
                 "certificate": stage.settings.but(certificate=cluster.certificates / "ada.pem")}
+        ways |= {name: ways["password"].but(mechanism=name) for name in SCRAMS}
         for topic in ("closed", "open-empty"):
             stage.add_topic(topic)
         side_by_side(part, [(round_trip, stage, client, way, settings) for client in CLIENTS
                             for way, settings in ways.items() if part.is_full or way != "token"])
         part.step(strangers, stage)
+        part.step(scram, stage)
+        part.step(acls, stage)
         # kafka-python repeats a refused sign-in until its time-out for the bootstrap, half a minute.
         side_by_side(part,
                      [(refusals, client, ways["token"]) for client in (CLIENTS if part.is_full else CLIENTS[1:2])])
@@ -60,16 +69,63 @@ def strangers(part: Part, stage: Stage) -> None:
         part.check("a wrong password is refused", wire.sign_in("ada", "wrong") == {SASL_AUTHENTICATION_FAILED})
         part.check("a wrong password ends the connection", is_closed(wire))
     with Wire(stage.node, stage.cluster.context()) as wire:
-        answer = wire.ask(messages.Message("SaslHandshake", {"mechanism": "SCRAM-SHA-256"}))
-        part.check("SCRAM is declined in favour of PLAIN",
-                   codes(answer) == {UNSUPPORTED_SASL_MECHANISM} and answer.mechanisms == ["PLAIN"], answer)
+        answer = wire.ask(messages.Message("SaslHandshake", {"mechanism": "GSSAPI"}))
+        part.check("GSSAPI is declined in favour of PLAIN and SCRAM",
+                   codes(answer) == {UNSUPPORTED_SASL_MECHANISM} and answer.mechanisms == ["PLAIN", *SCRAMS], answer)
+
+
+def scram(part: Part, stage: Stage) -> None:
+    def send(wire: Wire, message: bytes) -> Any:
+        return wire.ask(messages.Message("SaslAuthenticate", {"auth_bytes": message}))
+
+    def prove(wire: Wire, user: str, password: str) -> tuple[ScramClient, Any]:
+        client = ScramClient(user, password, SCRAMS[0])
+        wire.must(messages.Message("SaslHandshake", {"mechanism": SCRAMS[0]}))
+        client.process_server_first_message(bytes(send(wire, client.first_message()).auth_bytes))
+        return client, send(wire, client.final_message())
+
+    def bare(wire: Wire, message: bytes) -> bytes:
+        wire.socket.sendall(struct.pack(">i", len(message)) + message)
+        return wire.receive()
+
+    with Wire(stage.node, stage.cluster.context()) as wire:
+        client = ScramClient("ada", PASSWORD, SCRAMS[1])
+        part.check("a stranger gets the versions", wire.ranges)
+        wire.must(messages.Message("SaslHandshake", {"mechanism": SCRAMS[1]}), 0)
+        client.process_server_first_message(bare(wire, client.first_message()))
+        client.process_server_final_message(bare(wire, client.final_message()))
+        part.check("SCRAM works in bare frames", not codes(wire.settle(messages.metadata(["open-empty"]))))
+        client, answer = prove(wire, "ada", PASSWORD)
+        part.check("a client may sign in again", not codes(answer), answer)
+        part.check("a proof counts once", codes(send(wire, client.final_message())) == {ILLEGAL_SASL_STATE})
+    answers = []
+    for user in ("ada", "missing"):
+        with Wire(stage.node, stage.cluster.context()) as wire:
+            answer = prove(wire, user, "wrong")[1]
+            answers.append((answer.error_code, answer.error_message))
+    part.check("a wrong proof and an unknown user get one answer",
+               answers[0] == answers[1] and answers[0][0] == SASL_AUTHENTICATION_FAILED, answers)
+
+
+def acls(part: Part, stage: Stage) -> None:
+    stage.cluster.add_user("registrar", ["manage:users"], password=PASSWORD)
+    client = confluent.AdminClient(stage.settings.but(user="registrar", password=PASSWORD).confluent)
+    fields = (confluent.ResourceType.TOPIC, "open-empty", confluent.ResourcePatternType.MATCH, "User:ada", None,
+              confluent.AclOperation.WRITE, confluent.AclPermissionType.ANY)
+    found = client.describe_acls(confluent.AclBindingFilter(*fields)).result(WAIT_SECONDS)
+    part.check("a role is shown as a binding", [(each.name, each.resource_pattern_type) for each in found]
+               == [("open-", confluent.ResourcePatternType.PREFIXED)], found)
+    for futures in (client.create_acls(found), client.delete_acls([confluent.AclBindingFilter(*fields)])):
+        error = next(iter(futures.values())).exception(WAIT_SECONDS)
+        part.check("a change of ACLs names the command for roles",
+                   error and error.args[0].code() == POLICY_VIOLATION and "users set-role" in str(error), error)
 
 
 def refusals(part: Part, client: Client, settings: Settings) -> None:
     for case, changed, topic, words in (
             ("a topic without permission", settings, "closed", "authoriz"),
             ("a wrong password", settings.but(password="wrong"), "open-empty", "authentic|bootstrap"),
-            ("SCRAM", settings.but(mechanism="SCRAM-SHA-256"), "open-empty", "mechanism|bootstrap")):
+            ("a token by SCRAM", settings.but(mechanism=SCRAMS[0]), "open-empty", "authentic|bootstrap")):
         text = refusal(client, changed, topic)
         part.check(f"{client} reports {case}", re.search(words, text, re.I), text)
 
@@ -78,6 +134,10 @@ def without_users(part: Part) -> None:
     with part.cluster(1, auth="off") as cluster:
         stage = Stage(cluster)
         side_by_side(part, [(round_trip, stage, client, "bare-tls", stage.settings) for client in CLIENTS])
+        with Wire(stage.node, cluster.context()) as wire:
+            answer = wire.ask(messages.Message("SaslHandshake", {"mechanism": SCRAMS[0]}))
+            part.check("a node without authentication offers only PLAIN",
+                       codes(answer) == {UNSUPPORTED_SASL_MECHANISM} and answer.mechanisms == ["PLAIN"], answer)
 
 
 def throttling(part: Part) -> None:

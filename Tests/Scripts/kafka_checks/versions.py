@@ -1,4 +1,5 @@
 """Every advertised version of every API against Apache Kafka's definitions, and the rules that clients rely on."""
+import re
 import time
 from collections.abc import Callable
 from typing import Any
@@ -10,7 +11,7 @@ from .stage import side_by_side
 from .wire import Message, Wire, codes, schema
 
 OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, MESSAGE_TOO_LARGE, OUT_OF_ORDER_SEQUENCE, MEMBER_ID_REQUIRED = 1, 3, 10, 45, 79
-UNSUPPORTED_VERSION: int = 35
+UNSUPPORTED_VERSION, SECURITY_DISABLED = 35, 54
 # The part `security` sends these.
 SASL_APIS: list[str] = ["SaslHandshake", "SaslAuthenticate"]
 
@@ -78,6 +79,17 @@ def trials(wire: Wire, port: int, name: str, version: int) -> dict[str, Callable
     def epoch() -> int:
         return first_partition(wire.must(messages.metadata(["fixed"]))).leader_epoch
 
+    def log_dirs() -> bool:
+        [folder] = ask(messages.log_dirs("fixed")).results
+        return (folder.log_dir.startswith("/") and first_partition(folder).partition_size > 0
+                and (version < 4 or 0 < folder.usable_bytes <= folder.total_bytes))
+
+    def producers() -> bool:
+        producer = wire.must(messages.init_producer()).producer_id
+        wire.must(messages.produce(with_record(wire, name), messages.batch(b"a", b"b", producer=(producer, 0, 0))))
+        found = first_partition(ask(messages.producers(name))).active_producers
+        return [(each.producer_id, each.producer_epoch, each.last_sequence) for each in found] == [(producer, 0, 1)]
+
     software = {"client_software_name": "check-kafka", "client_software_version": "1"}
     return {
         "ApiVersions": lambda: len(ask(Message("ApiVersions", software)).api_keys) == len(wire.ranges),
@@ -113,6 +125,11 @@ def trials(wire: Wire, port: int, name: str, version: int) -> dict[str, Callable
         "DescribeConfigs": lambda: "retention.ms" in str(ask(messages.describe_settings("fixed"))),
         "IncrementalAlterConfigs": lambda: changes(messages.change_setting),
         "AlterConfigs": lambda: changes(messages.replace_settings),
+        "DescribeLogDirs": log_dirs,
+        "DescribeProducers": producers,
+        "DescribeAcls": lambda: codes(wire.ask(messages.describe_acls(), version)) == {SECURITY_DISABLED},
+        "CreateAcls": lambda: codes(wire.ask(messages.create_acl(), version)) == {SECURITY_DISABLED},
+        "DeleteAcls": lambda: codes(wire.ask(messages.delete_acls(), version)) == {SECURITY_DISABLED},
     }
 
 
@@ -132,7 +149,7 @@ def versions(part: Part) -> None:
             part.check("the advertised APIs are those that are tried", keys == set(wire.ranges),
                        keys ^ set(wire.ranges))
             side_by_side(part, [(attempt, api, version) for api in apis for version in wire.versions(api)])
-        for rule in (topic_lists, reading, offsets_by_time, sequences, pipelining):
+        for rule in (topic_lists, reading, offsets_by_time, sequences, pipelining, tools):
             with Wire(node) as wire:
                 part.step(rule, wire)
 
@@ -187,6 +204,28 @@ def sequences(part: Part, wire: Wire) -> None:
     found = [send(sequence).base_offset for sequence in (0, 1, 0, 1, 2)]
     part.check("a repeated batch gets its first offset", found == [0, 1, 0, 1, 2], found)
     part.check("a gap in the sequence is refused", send(9).error_code == OUT_OF_ORDER_SEQUENCE)
+
+
+def tools(part: Part, wire: Wire) -> None:
+    def size() -> int:
+        return first_partition(wire.must(messages.log_dirs("sized")).results[0]).partition_size
+
+    with_record(wire, "sized")
+    before = size()
+    wire.must(messages.produce("sized", messages.batch(b"x" * 100_000)))
+    part.check("a partition's size grows by its batch", 100_000 < size() - before < 110_000, (before, size()))
+    found = first_partition(wire.must(messages.producers("sized", (0, 0))))
+    part.check("a partition without idempotent producers lists none", found.active_producers == [], found)
+    for message in (messages.producers("sized", (1, -1)), messages.producers("absent")):
+        part.check(f"{message} finds no partition", codes(found := wire.settle(message)) == {UNKNOWN_TOPIC}, found)
+    synced(wire, "hosts")
+    found = wire.must(messages.describe_group("hosts")).groups[0].members[0].client_host
+    part.check("a member's host has no port", found == f"/{wire.socket.getsockname()[0]}", found)
+    found = [topic.name for topic in wire.must(messages.log_dirs()).results[0].topics]
+    listed = [topic.name for topic in wire.must(messages.metadata(None)).topics]
+    part.check("the folder has the topics that are listed", "sized" in found and set(found) <= set(listed), found)
+    ids = {wire.must(message).cluster_id for message in (messages.metadata([]), messages.describe_cluster())}
+    part.check("Java's Uuid reads the cluster's id", len(ids) == 1 and re.fullmatch(r"\w[\w-]{21}", min(ids)), ids)
 
 
 def pipelining(part: Part, wire: Wire) -> None:

@@ -16,7 +16,7 @@ REQUESTS: list[Message] = [
     messages.commit(GROUP, TOPIC), messages.committed(GROUP, TOPIC), messages.list_groups(),
     messages.describe_group(GROUP), messages.delete_records(SINK, -1), messages.describe_settings(TOPIC),
     messages.change_setting(SINK, "retention.ms", "9000000"), messages.replace_settings(TOPIC, "retention.ms", "-1"),
-    messages.describe_cluster()]
+    messages.describe_cluster(), messages.log_dirs(), messages.producers(TOPIC)]
 REFUSED: list[Message] = [
     messages.metadata([VALUE]), messages.produce(SINK, BATCH[:-1] + b"?"), messages.fetch(TOPIC, 9),
     messages.list_offsets(VALUE), messages.epoch_end(VALUE, 0), messages.init_producer(VALUE),
@@ -25,7 +25,8 @@ REFUSED: list[Message] = [
     messages.leave(GROUP, "missing"), messages.delete_offsets("missing", TOPIC), messages.delete_group("missing"),
     messages.create_topic(TOPIC), messages.delete_topic("missing"), messages.add_partitions(TOPIC, 1),
     messages.delete_records(TOPIC, 9), messages.describe_settings(VALUE), messages.change_setting(SINK, VALUE, "1"),
-    messages.replace_settings(SINK, "retention.ms", VALUE)]
+    messages.replace_settings(SINK, "retention.ms", VALUE), messages.producers(VALUE), messages.create_acl(),
+    messages.delete_acls()]
 
 
 @functools.cache

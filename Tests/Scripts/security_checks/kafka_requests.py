@@ -37,7 +37,7 @@ def _requests(*all_messages: Message) -> list[Kafka]:
 
 
 def consumes(topic: str) -> list[Kafka]:
-    return _requests(messages.fetch(topic))
+    return _requests(messages.fetch(topic), messages.producers(topic))
 
 
 def produces(topic: str) -> list[Kafka]:
@@ -81,6 +81,8 @@ def deletes_offsets(group: str, topic: str) -> list[Kafka]:
 INIT_PRODUCER, DESCRIBE_CLUSTER, TOPIC_LIST, GROUP_LIST, BROKER_SETTINGS = _requests(
     messages.init_producer(), messages.describe_cluster(), messages.metadata(None), messages.list_groups(),
     Message("DescribeConfigs", {"resources": [{"resource_type": 4, "resource_name": "1", "configuration_keys": None}]}))
+LOG_DIRS: Kafka = Kafka(messages.log_dirs())
+ACLS: list[Kafka] = _requests(messages.describe_acls(), messages.create_acl(), messages.delete_acls())
 
 
 def untried(node: Node, requests: list[Request]) -> set[int]:

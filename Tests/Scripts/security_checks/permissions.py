@@ -144,7 +144,8 @@ CASES = [
      + kafka.deletes_offsets("payroll", "orders") + kafka.deletes_group("payroll")),
     ("look at the cluster", "watcher",
      [Curl("GET", path) for path in ("/status", "/metrics", "/cluster", "/console/reports")]
-     + [Redis("INFO"), RPC("Admin.DescribeNode"), Command("cluster", "status"), kafka.BROKER_SETTINGS]),
+     + [Redis("INFO"), RPC("Admin.DescribeNode"), Command("cluster", "status"), kafka.BROKER_SETTINGS,
+        kafka.LOG_DIRS]),
     ("change the cluster", "operator",
      [Curl("POST", "/cluster/members", {"name": "node1", "role": "voter"}), Curl("DELETE", "/cluster/members/no"),
       Command("cluster", "transfer", "node1"), RPC("Admin.BalanceReplicas", dry_run=True)]
@@ -153,7 +154,7 @@ CASES = [
      [Command("users", "list"), Curl("GET", "/roles"), Curl("PUT", "/roles/new", {"permissions": ["read:key:*"]}),
       Curl("POST", "/users", {"name": "new"}), Curl("PATCH", "/users/new", {"roles": ["new"]}),
       Curl("POST", "/users/nobody/tokens", {}), Curl("DELETE", "/users/nobody/tokens/no"),
-      Curl("DELETE", "/users/new"), Curl("DELETE", "/roles/new")]),
+      Curl("DELETE", "/users/new"), Curl("DELETE", "/roles/new"), *kafka.ACLS]),
     ("copy everything", "", [RPC("Backup.CopyGroup", group="controller"), Curl("GET", "/hash")]),
     ("be signed in", " ".join(USERS), [Curl("GET", "/whoami"), Redis("PING"), RPC("Health.Check"),
                                        kafka.DESCRIBE_CLUSTER, *etcd.DESCRIBES,

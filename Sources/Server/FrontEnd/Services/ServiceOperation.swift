@@ -34,6 +34,8 @@ package enum ServiceOperation: Sendable {
     /// The description of the node's API.
     case describeService
     case checkHealth
+    /// The users and what their roles allow.
+    case describeUsers
 
     /// What an operation does, which decides when the node must be sure that its users are up to date.
     package enum Effect {
@@ -47,7 +49,7 @@ package enum ServiceOperation: Sendable {
 
     package var effect: Effect {
         switch self {
-        case .describeGroup, .listGroups, .previewRecords: .reads
+        case .describeGroup, .listGroups, .previewRecords, .describeUsers: .reads
         case .describeTopics, .describeNode, .describeMembers, .previewKeys, .describeService, .checkHealth:
             .showsOwnView
         case .createTopic, .deleteTopic, .growTopic, .changeTopic, .trimTopic, .initProducer, .produce, .consume,
@@ -65,7 +67,7 @@ package enum ServiceOperation: Sendable {
             true
         case .describeTopics, .createTopic, .initProducer, .produce, .consume, .heartbeat, .leaveGroup, .commitOffsets,
             .commitMany, .resetOffsets, .describeGroup, .listGroups, .deleteGroup, .copyGroup, .describeService,
-            .previewRecords, .previewKeys, .checkHealth:
+            .previewRecords, .previewKeys, .checkHealth, .describeUsers:
             false
         }
     }
@@ -85,7 +87,8 @@ package enum ServiceOperation: Sendable {
         case .describeTopics, .commitOffsets, .commitMany, .describeGroup: .requests
         case .createTopic, .deleteTopic, .growTopic, .changeTopic, .trimTopic, .initProducer, .produce, .consume,
             .previewRecords, .resetOffsets, .listGroups, .deleteGroup, .placeReplicas, .checkPlacement,
-            .balanceReplicas, .describeNode, .describeMembers, .previewKeys, .copyGroup, .describeService:
+            .balanceReplicas, .describeNode, .describeMembers, .previewKeys, .copyGroup, .describeService,
+            .describeUsers:
             .all
         }
     }
@@ -105,7 +108,7 @@ package enum ServiceOperation: Sendable {
         case .copyGroup: ("backup.begin", .cluster)
         case .describeTopics, .initProducer, .produce, .consume, .heartbeat, .leaveGroup, .commitOffsets, .commitMany,
             .describeGroup, .listGroups, .checkPlacement, .describeNode, .describeService, .previewRecords,
-            .describeMembers, .previewKeys, .checkHealth:
+            .describeMembers, .previewKeys, .checkHealth, .describeUsers:
             nil
         }
     }
@@ -150,6 +153,7 @@ extension Caller {
             // Members ask each other for `/cluster`.
             if case .node = identity { return }
             try require(.read, .cluster)
+        case .describeUsers: try require(.manage, .users)
         // A copy of the controller holds the hashes of all passwords.
         case .copyGroup: try requireAdministrator()
         }

@@ -35,6 +35,9 @@ struct ClusterView {
         places = Dictionary(listed) { first, _ in first }
     }
 
+    /// The cluster's id in Kafka's form; nil until the cluster has formed.
+    var clusterID: String? { cluster.clusterID.isEmpty ? nil : KafkaUUID(cluster: cluster.clusterID).text }
+
     /// Nil for the consumer groups' topic, which holds no records.
     func topic(named name: String) -> TopicDescription? { places[name].map { cluster.topics[$0] } }
 

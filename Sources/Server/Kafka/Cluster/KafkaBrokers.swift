@@ -1,6 +1,7 @@
 // The cluster's members as Kafka's brokers. A broker's id follows from the members' names alone, so every node computes
 // the same, and a node that is wiped and joins again keeps its id (Docs/Decisions/0018-kafka-on-the-grpc-port.md).
 import Cluster
+import Foundation
 import KafkaProtocol
 import ServerConfig
 
@@ -60,4 +61,16 @@ struct KafkaBrokers {
 extension KafkaUUID {
     /// A topic's id. The cluster's part keeps it apart from the topics of other clusters, and from Kafka's own ids.
     init(topic: UInt64, cluster: String) { self.init(high: fnv1a(Array(cluster.utf8)) | 1, low: topic) }
+
+    /// A cluster's id. Its first bit is 0, so that its text never begins with `-`, which tools take for an option.
+    init(cluster: String) {
+        let hash = fnv1a(Array(cluster.utf8))
+        self.init(high: hash >> 1, low: fnv1a(Array(cluster.utf8), seed: hash))
+    }
+
+    /// The 22 characters of URL-safe Base64 that Java's `Uuid.fromString` reads.
+    var text: String {
+        let bytes = [high, low].flatMap { half in (0..<8).map { UInt8(truncatingIfNeeded: half >> (56 - 8 * $0)) } }
+        return String(Data(bytes).base64EncodedString().prefix(22).map { $0 == "+" ? "-" : $0 == "/" ? "_" : $0 })
+    }
 }

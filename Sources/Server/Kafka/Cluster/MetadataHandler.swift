@@ -37,7 +37,7 @@ struct MetadataHandler {
             return response
         }
         let view = ClusterView(context.services.cluster, context)
-        (response.clusterID, response.controllerID) = (view.cluster.clusterID, view.controllerID)
+        (response.clusterID, response.controllerID) = (view.clusterID ?? "", view.controllerID)
         response.brokers = view.present.map { broker in
             var entry = DescribeClusterResponse.Broker()
             (entry.brokerID, entry.host, entry.port) = (broker.id, broker.host, broker.port)
@@ -145,7 +145,7 @@ struct MetadataHandler {
             (entry.nodeID, entry.host, entry.port) = (broker.id, broker.host, broker.port)
             return entry
         }
-        response.clusterID = view.cluster.clusterID.isEmpty ? nil : view.cluster.clusterID
+        response.clusterID = view.clusterID
         response.controllerID = view.controllerID
         response.topics = topics
         if view.isCutOff, topics.contains(where: { $0.partitions.contains { $0.errorCode != .none } }) {

@@ -92,6 +92,13 @@ extension GroupDescription {
 }
 
 extension DescribeGroupsResponse.Member {
+    /// Turns `10.0.0.7:51334` or `[::1]:51334` into Kafka's form: a slash, and the IP address without the port.
+    static func host(of address: String) -> String {
+        if address.hasPrefix("[") { return "/\(address.dropFirst().prefix { $0 != "]" })" }
+        let parts = address.split(separator: ":", omittingEmptySubsequences: false)
+        return address.isEmpty ? "" : "/\(parts.count == 2 ? parts[0] : address[...])"
+    }
+
     /// Passes a classic member's bytes on, unless they name a topic that is not visible.
     fileprivate init(
         _ member: GroupMemberDescription, of group: GroupDescription, topicName: (UInt64) -> String?,
@@ -99,7 +106,7 @@ extension DescribeGroupsResponse.Member {
     ) {
         var answer: Self = Self()
         (answer.memberID, answer.instanceID) = (member.id, member.instanceID)
-        (answer.clientID, answer.clientHost) = (member.clientID, member.clientHost)
+        (answer.clientID, answer.clientHost) = (member.clientID, Self.host(of: member.clientHost))
         var parts: [ConsumerProtocol.Partitions] = []
         if group.type != .classic {
             let topics = Dictionary(grouping: member.assignment, by: \.topic)

@@ -3,7 +3,7 @@ package import Broker
 import KafkaProtocol
 
 /// What these APIs ask of the broker.
-package typealias KafkaRecordService = BrokerService & TimeIndexService & LeaderService
+package typealias KafkaRecordService = BrokerService & TimeIndexService & LeaderService & ReplicaInspection
 
 extension KafkaAPI {
     static let records: [KafkaAPI] = [

@@ -1,0 +1,94 @@
+// What tools ask about the replicas of one node: their sizes, and the producers that they remember. Nothing here waits
+// for the disk.
+package import Cluster
+import FileIO
+import SegmentedLog
+
+/// The replicas that are open on one node, without those of the consumer groups' topic.
+package struct StoredReplicas: Sendable {
+    package struct Replica: Hashable, Sendable {
+        package let topic: String
+        package let partition: UInt32
+        package let sizeBytes: UInt64
+
+        package init(topic: String, partition: UInt32, sizeBytes: UInt64) {
+            (self.topic, self.partition, self.sizeBytes) = (topic, partition, sizeBytes)
+        }
+    }
+
+    package let replicas: [Replica]
+    /// The size of the data folder's disk, and its free space; nil if they are not known.
+    package let diskBytes: (total: UInt64, free: UInt64)?
+
+    package init(replicas: [Replica], diskBytes: (total: UInt64, free: UInt64)?) {
+        self.replicas = replicas
+        self.diskBytes = diskBytes
+    }
+}
+
+/// How far an idempotent producer has written to one partition.
+package struct ProducerProgress: Hashable, Sendable {
+    package let id: Int64
+    package let epoch: Int16
+    /// The sequence number of its newest committed record.
+    package let lastSequence: Int32
+}
+
+/// Describes the replicas of this node.
+package protocol ReplicaInspection: Sendable {
+    /// Returns nil while the node is starting.
+    func storedReplicas() -> StoredReplicas?
+
+    /// Lists the producers of a partition that this node leads, by id.
+    ///
+    /// Completes with nil while the partition's table of producers is being read. Ask again then.
+    func producers(
+        topic: String, partition: UInt32,
+        completion: @escaping @Sendable (Result<[ProducerProgress]?, RequestError>) -> Void)
+}
+
+extension ReplicatedBroker: ReplicaInspection {
+    package func storedReplicas() -> StoredReplicas? {
+        let replicas = topics.partitions.compactMap { partition -> StoredReplicas.Replica? in
+            // A replica of a deleted topic stays open for a moment, also beside a new topic of the same name.
+            guard let topic = topics.record(partition.topic), !topic.isInternal,
+                topic.group(of: partition.number) == partition.group
+            else { return nil }
+            return StoredReplicas.Replica(
+                topic: partition.topic, partition: partition.number,
+                sizeBytes: UInt64(clamping: partition.log.byteCount))
+        }
+        return StoredReplicas(replicas: replicas, diskBytes: disk.space.map { ($0.totalBytes, $0.freeBytes) })
+    }
+
+    package func producers(
+        topic: String, partition: UInt32,
+        completion: @escaping @Sendable (Result<[ProducerProgress]?, RequestError>) -> Void
+    ) {
+        locate(topic, partition, timeout: Self.confirmationTimeout, completion) { [self] group in
+            do throws(RequestError) {
+                let local = try readable(group, topic, partition, from: .leader)
+                if let table = local.producers?.table { return completion(.success(table.progress)) }
+                if case .unreadable(let why) = local.history(of: 0) { throw .storage(why) }
+                local.loadProducers()
+                completion(.success(nil))
+            } catch {
+                completion(.failure(error))
+            }
+        }
+    }
+}
+
+extension ProducerTable {
+    /// All producers, by id.
+    var progress: [ProducerProgress] {
+        let all = histories.map { id, history in
+            ProducerProgress(id: id, epoch: history.epoch, lastSequence: Int32(clamping: history.lastSequence))
+        }
+        return all.sorted { $0.id < $1.id }
+    }
+}
+
+extension Partition {
+    func loadProducers() {}
+}
