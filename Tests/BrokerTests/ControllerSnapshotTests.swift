@@ -191,7 +191,7 @@ private struct RandomCluster {
         var cluster = RandomCluster(seed: 5)
         _ = cluster.next()
         var bytes = Array(ControllerSnapshot(cluster.state, at: cluster.point).encoded.dropLast(4))
-        bytes[8] = 3
+        bytes[8] = 4
         let error = #expect(throws: ControllerSnapshotError.self) { try Self.decoded(ControllerSnapshot.sealed(bytes)) }
         #expect(error?.description.contains("upgrade this node") == true, "\(String(describing: error))")
     }

@@ -1,7 +1,7 @@
 // DescribeAcls, CreateAcls and DeleteAcls: Kafka's access control lists. A binding allows or denies a principal one
 // operation on the resources that match a pattern.
 
-/// The numbers in the fields of bindings and filters. In each field, 0 stands for a value that the sender does not know.
+/// The numbers in the fields of bindings and filters. In each field, 0 stands for an unknown value.
 package enum KafkaAcl {
     /// In a filter, it matches every value of its field.
     package static let any: Int8 = 1

@@ -1,6 +1,7 @@
 // Sign-in by SCRAM: the RFC's example, malformed messages, what a stranger learns, the throttle and revocation.
 import AccessControl
 import Foundation
+import ServerConfig
 import SuiteTraits
 import Testing
 

@@ -4,7 +4,7 @@
 //   client: c=biws,r=nonce+more,p=proof  server: v=signature
 //
 // This file knows no users. A message may hold a password in the place of a name, so none must reach a log.
-package import AccessControl
+import AccessControl
 import Foundation
 
 /// One sign-in by SCRAM, between the server's challenge and the client's proof.

@@ -1,5 +1,5 @@
-// The permissions of users as the bindings of Kafka's access control lists, and Kafka's rules for filters. Every binding
-// allows, and holds for every host. Permissions for keys and for users have no counterpart, and are left out.
+// The permissions of users as the bindings of Kafka's access control lists, and Kafka's rules for filters. Every
+// binding allows, and holds for every host. Permissions for keys and for users have no counterpart, and are left out.
 import AccessControl
 import KafkaProtocol
 
