@@ -1,7 +1,7 @@
 // Checks that a topic's producers and consumers saw one replicated log: no acknowledged or read record is lost, none is
-// duplicated, and no offset has two values (the anomalies of Jepsen's Kafka workload). Each event takes constant time.
-// Memory grows with records, not with reads. An unknown outcome is never an anomaly: the record may be stored once or
-// not at all.
+// duplicated, and no offset has two values (the anomalies of Jepsen's Kafka workload). Each event takes constant time
+// for each offset that it covers. Memory grows with records, not with reads. An unknown outcome is never an anomaly:
+// the record may be stored once or not at all. In a compacted topic, `CompactedKeys` decides what may be missing.
 
 /// Judges the log of one topic that idempotent producers write.
 ///
@@ -50,6 +50,43 @@ public struct LogChecker: Sendable {
         var offset: UInt64 = 0
     }
 
+    /// What a compacted partition needs besides.
+    private struct Compaction {
+        var keys: CompactedKeys
+        /// By producer, then by sequence. A record is open until it is refused or its offset is known.
+        var updates: [[(update: CompactedKeys.Update, isOpen: Bool)]]
+        /// By offset: the key of the record that was acknowledged or read there.
+        var keyAt: [UInt32?] = []
+
+        /// - Parameter offset: nil for a record that was refused.
+        mutating func settle(producer: Int, sequence: Int, at offset: UInt64?) {
+            let (update, isOpen) = updates[producer][sequence]
+            if isOpen { keys.close(update) }
+            updates[producer][sequence].isOpen = false
+            guard let offset else { return }
+            keys.place(update, at: offset)
+            guard offset < LogChecker.offsetsMax else { return }
+            keyAt.append(contentsOf: repeatElement(nil, count: max(Int(offset) + 1 - keyAt.count, 0)))
+            keyAt[Int(offset)] = update.key
+        }
+
+        mutating func read(_ value: Value, at offset: UInt64, by consumer: Int) {
+            let (producer, sequence) = (Int(value.producer), Int(value.sequence))
+            settle(producer: producer, sequence: sequence, at: offset)
+            keys.read(updates[producer][sequence].update, at: offset, by: consumer)
+        }
+
+        /// Judges the offsets that a consumer did not get. One whose record is not known yet is left to the last read.
+        mutating func skip(_ hole: Range<UInt64>, by consumer: Int, time: UInt64) -> [CompactedKeys.Finding] {
+            var findings: [CompactedKeys.Finding] = []
+            for offset in hole.clamped(to: 0..<UInt64(keyAt.count)) {
+                guard let key = keyAt[Int(offset)] else { continue }
+                if let finding = keys.skip(key, at: offset, by: consumer, time: time) { findings.append(finding) }
+            }
+            return findings
+        }
+    }
+
     private struct Partition {
         /// By offset: what was read there last.
         var log: [Value?] = []
@@ -57,6 +94,8 @@ public struct LogChecker: Sendable {
         var sends: [[Send]]
         /// By consumer: the offset that it has to get next.
         var positions: [UInt64]
+        /// Nil unless the topic is compacted.
+        var compaction: Compaction?
 
         func value(at offset: UInt64) -> Value? { offset < UInt64(log.count) ? log[Int(offset)] : nil }
 
@@ -67,7 +106,8 @@ public struct LogChecker: Sendable {
         }
     }
 
-    /// The maximum number of records in a history, about 130 MB. Callers must stop sending at this limit.
+    /// The maximum number of records in a history, about 130 MB, or 200 MB for a compacted topic. Callers must stop
+    /// sending at this limit.
     public static let recordsMax = 4_000_000
     /// A log of `recordsMax` records stays below this offset unless most of them are duplicated.
     private static let offsetsMax = UInt64(recordsMax) * 2
@@ -75,6 +115,8 @@ public struct LogChecker: Sendable {
     private var partitions: [Partition]
     private var found = LogVerdict()
     private var recordCount = 0
+    /// In nanoseconds.
+    private var now: UInt64 = 0
 
     /// Creates an empty checker. Partitions, producers and consumers are numbered from 0.
     public init(partitions: Int, producers: Int, consumers: Int) {
@@ -83,17 +125,38 @@ public struct LogChecker: Sendable {
         self.partitions = Array(repeating: partition, count: partitions)
     }
 
+    /// Creates an empty checker for a compacted topic. Every send needs its update, and ``advanceClock(to:)`` must tell
+    /// the time before each read and seek.
+    /// - Parameter deleteRetentionMilliseconds: the topic's `delete.retention.ms`.
+    package init(partitions: Int, producers: Int, consumers: Int, deleteRetentionMilliseconds: UInt64) {
+        self.init(partitions: partitions, producers: producers, consumers: consumers)
+        let compaction = Compaction(
+            keys: CompactedKeys(readers: consumers, deleteRetentionMilliseconds: deleteRetentionMilliseconds),
+            updates: Array(repeating: [], count: producers))
+        for index in self.partitions.indices { self.partitions[index].compaction = compaction }
+    }
+
+    /// Sets the time of the events that follow, in nanoseconds of a monotonic clock.
+    package mutating func advanceClock(to time: UInt64) { now = max(now, time) }
+
     /// No more records can be sent.
     public var isFull: Bool { recordCount >= Self.recordsMax }
 
     // MARK: producers
 
     /// A record is about to be sent. Its sequence must be the next one of its producer and partition.
-    public mutating func send(_ value: Value, to partition: Int) {
+    public mutating func send(_ value: Value, to partition: Int) { send(value, nil, to: partition) }
+
+    /// The same with the record's key, which a compacted topic needs and other topics ignore.
+    package mutating func send(_ value: Value, _ update: CompactedKeys.Update?, to partition: Int) {
         let producer = Int(value.producer)
+        precondition(update != nil || partitions[partition].compaction == nil, "compacted records have keys")
         precondition(value.sequence == partitions[partition].sends[producer].count, "sequences have no gaps")
         partitions[partition].sends[producer].append(Send(checksum: value.checksum))
         recordCount += 1
+        guard let update else { return }
+        partitions[partition].compaction?.updates[producer].append((update, true))
+        partitions[partition].compaction?.keys.open(update)
     }
 
     /// Records the outcome of a send.
@@ -103,7 +166,10 @@ public struct LogChecker: Sendable {
         case .acknowledged(let offset):
             partitions[partition].sends[producer][sequence].fate = .acknowledged
             partitions[partition].sends[producer][sequence].offset = offset
-        case .refused: partitions[partition].sends[producer][sequence].fate = .refused
+            partitions[partition].compaction?.settle(producer: producer, sequence: sequence, at: offset)
+        case .refused:
+            partitions[partition].sends[producer][sequence].fate = .refused
+            partitions[partition].compaction?.settle(producer: producer, sequence: sequence, at: nil)
         case .unknown: break
         }
     }
@@ -113,9 +179,10 @@ public struct LogChecker: Sendable {
     /// Returns the offset that a consumer must receive next.
     public func position(of consumer: Int, in partition: Int) -> UInt64 { partitions[partition].positions[consumer] }
 
-    /// Records that a consumer moved to another offset.
+    /// Records that a consumer moved to another offset. In a compacted topic, its read begins now.
     public mutating func seek(_ consumer: Int, in partition: Int, to offset: UInt64) {
         partitions[partition].positions[consumer] = offset
+        partitions[partition].compaction?.keys.beginRead(by: consumer, at: now)
     }
 
     /// Returns one past the highest offset that any consumer has read.
@@ -129,7 +196,7 @@ public struct LogChecker: Sendable {
         let expected = partitions[partition].positions[consumer]
         partitions[partition].positions[consumer] = offset &+ 1
         if offset > expected {
-            found.note(.gap, "\(partition)/\(expected): a consumer got offset \(offset) instead")
+            skip(expected..<offset, in: partition, by: consumer)
         } else if offset < expected {
             found.note(.disorder, "\(partition)/\(offset): a consumer that was at \(expected) got it again")
         }
@@ -141,6 +208,21 @@ public struct LogChecker: Sendable {
             return
         }
         store(value, at: offset, in: partition)
+        if partitions[partition].compaction != nil, partitions[partition].send(of: value) != nil {
+            partitions[partition].compaction?.read(value, at: offset, by: consumer)
+        }
+    }
+
+    /// Judges the offsets that a consumer did not get.
+    private mutating func skip(_ hole: Range<UInt64>, in partition: Int, by consumer: Int) {
+        guard let findings = partitions[partition].compaction?.skip(hole, by: consumer, time: now) else {
+            found.note(.gap, "\(partition)/\(hole.lowerBound): a consumer got offset \(hole.upperBound) instead")
+            return
+        }
+        for finding in findings {
+            let anomaly: LogVerdict.Anomaly = finding.deletedValue == nil ? .gap : .resurrected
+            found.note(anomaly, "\(partition)/\(finding.offset): \(finding.text)")
+        }
     }
 
     /// Compares a value with what was read at its offset before, or finds out where it comes from.
@@ -181,9 +263,15 @@ extension LogChecker {
     public func verdict(after reader: Int?) -> LogVerdict {
         var verdict = found
         for (number, partition) in partitions.enumerated() {
-            let end = reader.map { partition.positions[$0] }
+            // In a compacted partition the keys decide what the reader must have got. The last offsets may be holes.
+            let end = partition.compaction == nil ? reader.map { partition.positions[$0] } : nil
             for producer in partition.sends.indices {
                 Self.judge(partition, number, producer: producer, end: end, into: &verdict)
+            }
+            guard let reader, let keys = partition.compaction?.keys else { continue }
+            for finding in keys.findings(after: reader, time: now) {
+                let anomaly: LogVerdict.Anomaly = finding.deletedValue == nil ? .lost : .resurrected
+                verdict.note(anomaly, "\(number)/\(finding.offset): \(finding.text)")
             }
         }
         return verdict

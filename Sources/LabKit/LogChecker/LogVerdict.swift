@@ -10,7 +10,7 @@ public struct LogVerdict: Hashable, Sendable {
         case duplicate
         /// An offset had two values, on whatever replica and at whatever time.
         case inconsistentOffset = "inconsistent offset"
-        /// A consumer was not given an offset.
+        /// A consumer was not given an offset, and compaction does not explain it.
         case gap
         /// A producer's records are not stored in send order, or a consumer received an earlier offset again.
         case disorder = "out of order"
@@ -18,6 +18,8 @@ public struct LogVerdict: Hashable, Sendable {
         case uncommittedRead = "uncommitted read"
         /// The log holds a record that was never sent, was altered, or was refused.
         case unexplained
+        /// A consumer of a compacted partition got a value, and not the tombstone that deleted it.
+        case resurrected = "deleted key returned"
     }
 
     /// How often each anomaly occurred. Anomalies that never occurred have no entry.
