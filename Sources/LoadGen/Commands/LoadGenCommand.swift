@@ -112,6 +112,9 @@ struct ChaosCommand: ParsableCommand, LabCommand {
     @Option(help: "The servers' --log-retained. With 65536, a node that was away comes back by snapshot.")
     var logRetained: String?
 
+    @Flag(help: "Write the record log to a compacted topic, so that faults also hit its cleaning.")
+    var compacted: Bool = false
+
     @OptionGroup var options: LabOptions
 
     var kind: SuitePlan.Kind { .chaos }
@@ -120,6 +123,7 @@ struct ChaosCommand: ParsableCommand, LabCommand {
 
     func adjust(_ plan: inout SuitePlan) throws(LoadGenError) {
         if let faults { plan.chaosFaults = try ChaosFault.parse(faults) }
+        plan.compactsRecordLog = compacted
         if let history { plan.serverArguments += ["--history", history] }
         if let logRetained { plan.serverArguments += ["--log-retained", logRetained] }
         guard let minutes else { return }

@@ -5,6 +5,7 @@ import LabKit
 package import LoadCore
 import Records
 import StrataClient
+import UserInput
 
 struct IngestPlan: Sendable {
     /// How the batches travel, and who makes the topics.
@@ -43,6 +44,16 @@ struct IngestPlan: Sendable {
 
     var topics: [String] { (0..<topicCount).map { $0 == 0 ? topic : "t\($0)-\(topic)" } }
 
+    /// Whether Strata may remove the records that later ones of the same key replace.
+    var isCompacted: Bool { shape.keys > 0 && client != .foreignKafka && Self.compacts(settings) }
+
+    /// The topics' `delete.retention.ms`; 0 if it is not written as a number.
+    var deleteRetentionMilliseconds: UInt64 { settings["delete.retention.ms"].map { UInt64($0) ?? 0 } ?? 86_400_000 }
+
+    static func compacts(_ settings: [String: String]) -> Bool {
+        TypedValue.list(settings["cleanup.policy"] ?? "").contains { TypedValue.word($0) == "compact" }
+    }
+
     /// The partitions of all topics.
     var logs: [TopicWire.Log] {
         topics.flatMap { topic in (0..<partitions).map { (topic, $0) } }.enumerated().map { index, place in
@@ -56,6 +67,7 @@ struct IngestPlan: Sendable {
     func title(isPaced: Bool) -> String {
         var parts = ["\(shape.recordBytes.sizeText) records", "batches of \(shape.records)"]
         if shape.keys > 0 { parts.append("\(NumberText.grouped(UInt64(shape.keys))) keys") }
+        if shape.tombstonePercent > 0 { parts.append("\(shape.tombstonePercent) % tombstones") }
         if shape.compression != .none { parts.append("\(shape.compression) on half-random values") }
         let places = NumberText.counted(Int(partitions), "partition")
         parts.append(topicCount > 1 ? "\(topicCount) topics of \(places)" : places)

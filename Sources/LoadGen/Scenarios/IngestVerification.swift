@@ -1,4 +1,6 @@
-// Reads the ingest topic back from its beginning and compares every batch with what was acknowledged.
+// Reads the ingest topic back from its beginning and compares every batch with what was acknowledged. In a
+// compacted topic it compares every record that is left, and the last value of each key.
+import Base
 import LabKit
 import LoadCore
 import Records
@@ -75,6 +77,85 @@ enum IngestVerification {
         }
         for offset in found.foreign {
             result.note("\(name): the batch at offset \(offset) was never written")
+        }
+    }
+}
+
+// MARK: compacted topics
+
+extension IngestVerification {
+    /// How long the verification waits for the first round of cleaning. An idle topic has one within 25 s.
+    private static let cleaningSeconds: Double = 30
+    private static let cleaningPauseSeconds: Double = 2
+
+    /// Adds what it finds to `result`. A partition without holes proves little, so it is read again until it has some.
+    /// - Returns: a check that says how much the cleaning has removed.
+    static func runCompacted(
+        _ written: IngestPlan, ledgers: [IngestLedger], live: LiveCounters, into result: inout VerificationResult
+    ) throws(LoadGenError) -> Check {
+        // Kafka's Fetch has holes inside of batches, which `RecordBatchView` refuses.
+        var plan = written
+        plan.client = .grpc
+        try Blocking.run { try await written.waitForLeaders() }
+        let client = try plan.connect(timeoutSeconds: timeoutSeconds)
+        defer { try? Blocking.run { await client.close() } }
+        let (deadline, retention) = (
+            MonotonicClock.now() + UInt64(cleaningSeconds * 1e9), plan.deleteRetentionMilliseconds
+        )
+        var verdicts: [CompactedReadBack.Verdict] = []
+        for (log, ledger) in zip(plan.logs, ledgers) {
+            var verdict = try Blocking.run { try await read(log, ledger, retention, client, live) }
+            while verdict.isClean, verdict.awaitsCleaning, MonotonicClock.now() < deadline {
+                MonotonicClock.sleep(seconds: cleaningPauseSeconds)
+                try Interruption.check()
+                verdict = try Blocking.run { try await read(log, ledger, retention, client, live) }
+            }
+            add(verdict, of: log, to: &result)
+            verdicts.append(verdict)
+        }
+        func total(_ count: (CompactedReadBack.Verdict) -> UInt64) -> String {
+            NumberText.grouped(verdicts.reduce(0) { $0 + count($1) })
+        }
+        let waiting = verdicts.count { $0.awaitsCleaning }
+        let detail =
+            "\(total(\.read)) records are left of \(total(\.acknowledged)) updates of \(total(\.keys)) keys"
+            + (waiting > 0 ? "; nothing was removed from \(NumberText.counted(waiting, "partition"))" : "")
+        return Check("topic_compacted", passed: waiting == 0, detail: detail, voidsRun: false)
+    }
+
+    private static func read(
+        _ log: TopicWire.Log, _ ledger: IngestLedger, _ deleteRetentionMilliseconds: UInt64, _ source: any BatchClient,
+        _ live: LiveCounters
+    ) async throws -> CompactedReadBack.Verdict {
+        let found = Mutex(
+            CompactedReadBack(
+                ledger, codec: log.codec, deleteRetentionMilliseconds: deleteRetentionMilliseconds,
+                time: MonotonicClock.now()))
+        try await source.readBatches(topic: log.topic, partition: log.partition, following: nil) { bytes in
+            try Interruption.check()
+            for view in try RecordBatchView.batches(in: bytes) {
+                try found.withLock { try $0.read(view) }
+                live.add(ok: UInt64(view.count))
+            }
+            return found.withLock { $0.next }
+        }
+        return found.withLock { $0.verdict(time: MonotonicClock.now()) }
+    }
+
+    private static func add(
+        _ verdict: CompactedReadBack.Verdict, of log: TopicWire.Log, to result: inout VerificationResult
+    ) {
+        let name = "\(log.topic)-\(log.partition)"
+        result.keysChecked += verdict.keys
+        result.recordsChecked += verdict.acknowledged
+        result.recordsCorrupt += verdict.corrupt
+        result.unknownFound += verdict.unknownFound
+        if let offset = verdict.firstCorrupt {
+            result.note("\(name): the record at offset \(offset) is not the one that was written there")
+        }
+        for finding in verdict.findings {
+            if finding.deletedValue == nil { result.keysLost += 1 } else { result.keysCorrupt += 1 }
+            result.note("\(name): at offset \(finding.offset), \(finding.text)")
         }
     }
 }

@@ -1,6 +1,7 @@
 // Checks a topic during faults. Idempotent producers write to several partitions. Consumers follow the leaders, follow
 // any replica, and reread random ranges. Everything they see goes to the log checker, which must only get outcomes that
-// the client reported. The rate and the number of records are bounded.
+// the client reported. The rate and the number of records are bounded. The topic may be compacted; its records then
+// have keys, and some are tombstones.
 import Base
 import LabKit
 import LoadCore
@@ -24,8 +25,9 @@ final class RecordLogWorkload: Sendable {
     private let topic: String
     private let seed: UInt64
     private let pause: Duration
-    private let checker = Mutex(
-        LogChecker(partitions: partitions, producers: requestTimeouts.count, consumers: Reader.allCases.count))
+    /// Nil unless the topic is compacted.
+    private let deleteRetentionMilliseconds: UInt64?
+    private let checker: Mutex<LogChecker>
     private let isStopped = Atomic<Bool>(false)
 
     private static let partitions = 3
@@ -38,6 +40,9 @@ final class RecordLogWorkload: Sendable {
     private static let pauseSeconds = 0.05
     /// The maximum number of random bytes after a value's header.
     private static let fillerBytesMax = 200
+    /// The keys of each compacted partition, and the share of tombstones among its records.
+    private static let keys: Int = 2000
+    private static let tombstonePercent: Int = 10
     /// The length of a range that the `parts` reader reads.
     private static let partRecords: UInt64 = 1000
     private static let partPause = Duration.seconds(1)
@@ -49,9 +54,19 @@ final class RecordLogWorkload: Sendable {
     /// - Parameters:
     ///   - topic: a new one.
     ///   - seconds: the run's length at most; a long one gets fewer records a second.
-    init(topic: String, seed: UInt64, seconds: Double) {
+    ///   - deleteRetentionMilliseconds: nil for a topic that is not compacted.
+    init(topic: String, seed: UInt64, seconds: Double, deleteRetentionMilliseconds: UInt64?) {
         self.topic = topic
         self.seed = seed
+        self.deleteRetentionMilliseconds = deleteRetentionMilliseconds
+        let (producers, consumers) = (Self.requestTimeouts.count, Reader.allCases.count)
+        let compacted = deleteRetentionMilliseconds.map {
+            LogChecker(
+                partitions: Self.partitions, producers: producers, consumers: consumers, deleteRetentionMilliseconds: $0
+            )
+        }
+        checker = Mutex(
+            compacted ?? LogChecker(partitions: Self.partitions, producers: producers, consumers: consumers))
         let recordsPerPause = Double(Self.requestTimeouts.count * Self.recordsPerBurst)
         pause = .seconds(max(Self.pauseSeconds, seconds * recordsPerPause / Double(LogChecker.recordsMax)))
     }
@@ -60,7 +75,8 @@ final class RecordLogWorkload: Sendable {
     func run(endpoints: [String]) async throws {
         try await withClient(endpoints, requestTimeout: ClientOptions().requestTimeout) { client in
             try await client.createTopic(
-                topic, partitions: UInt32(Self.partitions), replicationFactor: Self.replicationFactor)
+                topic, partitions: UInt32(Self.partitions), replicationFactor: Self.replicationFactor,
+                settings: settings)
             try await withThrowingDiscardingTaskGroup { group in
                 group.addTask { await self.consume(client) }
                 try await produce(endpoints)
@@ -71,6 +87,14 @@ final class RecordLogWorkload: Sendable {
 
     func stop() {
         isStopped.store(true, ordering: .relaxed)
+    }
+
+    /// The low ratio makes a round of cleaning due whenever a leader checks.
+    private var settings: [String: String] {
+        guard let retention = deleteRetentionMilliseconds else { return [:] }
+        return [
+            "cleanup.policy": "compact", "delete.retention.ms": "\(retention)", "min.cleanable.dirty.ratio": "0.01",
+        ]
     }
 
     private var isOver: Bool { isStopped.load(ordering: .relaxed) || Interruption.isRequested }
@@ -85,7 +109,10 @@ final class RecordLogWorkload: Sendable {
                 try await read(client, partition, by: .last, ReadOptions(follows: false), until: .max)
             }
         }
-        return checker.withLock { $0.verdict(after: Reader.last.rawValue) }
+        return checker.withLock { checker in
+            checker.advanceClock(to: MonotonicClock.now())
+            return checker.verdict(after: Reader.last.rawValue)
+        }
     }
 
     /// Runs `body` with a client that is closed afterwards.
@@ -138,10 +165,12 @@ extension RecordLogWorkload {
                         let sequence = sequences[partition]
                         sequences[partition] += 1
                         let bytes = RecordLogValue.encode(number, sequence, partition, &random, Self.fillerBytesMax)
-                        checker.withLock { $0.send(RecordLogValue.decode(bytes), to: partition) }
+                        let update = nextUpdate(&random)
+                        let record = RecordLogValue.record(bytes, update)
+                        checker.withLock { $0.send(RecordLogValue.decode(record), update, to: partition) }
                         do throws(ClientError) {
                             let receipt = try await producer.enqueue(
-                                OutgoingRecord(value: bytes), to: topic, partition: UInt32(partition))
+                                record, to: topic, partition: UInt32(partition))
                             burst.append(Pending(sequence: sequence, receipt: receipt))
                         } catch {
                             complete(number, sequence, partition, .failure(error))
@@ -153,6 +182,14 @@ extension RecordLogWorkload {
                 }
             }
         }
+    }
+
+    /// Nil unless the topic is compacted. High keys are rare, so some values and tombstones stay the last for long.
+    private func nextUpdate(_ random: inout SeededRandom) -> CompactedKeys.Update? {
+        guard deleteRetentionMilliseconds != nil else { return nil }
+        let bound = random.below(Self.keys) + 1
+        return CompactedKeys.Update(
+            key: UInt32(random.below(bound)), isTombstone: random.chance(Self.tombstonePercent, in: 100))
     }
 
     private func settle(_ burst: [Pending], _ producer: UInt32, _ partition: Int) async {
@@ -223,7 +260,12 @@ extension RecordLogWorkload {
     private func read(
         _ client: StrataClient, _ partition: Int, by reader: Reader, _ options: ReadOptions, until end: UInt64
     ) async throws {
-        let start = checker.withLock { $0.position(of: reader.rawValue, in: partition) }
+        let start = checker.withLock { checker in
+            let start = checker.position(of: reader.rawValue, in: partition)
+            checker.advanceClock(to: MonotonicClock.now())
+            checker.seek(reader.rawValue, in: partition, to: start)
+            return start
+        }
         try await client.consumeBatches(
             topic: topic, partition: UInt32(partition), from: .offset(start), options: options
         ) { message in
@@ -244,7 +286,7 @@ extension RecordLogWorkload {
                 var records = try batch.reader()
                 while let record = try records.next() {
                     guard record.offset >= next else { continue }
-                    found.append((record.offset, RecordLogValue.decode(Array(record.value ?? []))))
+                    found.append((record.offset, RecordLogValue.decode(record)))
                     next = record.offset &+ 1
                 }
             }
@@ -252,9 +294,10 @@ extension RecordLogWorkload {
         } catch {
             // Report undecodable data as a record that no producer sent.
             isReadable = false
-            found.append((next, RecordLogValue.decode([])))
+            found.append((next, RecordLogValue.unreadable))
         }
         checker.withLock { checker in
+            checker.advanceClock(to: MonotonicClock.now())
             for record in found {
                 checker.read(
                     record.value, at: record.offset, in: partition, by: reader.rawValue,
@@ -265,8 +308,12 @@ extension RecordLogWorkload {
     }
 }
 
-/// The bytes of a record: producer, sequence and partition, 4 bytes each, and a random rest.
+/// The bytes of a record: producer, sequence and partition, 4 bytes each, and a random rest. A tombstone has them in a
+/// header.
 enum RecordLogValue {
+    /// Belongs to no producer.
+    static let unreadable: LogChecker.Value = decode(key: nil, value: nil, header: nil)
+
     static func encode(
         _ producer: UInt32, _ sequence: UInt32, _ partition: Int, _ random: inout SeededRandom, _ fillerBytesMax: Int
     ) -> [UInt8] {
@@ -278,11 +325,32 @@ enum RecordLogValue {
         return bytes
     }
 
+    /// - Parameter update: nil for a record without a key.
+    static func record(_ bytes: [UInt8], _ update: CompactedKeys.Update?) -> OutgoingRecord {
+        guard let update else { return OutgoingRecord(value: bytes) }
+        var record = OutgoingRecord(key: Array("key-\(update.key)".utf8), value: update.isTombstone ? nil : bytes)
+        if update.isTombstone { record.headers = [.init("record", bytes)] }
+        return record
+    }
+
+    static func decode(_ record: OutgoingRecord) -> LogChecker.Value {
+        decode(key: record.key, value: record.value, header: record.headers.first?.value)
+    }
+
+    static func decode(_ record: Record) -> LogChecker.Value {
+        decode(
+            key: record.key.map { Array($0) }, value: record.value.map { Array($0) },
+            header: record.headers.first?.value)
+    }
+
     /// What the checker compares. Bytes that are too short belong to no producer.
-    static func decode(_ bytes: [UInt8]) -> LogChecker.Value {
+    private static func decode(key: [UInt8]?, value: [UInt8]?, header: [UInt8]?) -> LogChecker.Value {
+        let bytes = value ?? header ?? []
         // Seeded anew in each process, which is enough: one process sees the whole history.
         var hasher = Hasher()
         bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
+        hasher.combine(key)
+        hasher.combine(value == nil)
         let checksum = UInt32(truncatingIfNeeded: hasher.finalize())
         var reader = ByteReader(bytes[...])
         let (producer, sequence) = (reader.read(UInt32.self), reader.read(UInt32.self))

@@ -1,5 +1,6 @@
 // Computes record batches from their numbers, so that reads can be checked byte for byte without storing the batches.
 import Base
+import LabKit
 package import Records
 
 /// What the batches of a load look like.
@@ -9,6 +10,8 @@ package struct BatchShape: Hashable, Sendable {
     package var records: Int
     /// The number of different keys in a topic; 0 for records without keys.
     package var keys: Int = 0
+    /// The share of the records with keys that have no value.
+    package var tombstonePercent: Int = 0
     /// With compression, half of each value is random and half is zeros.
     package var compression: RecordCodec = .none
 
@@ -23,9 +26,17 @@ package struct BatchShape: Hashable, Sendable {
 
 /// Makes and recognises the batches of one partition.
 package struct IngestCodec: Sendable {
+    /// What chance decides about one record of a batch.
+    struct Draw: Sendable {
+        /// Its key is 0 if the shape has no keys.
+        var update: CompactedKeys.Update
+        /// Where the value's bytes are in the filler.
+        var value: Range<Int>
+    }
+
     package let shape: BatchShape
     /// The timestamp of every record, in milliseconds since 1970.
-    private let timestamp: Int64
+    let timestamp: Int64
     /// Bytes for `records` values of the largest size.
     private let filler: [UInt8]
     private let mark: UInt64
@@ -36,6 +47,7 @@ package struct IngestCodec: Sendable {
     package static let recordBytesMin: Int = 16
     /// Comparison starts at this byte. Earlier fields are set by the broker or follow from the batch's size.
     private static let comparedFrom: Int = 16
+    private static let keyPrefix: String = "key-"
 
     /// - Parameter log: counts the partitions of all topics, each of which has `partitions`.
     package init(seed: UInt64, log: Int, partitions: Int = 1, shape: BatchShape, timestamp: Int64) {
@@ -66,22 +78,57 @@ package struct IngestCodec: Sendable {
         guard !shape.isPlain else {
             return values.withUnsafeBytes { RecordBatch.encoded(values: $0, valueBytes: size, timestamp: timestamp) }
         }
-        var random = SeededRandom(seed: mark, stream: batch)
         var records = RecordBatch(reservingBytes: values.count + 32 * shape.records)
-        for start in stride(from: 0, to: values.count, by: size) {
-            let count = shape.recordBytes.lowerBound + random.below(shape.recordBytes.count)
-            let key = shape.keys == 0 ? nil : "key-\(ownKeys.first + ownKeys.step * random.below(ownKeys.count))"
+        for draw in draws(batch) {
             records.append(
-                key: key.map { Array($0.utf8) }, value: Array(values[start..<start + count]), timestamp: timestamp)
+                key: shape.keys == 0 ? nil : Array(Self.name(of: draw.update.key).utf8),
+                value: draw.update.isTombstone ? nil : Array(values[draw.value]), timestamp: timestamp)
         }
         return records.encoded(producer: RecordBatch.Producer(), codec: shape.compression)
     }
 
+    /// Returns the key and the size of each record of a batch.
+    func draws(_ batch: UInt64) -> [Draw] {
+        var random = SeededRandom(seed: mark, stream: batch)
+        return (0..<shape.records).map { index in
+            let start = index * shape.recordBytes.upperBound
+            let count = shape.recordBytes.lowerBound + random.below(shape.recordBytes.count)
+            let key = shape.keys == 0 ? 0 : ownKeys.first + ownKeys.step * random.below(ownKeys.count)
+            let isTombstone = shape.tombstonePercent > 0 && random.below(100) < shape.tombstonePercent
+            let update = CompactedKeys.Update(key: UInt32(truncatingIfNeeded: key), isTombstone: isTombstone)
+            return Draw(update: update, value: start..<start + count)
+        }
+    }
+
+    /// Whether a record with a key is exactly this record of this batch.
+    func matches(_ record: Record, _ draw: Draw, of batch: UInt64) -> Bool {
+        guard record.key?.elementsEqual(Self.name(of: draw.update.key).utf8) == true, record.timestamp == timestamp,
+            record.headers.isEmpty
+        else { return false }
+        guard let value = record.value else { return draw.update.isTombstone }
+        return !draw.update.isTombstone && claimedNumber(inValue: value) == batch
+            && value.dropFirst(Self.recordBytesMin) == filler[draw.value].dropFirst(Self.recordBytesMin)
+    }
+
+    /// Returns the number of a record's key; nil if no batch has such a key.
+    static func key(of record: Record) -> UInt32? {
+        let text = String(decoding: record.key ?? [], as: UTF8.self)
+        return UInt32(text.dropFirst(keyPrefix.count)).flatMap { name(of: $0) == text ? $0 : nil }
+    }
+
+    private static func name(of key: UInt32) -> String { keyPrefix + String(key) }
+
     /// Reads the batch number from the first record only; nil if its tag is not that of this run and partition.
     package func claimedNumber(in batch: RecordBatchView) -> UInt64? {
-        guard var reader = try? batch.readerWithoutHeaders(), let value = try? reader.next()?.value,
-            value.count >= Self.recordBytesMin
-        else { return nil }
+        guard var reader = try? batch.readerWithoutHeaders(), let value = try? reader.next()?.value else {
+            return nil
+        }
+        return claimedNumber(inValue: value)
+    }
+
+    /// The same for the value of any record.
+    func claimedNumber(inValue value: ArraySlice<UInt8>) -> UInt64? {
+        guard value.count >= Self.recordBytesMin else { return nil }
         // Unsafe: the value has both numbers.
         let (number, mark) = value.withUnsafeBytes {
             ($0.loadUnaligned(as: UInt64.self), $0.loadUnaligned(fromByteOffset: 8, as: UInt64.self))

@@ -13,6 +13,8 @@ extension Suite {
     fileprivate static let chaosRecordsPerSecond: Double = 1000
     /// Keys are reserved for this much extra time, because the last fault may outlast the planned duration.
     private static let chaosDrainSeconds = 60.0
+    /// Extra time for the replicas of a compacted topic to finish its last round of cleaning.
+    private static let chaosCleaningSeconds: Double = 30
 
     /// Disturbs a running cluster under load. What was recorded is judged even when the cluster did not come back.
     package func chaos(_ cluster: EmbeddedCluster) throws(LoadGenError) {
@@ -122,9 +124,10 @@ extension Suite {
         try? Data(locks.table.utf8).write(to: URL(fileURLWithPath: cluster.folder + "/locks.txt"))
     }
 
-    /// All nodes must come to the same state at the same index.
+    /// All nodes must come to the same state at the same index. A compacted partition has no hash during a round of
+    /// cleaning, and equal hashes only after the same round.
     private func converge(_ cluster: EmbeddedCluster) throws(LoadGenError) {
-        let seconds = Nemesis.recoverySeconds
+        let seconds = Nemesis.recoverySeconds + (plan.compactsRecordLog ? Self.chaosCleaningSeconds : 0)
         let deadline = MonotonicClock.now() + UInt64(seconds * 1e9)
         var found = StateHashes()
         while MonotonicClock.now() < deadline {

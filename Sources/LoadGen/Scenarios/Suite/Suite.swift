@@ -300,7 +300,9 @@ package final class Suite {
 
     /// - Parameter seconds: the workload's maximum duration.
     func recordLogWorkload(seconds: Double) -> RecordLogWorkload {
-        RecordLogWorkload(topic: "record-log-\(codec.tagText)", seed: plan.seed, seconds: seconds)
+        RecordLogWorkload(
+            topic: "record-log-\(codec.tagText)", seed: plan.seed, seconds: seconds,
+            deleteRetentionMilliseconds: plan.recordLogDeleteRetentionMilliseconds)
     }
 
     /// Checks that the history is linearizable and adds the verdict to the report.
@@ -358,7 +360,12 @@ package final class Suite {
                 for example in finding.examples { result.note(example) }
             }
         }
-        if let ingest {
+        if let ingest, ingest.plan.isCompacted {
+            let check = try IngestVerification.runCompacted(
+                ingest.plan, ledgers: ingest.ledgers, live: live, into: &result)
+            progress.say("verify: \(check.detail)")
+            report.checks.append(check)
+        } else if let ingest {
             try IngestVerification.run(ingest.plan, ledgers: ingest.ledgers, live: live, into: &result)
         }
         if let recordLog {

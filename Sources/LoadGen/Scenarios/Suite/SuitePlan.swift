@@ -34,6 +34,8 @@ package struct SuitePlan: Hashable, Sendable {
     package var chaosSeconds = 60.0
     /// The faults that chaos may inject.
     package var chaosFaults = Set(ChaosFault.allCases)
+    /// Whether the topic of the record log is compacted.
+    package var compactsRecordLog: Bool = false
     /// Undisturbed load before each fault of a failover.
     var settleSeconds = 1.0
     /// The fault of each trial of a failover. It hits the leader, except in a rolling restart.
@@ -125,6 +127,13 @@ package struct SuitePlan: Hashable, Sendable {
         let hasFailover = kind == .failover || ([.main, .quick].contains(kind) && injectsFaults)
         let keys = workload.map { $0.workload.mix == nil ? 0 : clients } ?? clients
         return max(keys, hasFailover ? nodes * failoverConnections : 0)
+    }
+
+    /// The `delete.retention.ms` of the record log; nil unless it is compacted. A replica may be a minute late with a
+    /// round of cleaning, and false clocks may be two hours apart. A shorter time would let readers miss tombstones.
+    var recordLogDeleteRetentionMilliseconds: UInt64? {
+        guard compactsRecordLog else { return nil }
+        return chaosFaults.contains(where: \.needsFalseClock) ? 3 * 3_600_000 : 60_000
     }
 
     var valueSizes: ClosedRange<Int> { (valueBytesLeast ?? valueBytes)...valueBytes }

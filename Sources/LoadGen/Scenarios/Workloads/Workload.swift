@@ -17,17 +17,17 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
     case keyWrite = "kv_write"
     case keyRead = "kv_read"
     case keysE = "kv-e"
-    case ingest, skiplist
+    case ingest, skiplist, compact
 
     /// Each workload once, under the name that help and documents use.
     package static let listed: [Workload] = [
-        .produce, .ingest, .consume, .backlog, .deliver, .fanout, .keyWrite, .keyRead, .keysA, .keysB, .keysC, .keysD,
-        .keysE, .keysF, .skiplist,
+        .produce, .ingest, .compact, .consume, .backlog, .deliver, .fanout, .keyWrite, .keyRead, .keysA, .keysB, .keysC,
+        .keysD, .keysE, .keysF, .skiplist,
     ]
-    /// What `suite full` runs, under the names of its results. `suite main` has ingest and the skip list, and scans
-    /// need servers with history.
+    /// What `suite full` runs, under the names of its results. `suite main` has ingest and the skip list, scans
+    /// need servers with history, and compact waits for the cleaning.
     package static let distinct: [Workload] = allCases.filter {
-        ![.deliver, .keyWrite, .keyRead, .keysE, .ingest, .skiplist].contains($0)
+        ![.deliver, .keyWrite, .keyRead, .keysE, .ingest, .skiplist, .compact].contains($0)
     }
 
     package static var allValueStrings: [String] {
@@ -43,7 +43,7 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
     /// Nil for workloads without keys.
     package var mix: KeyValueMix? {
         switch self {
-        case .produce, .ingest, .consume, .e2e, .deliver, .backlog, .fanout, .skiplist: nil
+        case .produce, .ingest, .compact, .consume, .e2e, .deliver, .backlog, .fanout, .skiplist: nil
         case .keysA: KeyValueMix(read: 50, update: 50)
         case .keysB: KeyValueMix(read: 95, update: 5)
         case .keysC, .get, .keyRead: KeyValueMix(read: 100)
@@ -78,6 +78,7 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
         switch self {
         case .produce: "batches of records to the partitions of a topic"
         case .ingest: "as produce, with batches of 1000 and six in flight for each partition"
+        case .compact: "updates and tombstones of keys to a compacted topic; the last value of each key is read back"
         case .consume: "a filled topic, read record by record by one reader"
         case .e2e, .deliver: "from when a batch is due until a reader that follows its partition has it"
         case .backlog: "a filled topic, read to its end in batches by a reader for each partition"

@@ -70,8 +70,15 @@ package struct WorkloadOptions: ParsableArguments {
         transform: LabOptions.sizes)
     var recordSize: ClosedRange<Int>?
 
-    @Option(help: "For topics: records have so many different keys (default: no keys).", transform: TypedOption.count)
+    @Option(
+        help: "For topics: records have so many different keys (default: no keys; compact: 100000).",
+        transform: TypedOption.count)
     var recordKeys: Int?
+
+    @Option(
+        help: "For compact: the percentage of records that delete their key (default: 5).",
+        transform: WorkloadOptions.percent)
+    var tombstones: Int?
 
     @Option(help: "For topics: records of a batch; ingest has 1000. (default: 100)", transform: TypedOption.count)
     var batch: Int?
@@ -110,8 +117,17 @@ package struct WorkloadOptions: ParsableArguments {
     private static let sharedNames: Set<String> = [
         "warmup", "mix", "distribution", "keys", "record-size", "acks", "readers", "duration", "clients", "value-size",
         "partitions", "batch", "protocol", "connections", "ttl", "scan-length", "topics", "record-keys", "compression",
-        "replicas", "topic-setting",
+        "replicas", "topic-setting", "tombstones",
     ]
+
+    /// Parses `5` or `5%`.
+    private static func percent(_ text: String) throws -> Int {
+        let number = TypedValue.trimmed(text)
+        guard let percent = Int(TypedValue.trimmed(number.hasSuffix("%") ? String(number.dropLast()) : number)) else {
+            throw InputError("\(TypedValue.quoted(text)) is not a whole percentage; write for example 5")
+        }
+        return percent
+    }
 
     /// The options of a command line that each of several generators gets.
     package static func shared(in line: [String]) -> [String] {
@@ -139,6 +155,7 @@ package struct WorkloadOptions: ParsableArguments {
         if workload.needsRate { plan.rate = plan.rate ?? WorkloadPlan.rateUsual }
         if workload.mix != nil { try describeKeys(&plan, suite, options) }
         if workload.isAboutTopics { try describeTopics(&plan, suite, options) }
+        if workload == .compact { try describeCompaction(&plan, options) }
         if workload == .ingest, options.clients == nil { suite.clients = 6 * suite.partitions * plan.topics }
         for text in threshold { plan.thresholds.append(try Self.threshold(text, of: plan)) }
         // An operation that is given up must have missed every threshold by then.
@@ -244,6 +261,23 @@ package struct WorkloadOptions: ParsableArguments {
         }
     }
 
+    private func describeCompaction(_ plan: inout WorkloadPlan, _ options: LabOptions) throws(LoadGenError) {
+        plan.shape.keys = recordKeys ?? WorkloadPlan.recordKeysUsual
+        plan.shape.tombstonePercent = tombstones ?? WorkloadPlan.tombstonePercentUsual
+        plan.settings["cleanup.policy"] = plan.settings["cleanup.policy"] ?? "compact"
+        try LabOptions.check("tombstones", plan.shape.tombstonePercent, 0...100)
+        guard plan.shape.keys <= WorkloadPlan.keysMax else {
+            throw .usage("compact checks each key, so --record-keys must be at most \(WorkloadPlan.keysMax)")
+        }
+        guard IngestPlan.compacts(plan.settings) else {
+            throw .usage(
+                "--topic-setting cleanup.policy must include compact; for other topics use the workload produce")
+        }
+        guard ForeignSystem.named(in: [options.endpoints ?? ""]).0 != .kafka else {
+            throw .usage("compact reads its topic back by Strata's own protocol, so it can't load kafka://")
+        }
+    }
+
     private func describeGenerators(_ plan: inout WorkloadPlan, _ options: LabOptions) throws(LoadGenError) {
         plan.generators = workers
         if let meet { plan.meeting = try GeneratorMeetingPoint(parsing: meet) }
@@ -286,6 +320,7 @@ package struct WorkloadOptions: ParsableArguments {
             ("record-size", recordSize != nil, hasTopics), ("record-keys", recordKeys != nil, hasTopics),
             ("compression", compression != nil, hasTopics), ("replicas", replicas != nil, hasTopics),
             ("topic-setting", !topicSetting.isEmpty, hasTopics),
+            ("tombstones", tombstones != nil, workload == .compact),
             ("acks", acks != nil, workload == .produce || workload == .ingest),
             ("readers", readers != nil, workload == .fanout), ("rate", rate != nil, workload.takesRate),
             ("protocol", wireProtocol != nil, hasServers), ("endpoints", options.endpoints != nil, hasServers),
@@ -302,7 +337,8 @@ package struct WorkloadOptions: ParsableArguments {
             ]
         }
         for option in given where option.isGiven && !option.isOfUse {
-            let hint = option.name == "compression" ? ", or give it to the servers in --server-options" : ""
+            var hint = option.name == "compression" ? ", or give it to the servers in --server-options" : ""
+            if option.name == "keys", hasTopics { hint = ", or use --record-keys" }
             throw .usage(
                 "\(workload.rawValue)\(isOpen ? " at a rate" : "") has no use for --\(option.name): leave it out\(hint)"
             )

@@ -59,6 +59,9 @@ package struct WorkloadPlan: Hashable, Sendable {
     /// On one machine.
     static let generatorsMax = 64
     static let readersUsual = 4
+    /// The keys and the share of tombstones of compact.
+    static let recordKeysUsual: Int = 100_000
+    static let tombstonePercentUsual: Int = 5
     /// Records a second for workloads that need a rate.
     static let rateUsual = 10_000.0
 
@@ -84,6 +87,7 @@ package struct WorkloadPlan: Hashable, Sendable {
             values += [
                 ("topics", "\(topics)"), ("partitions", "\(suite.partitions)"), ("replicas", replicas.map(String.init)),
                 ("record-size", size(shape.recordBytes)), ("record-keys", shape.keys > 0 ? "\(shape.keys)" : nil),
+                ("tombstones", workload == .compact ? "\(shape.tombstonePercent)" : nil),
                 ("batch", "\(shape.records)"), ("compression", "\(shape.compression)"),
                 ("acks", workload == .produce || workload == .ingest ? acks.rawValue : nil),
                 ("readers", workload == .fanout ? "\(readers)" : nil),
