@@ -25,6 +25,8 @@ public final class Partition: Sendable {
         /// The newest applied entry. A leader knows the true high watermark once it has applied one of its own term.
         var applied: SnapshotPoint
         var producers = ProducerLedger()
+        /// See ``Partition/loadProducers()``.
+        var producersLoader: (@Sendable () -> Void)?
         /// Set when log damage prevents loading the producer table.
         var producersFailure: String?
         /// See ``Partition/discard(before:)``.
@@ -339,6 +341,11 @@ extension Partition {
     var producers: (table: ProducerTable, point: SnapshotPoint)? {
         state.withLock { state in state.producers.table.map { ($0, state.applied) } }
     }
+
+    /// Has the table of producers read in the background. Returns at once.
+    func loadProducers() { state.withLock { $0.producersLoader }?() }
+
+    func setProducersLoader(_ load: @escaping @Sendable () -> Void) { state.withLock { $0.producersLoader = load } }
 
     /// Starts a load of the producer table.
     /// - Returns: the offset to read up to; nil if the table is already loaded.

@@ -29,6 +29,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
         self.files = files
         start = partition.log.head.index
         before = partition.highWatermark
+        partition.setProducersLoader { [weak files] in files?.readInBackground() }
     }
 
     /// A partition's entries are record frames.

@@ -56,7 +56,7 @@ extension ReplicatedBroker: ReplicaInspection {
             else { return nil }
             return StoredReplicas.Replica(
                 topic: partition.topic, partition: partition.number,
-                sizeBytes: UInt64(clamping: partition.log.byteCount))
+                sizeBytes: partition.diskBytes)
         }
         return StoredReplicas(replicas: replicas, diskBytes: disk.space.map { ($0.totalBytes, $0.freeBytes) })
     }
@@ -87,8 +87,4 @@ extension ProducerTable {
         }
         return all.sorted { $0.id < $1.id }
     }
-}
-
-extension Partition {
-    func loadProducers() {}
 }
