@@ -303,6 +303,11 @@ public final class Partition: Sendable {
         state.withLock { $0.firstOffsetKept = max($0.firstOffsetKept, min(offset, $0.highWatermark)) }
     }
 
+    /// The same for an offset that is known to be committed, although the high watermark may not have reached it.
+    func discard(beforeCommitted offset: UInt64) {
+        state.withLock { $0.firstOffsetKept = max($0.firstOffsetKept, offset) }
+    }
+
     var firstOffsetKept: UInt64 { state.withLock { $0.firstOffsetKept } }
 
     /// Claims the records before `end` for the removal metrics, so that each is counted once.

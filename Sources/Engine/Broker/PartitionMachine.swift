@@ -123,6 +123,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     /// Moves the high watermark past a batch and returns the batch's base offset.
     public func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
         let producer = entry.payload.withUnsafeBytes { RecordBatchView.producer(ofHead: $0) }
+        if !recordedTrims.isEmpty { carryOutTrims(through: entry.header) }
         let isUnread = partition.append(entry.header, by: producer)
         if producer.isIdempotent {
             proposed.removeApplied(through: entry.index)
@@ -130,37 +131,38 @@ public final class PartitionMachine: StateMachine, FrameStamper {
             if isUnread { files.readInBackground() }
         }
         bytesSinceSave += entry.payload.count
-        if !recordedTrims.isEmpty { carryOutTrims(through: entry.index) }
         return .success(entry.header.baseOffset)
     }
 
     /// Moves past an entry that is not a batch, and applies it if it is a prefix trim or a round of cleaning.
     public func observe(_ entry: CommittedEntry) {
+        if entry.header.kind == .prefixTrim, let removal = Removal(payload: entry.payload) {
+            carryOut(removal, by: entry.header)
+        }
         advance(to: entry.header)
-        guard entry.header.kind == .prefixTrim, let removal = Removal(payload: entry.payload) else { return }
-        carryOut(removal)
     }
 
-    private func carryOut(_ removal: Removal) {
+    /// Call it before the partition moves to `header`. From then on a flush may let the log lose the entry.
+    private func carryOut(_ removal: Removal, by header: FrameHeader) {
         switch removal {
-        case .trim(let trim): partition.discard(before: trim.offset)
+        case .trim(let trim): partition.discard(beforeCommitted: min(trim.offset, header.endOffset))
         case .round(let round): partition.base?.note(round)
         }
     }
 
     /// Moves to an entry without reading its payload.
     public func advance(to header: FrameHeader) {
+        if !recordedTrims.isEmpty { carryOutTrims(through: header) }
         partition.advance(to: header)
-        if !recordedTrims.isEmpty { carryOutTrims(through: header.index) }
     }
 
     /// Applies the trims found at startup that are now committed, unless another leader overwrote them. A trim whose
-    /// entry was compacted away is not needed: the log already starts after its offset.
-    private func carryOutTrims(through index: UInt64) {
-        for recorded in recordedTrims where recorded.index <= index {
-            if partition.log.term(at: recorded.index) == recorded.term { carryOut(recorded.removal) }
+    /// entry was compacted away is not needed: the log starts after its offset, or the base has noted it.
+    private func carryOutTrims(through header: FrameHeader) {
+        for recorded in recordedTrims where recorded.index <= header.index {
+            if partition.log.term(at: recorded.index) == recorded.term { carryOut(recorded.removal, by: header) }
         }
-        recordedTrims.removeAll { $0.index <= index }
+        recordedTrims.removeAll { $0.index <= header.index }
     }
 
     /// Always false: consumers normally read from the leader.
