@@ -42,8 +42,8 @@ import Testing
 
     @Test func whatStrataCannotDoIsRefused() {
         let refused: [(String, Int8, String?)] = [
-            ("cleanup.policy", 0, "compact"), ("cleanup.policy", 0, "delete,compact"), ("cleanup.policy", 2, "compact"),
-            ("cleanup.policy", 3, "delete"), ("message.timestamp.type", 0, "LogAppendTime"),
+            ("cleanup.policy", 0, "squeeze"), ("cleanup.policy", 2, "squeeze"), ("cleanup.policy", 3, "delete"),
+            ("preallocate", 0, "true"), ("unclean.leader.election.enable", 0, "true"),
             ("compression.type", 2, "producer"), ("no.such", 0, "1"), ("no.such", 1, nil), ("retention.ms", 0, nil),
             ("retention.ms", 0, "soon"), ("retention.ms", 2, "1"), ("retention.ms", 9, "1"),
         ]
@@ -55,14 +55,31 @@ import Testing
     @Test func settingsAreSetAndReset() throws {
         #expect(try changes("retention.ms", 0, "5").get() == [TopicSettings.Change(.retentionMilliseconds, 5)])
         #expect(try changes("retention.ms", 1, "5").get() == [TopicSettings.Change(.retentionMilliseconds, nil)])
-        #expect(try changes("cleanup.policy", 0, "delete").get().isEmpty)
+    }
+
+    @Test(
+        arguments: [
+            ("delete", 2, "compact", "delete,compact"), ("compact", 2, "compact", "compact"),
+            ("compact,delete", 3, "delete", "compact"), ("delete", 3, "compact", "delete"),
+        ] as [(String, Int8, String, String)])
+    func aPolicyIsAList(before: String, operation: Int8, item: String, after: String) throws {
+        let settings = TopicSettings().applying([try .init(name: "cleanup.policy", value: before)])
+        let config = IncrementalAlterConfigsRequest.Config(name: "cleanup.policy", operation: operation, value: item)
+        #expect(settings.applying(try TopicConfigs.changes([config], to: settings).get()).cleanupPolicy == after)
+    }
+
+    @Test func aGivenDefaultIsDescribedAsGiven() throws {
+        let settings = TopicSettings().applying(try changes("cleanup.policy", 0, "delete").get())
+        let described = TopicConfigs.described(settings, replicas: 5)
+        #expect(described.filter { !$0.isDefault }.map(\.name) == ["cleanup.policy"])
+        #expect(described.first { $0.name == "min.insync.replicas" }?.value == "3")
     }
 
     /// Tools read all settings, change one, and send all back.
     @Test func everyDescribedValueIsAccepted() throws {
         var settings = TopicSettings()
         settings.apply(TopicSettings.Change(.retentionMilliseconds, 5))
-        let described = TopicConfigs.described(settings)
+        let described = TopicConfigs.described(settings, replicas: 3)
         #expect(described.filter { !$0.isDefault }.map(\.name) == ["retention.ms"])
         let configs = described.map { CreateTopicsRequest.Config(name: $0.name, value: $0.value) }
         #expect(try TopicConfigs.changes(setting: configs).get().count == TopicSettings.Key.allCases.count)
