@@ -65,7 +65,7 @@ import Testing
     @Test func marksStayFewAndSpread() {
         var manifest = BaseManifest()
         for number in 1...2000 as ClosedRange<Int64> {
-            manifest.finish(CleaningRound(.init(end: UInt64(number)), time: number), time: number)
+            manifest.finish(CleaningRound(.init(end: UInt64(number)), time: number, lateTime: 0), time: number)
         }
         let times = manifest.marks.map(\.roundTime)
         #expect(times.count == BaseManifest.marksMax && times.first == 1 && times.last == 2000)
@@ -96,7 +96,7 @@ import Testing
             number: 1, offsets: 0..<end, byteCount: mebibytes << 20, checksum: 0, recordCount: 1,
             firstTombstone: tombstone)
         manifest.replace(0..<end, by: file, terms: [])
-        manifest.finish(CleaningRound(.init(end: end), time: Self.now), time: Self.now + took)
+        manifest.finish(CleaningRound(.init(end: end), time: Self.now, lateTime: 0), time: Self.now + took)
     }
 
     @Test mutating func recordsStayUntilTheNextCheck() throws {

@@ -177,7 +177,8 @@ public final class ReplicatedBroker: BrokerService {
     /// Passes a readable partition to `found` once its high watermark covers every batch acknowledged before the call.
     ///
     /// A leader that was frozen or cut off does not know yet that it has a successor, so a majority must confirm it
-    /// (ReadIndex). A read from any replica goes on without that, unless `offset` is beyond the replica's end.
+    /// (ReadIndex). A read from any replica goes on without that, unless `offset` is beyond the replica's end or the
+    /// topic is compacted.
     func confirmEnd<Value: Sendable>(
         of local: Partition, from replica: ReadReplica, offset: UInt64 = 0,
         _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
@@ -187,6 +188,10 @@ public final class ReplicatedBroker: BrokerService {
         let read = ReadRequest(patience: timeout) { [self] result in
             do throws(RequestError) {
                 let local = try readable(local.group, local.topic, local.number, from: replica, offset: offset)
+                if case .failure = result, replica == .any, topics.record(local.topic)?.settings.compacts == true {
+                    // It may have values whose tombstones are gone everywhere else.
+                    throw .unavailable("the replica of \(local.title) on \(member.name) may be behind; ask the leader")
+                }
                 if case .failure = result, replica == .leader || offset > local.highWatermark {
                     throw .unavailable("\(member.name) could not confirm that it still leads \(local.title); try again")
                 }

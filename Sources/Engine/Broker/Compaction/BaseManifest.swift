@@ -79,7 +79,7 @@ struct BaseManifest: Hashable, Sendable {
     /// - Parameter time: now, in milliseconds since 1970.
     mutating func finish(_ done: CleaningRound, time: Int64) {
         marks.removeAll { $0.end <= done.goal.tombstonesEnd }
-        if done.goal.end > finished.end {
+        if done.goal.end > finished.end, !done.isLocal {
             marks.append(Mark(end: done.goal.end, roundTime: done.time, finishTime: time))
         }
         // A tombstone whose mark is dropped waits for the next one. The mark between the two closest costs least.

@@ -31,6 +31,9 @@ package struct CleaningRound: Hashable, Sendable {
         (self.goal, self.time, self.lateTime) = (goal, time, lateTime)
     }
 
+    /// Whether a replica carries it out alone, without an entry. Other replicas may keep its values for any time.
+    var isLocal: Bool { lateTime == .max }
+
     init?(payload: ArraySlice<UInt8>) {
         var reader = ByteReader(payload)
         guard let round = CleaningRound(&reader), reader.isAtEnd else { return nil }

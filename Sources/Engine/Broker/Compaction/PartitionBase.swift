@@ -40,6 +40,7 @@ package final class PartitionBase: Sendable {
 
     let folder: BaseFolder
     let counters: CleaningCounters
+    private let log: SegmentedLog
     private let state: Mutex<State>
     /// Held while files in the folder change. Lock order: this one, then those of the log and of `state`.
     private let files: Mutex<Void> = Mutex(())
@@ -49,7 +50,7 @@ package final class PartitionBase: Sendable {
     /// Opens the base in front of a log that was just opened. Blocks.
     package init(_ folder: BaseFolder, before log: SegmentedLog, counters: CleaningCounters) throws(SegmentedLogError) {
         let manifest = try folder.recover(before: log)
-        (self.folder, self.counters) = (folder, counters)
+        (self.folder, self.log, self.counters) = (folder, log, counters)
         state = Mutex(State(manifest: manifest ?? BaseManifest(), round: manifest?.round ?? CleaningRound()))
         isUsed = Atomic(manifest != nil)
     }
@@ -161,6 +162,8 @@ package final class PartitionBase: Sendable {
             let isFinished = new.finished != old.finished
             new.note(start: start(), round: state.withLock { $0.newestRound(isFinished: isFinished) })
             guard new != old else { return }
+            // The manifest must not name offsets that a power cut could remove from the log.
+            if new.start != old.start || new.round != old.round, log.durableIndex < log.lastIndex { try log.sync() }
             try onDisk { () throws(FileIOError) in try folder.store(new) }
             state.withLock { state in
                 (state.manifest, state.round) = (new, state.newestRound(isFinished: isFinished))
@@ -201,12 +204,13 @@ package final class PartitionBase: Sendable {
             } catch {
                 throw SnapshotFailure("\(error)")
             }
-            try rest()
-            if manifest != nil { isUsed.store(true, ordering: .releasing) }
-            state.withLock { state in
-                (state.manifest, state.round) = (manifest ?? BaseManifest(), manifest?.round ?? CleaningRound())
-                (state.version, state.isOpen) = (state.version + 1, true)
+            // Without the manifest, the new log's beginning would look like the partition's.
+            state.withLock {
+                ($0.manifest, $0.round) = (manifest ?? BaseManifest(), manifest?.round ?? CleaningRound())
             }
+            if manifest != nil { isUsed.store(true, ordering: .releasing) }
+            try rest()
+            state.withLock { ($0.version, $0.isOpen) = ($0.version + 1, true) }
         }
     }
 

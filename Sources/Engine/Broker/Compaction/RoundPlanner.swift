@@ -59,8 +59,8 @@ struct RoundPlanner {
         if isCleaningDue { lastRoundBytes = dirtyBytes }
         // A round for tombstones alone reads only the files that have some.
         let goal = CleaningRound.Goal(end: isCleaningDue ? end : finished.end, tombstonesEnd: tombstonesEnd)
-        return CleaningRound(
-            goal, time: look.time, lateTime: Self.time(look.time, plus: max(retention, Self.roundMillisecondsMin)))
+        let lateTime = Self.time(look.time, plus: max(retention, Self.roundMillisecondsMin))
+        return CleaningRound(goal, time: look.time, lateTime: min(lateTime, .max - 1))
     }
 
     /// A replica may serve a deleted value for `retention` after a round was proposed, and a consumer then has that

@@ -121,23 +121,29 @@ public final class Retention: Sendable {
         let (start, end) = (partition.logStartOffset, partition.baseEnd)
         guard start < end, policy.milliseconds != nil else { return start }
         var (expired, last) = (start, start)
+        let isBaseExpired = policy.isExpired(partition.base?.view.manifest.round.time, at: time)
         partition.visitTimes(in: start..<end, bytesMax: SegmentAges.bytesPerCheck) { newest, _, next in
             last = next
-            // A batch whose time says nothing goes with the next one that expires.
-            guard SegmentAges.counts(newest, arrival: time) else { return true }
-            if policy.isExpired(newest, at: time) { expired = next }
-            return expired == next
+            // A batch whose time says nothing is as old as the newest round, or goes with the next one that expires.
+            let hasTime = SegmentAges.counts(newest, arrival: time)
+            if hasTime ? policy.isExpired(newest, at: time) : isBaseExpired { expired = next }
+            return expired == next || !hasTime
         }
         let hasMore = partition.base?.view.manifest.file(from: last) != nil
         return expired == last && !hasMore ? end : expired
     }
 
     /// Proposes a round of cleaning if this node leads, has finished the last round, and another is due.
+    ///
+    /// A follower with a full disk drops the entries in front of its leader's rounds, so it cleans by itself. That
+    /// removes no tombstone, and the replicas are equal again after the leader's next round.
     private func clean(
         _ partition: Partition, leads: Bool, _ settings: TopicSettings, _ planner: inout RoundPlanner, time: Int64
     ) {
         let end = partition.highWatermark
-        guard leads, let base = partition.base, base.dueRound == nil else { return planner.skip(end: end) }
+        guard leads || inbox.diskRoom == .full, let base = partition.base, base.dueRound == nil else {
+            return planner.skip(end: end)
+        }
         let first = min(max(partition.baseEnd, partition.logStartOffset), end)
         let look = RoundPlanner.Look(
             manifest: base.view.manifest, dirty: first..<end, leftoverBytes: partition.log.bytes(in: 0..<first),
@@ -145,7 +151,12 @@ public final class Retention: Sendable {
         let round = planner.plan(look, settings, bytes: partition.dirtyBytes) { offsets, body in
             partition.visitTimes(in: offsets, bytesMax: Self.lagBytesPerCheck) { newest, _, end in body(newest, end) }
         }
-        round?.propose(to: partition.group, through: inbox)
+        guard let round else { return }
+        if leads {
+            round.propose(to: partition.group, through: inbox)
+        } else {
+            base.note(CleaningRound(.init(end: round.goal.end)))
+        }
     }
 
     /// Starts a new segment when the active one is fully trimmed or too old.
