@@ -42,6 +42,7 @@ enum ServerMetrics {
         }
         try cluster.start()
         for line in [
+            "topics create state --set cleanup.policy=compact",
             "produce --topic events --message hello --count 4",
             "consume --topic events --group readers --from-beginning --max-messages 2",
         ] {

@@ -104,6 +104,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} slows writers down because its store is behind"
           runbook_url: Docs/Operations.md#stratawritesheldback
+      - alert: StrataCleaningFails
+        expr: increase(strata_compaction_failures_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps failing to clean a compacted topic"
+          runbook_url: Docs/Operations.md#stratacleaningfails
       - alert: StrataFilesRunOut
         expr: process_open_fds{job="strata"} / process_max_fds{job="strata"} > 0.8
         for: 5m

@@ -16,6 +16,7 @@ tests:
       - {series: 'strata_groups{job="strata",instance="node2"}', values: '3x90'}
       - {series: 'strata_raft_leaderships_total{job="strata",instance="node2"}', values: '0+2x90'}
       - {series: 'strata_snapshots_failed_total{job="strata",instance="node2"}', values: '0+1x90'}
+      - {series: 'strata_compaction_failures_total{job="strata",instance="node2"}', values: '0+6x90'}
       - {series: 'process_start_time_seconds{job="strata",instance="node2"}', values: '0+60x90'}
       - {series: 'process_open_fds{job="strata",instance="node2"}', values: '900x90'}
       - {series: 'process_max_fds{job="strata",instance="node2"}', values: '1024x90'}
@@ -53,6 +54,7 @@ tests:
           - {labels: '{alertname="StrataDiskFilling"}', value: 1}
           - {labels: '{alertname="StrataDiskSlow"}', value: 1}
           - {labels: '{alertname="StrataWritesHeldBack"}', value: 1}
+          - {labels: '{alertname="StrataCleaningFails"}', value: 1}
           - {labels: '{alertname="StrataFilesRunOut"}', value: 1}
           - {labels: '{alertname="StrataRequestsSlow"}', value: 1}
           - {labels: '{alertname="StrataConsumersFallBehind"}', value: 1}
@@ -95,6 +97,7 @@ tests:
       - {series: 'strata_groups{job="strata",instance="node1"}', values: '3x90'}
       - {series: 'strata_raft_leaderships_total{job="strata",instance="node1"}', values: '0 3x89'}
       - {series: 'strata_snapshots_failed_total{job="strata",instance="node1"}', values: '0 1x89'}
+      - {series: 'strata_compaction_failures_total{job="strata",instance="node1"}', values: '0x49 2x40'}
       - {series: 'process_start_time_seconds{job="strata",instance="node1"}', values: '0x20 1200x69'}
       - {series: 'process_open_fds{job="strata",instance="node1"}', values: '90x90'}
       - {series: 'process_max_fds{job="strata",instance="node1"}', values: '1024x90'}

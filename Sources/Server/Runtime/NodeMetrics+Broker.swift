@@ -10,6 +10,7 @@ extension NodeMetrics {
 
     package static func write(_ statistics: BrokerStatistics, to text: inout PrometheusText) {
         writeTopics(statistics.topics, to: &text)
+        writeCompactedTopics(statistics.topics, to: &text)
         let gauges: [(name: String, help: String, value: Int)] = [
             (
                 "strata_partitions_leaderless", "Partitions of the cluster of which this node knows no leader.",
@@ -64,7 +65,7 @@ extension NodeMetrics {
                 "strata_topic_records", .gauge, "Records that can be read, in partitions that this node leads.",
                 { $0.records }
             ),
-            ("strata_topic_log_bytes", .gauge, "Log files of the topic on this node.", { $0.logBytes }),
+            ("strata_topic_log_bytes", .gauge, "Log files and cleaned records on this node.", { $0.logBytes }),
         ]
         // Omit the `(other)` series while it is all zero, as in most clusters.
         let shown = topics.filter { topic in topic.name != nil || readings.contains { $0.value(topic) > 0 } }
@@ -74,6 +75,32 @@ extension NodeMetrics {
             for topic in shown {
                 text.sample(reading.name, [("topic", topic.name ?? otherTopics)], Double(reading.value(topic)))
             }
+        }
+    }
+
+    private static func writeCompactedTopics(_ topics: [BrokerStatistics.Topic], to text: inout PrometheusText) {
+        let shown = topics.compactMap { topic -> (labels: [(String, String)], base: UInt64, dirty: UInt64)? in
+            guard let (base, dirty) = topic.cleaning, topic.name != nil || base > 0 || dirty > 0 else { return nil }
+            return ([("topic", topic.name ?? otherTopics)], base, dirty)
+        }
+        guard !shown.isEmpty else { return }
+        text.family("strata_compaction_dirty_bytes", .gauge, "Records of the topic that this node has left to clean.")
+        for topic in shown { text.sample("strata_compaction_dirty_bytes", topic.labels, Double(topic.dirty)) }
+        text.family("strata_compaction_base_bytes", .gauge, "Cleaned records of the topic on this node.")
+        for topic in shown { text.sample("strata_compaction_base_bytes", topic.labels, Double(topic.base)) }
+    }
+
+    static func write(_ cleaning: CleaningCounters, to text: inout PrometheusText) {
+        let totals = cleaning.totals
+        let counters: [(name: String, help: String, value: UInt64)] = [
+            ("strata_compaction_rounds_total", "Rounds of cleaning that this node has finished.", totals.rounds),
+            ("strata_compaction_read_bytes_total", "Bytes read to clean compacted topics.", totals.readBytes),
+            ("strata_compaction_written_bytes_total", "Bytes of cleaned records written.", totals.writtenBytes),
+            ("strata_compaction_failures_total", "Attempts to clean a partition that failed.", totals.failures),
+        ]
+        for counter in counters {
+            text.family(counter.name, .counter, counter.help)
+            text.sample(counter.name, [], Double(counter.value))
         }
     }
 
