@@ -22,8 +22,18 @@ public struct PartitionInfo: Hashable, Sendable {
     ///
     /// ``StrataClient/describeTopics(_:)`` asks the leaders.
     public var offsets: Range<UInt64>?
+    /// How far the leader's replica is cleaned. Nil if the topic is not compacted, or if ``offsets`` is nil.
+    public var cleaning: CleaningProgress?
 
     var isFromLeader: Bool { offsets != nil }
+}
+
+/// How far a partition of a compacted topic is cleaned.
+public struct CleaningProgress: Hashable, Sendable {
+    /// The records before this offset are cleaned: each key has at most one record there.
+    public var cleanedOffset: UInt64
+    /// About the size of the records that are left to clean.
+    public var dirtyBytes: UInt64
 }
 
 /// A topic as a server described it.
@@ -237,8 +247,14 @@ extension StrataClient {
                     replicas: partition.replicas,
                     logStartOffset: partition.logStartOffset, highWatermark: partition.highWatermark,
                     problem: partition.problem.isEmpty ? nil : partition.problem,
-                    offsets: offsets(of: partition, isFromLeader: leader == asked))
+                    offsets: offsets(of: partition, isFromLeader: leader == asked), cleaning: cleaning(of: partition))
             })
+    }
+
+    private static func cleaning(of partition: Strata_V1_PartitionMetadata) -> CleaningProgress? {
+        guard partition.hasCleaning else { return nil }
+        let cleaning = partition.cleaning
+        return CleaningProgress(cleanedOffset: cleaning.cleanedOffset, dirtyBytes: cleaning.dirtyBytes)
     }
 
     /// Older servers don't send `offsets`. Their other two fields hold if the server names itself as the leader.

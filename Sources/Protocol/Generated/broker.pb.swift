@@ -623,12 +623,40 @@ public nonisolated struct Strata_V1_PartitionMetadata: Sendable {
   /// Clears the value of `offsets`. Subsequent reads from it will return its default value.
   public mutating func clearOffsets() {self._offsets = nil}
 
+  /// Present only if the topic is compacted and the answering node leads the partition.
+  public var cleaning: Strata_V1_CleaningProgress {
+    get {_cleaning ?? Strata_V1_CleaningProgress()}
+    set {_cleaning = newValue}
+  }
+  /// Returns true if `cleaning` has been explicitly set.
+  public var hasCleaning: Bool {self._cleaning != nil}
+  /// Clears the value of `cleaning`. Subsequent reads from it will return its default value.
+  public mutating func clearCleaning() {self._cleaning = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
   fileprivate var _leader: Strata_V1_NodeEndpoint? = nil
   fileprivate var _offsets: Strata_V1_OffsetRange? = nil
+  fileprivate var _cleaning: Strata_V1_CleaningProgress? = nil
+}
+
+/// How far a replica of a compacted partition is cleaned.
+public nonisolated struct Strata_V1_CleaningProgress: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// The records before this offset are cleaned.
+  public var cleanedOffset: UInt64 = 0
+
+  /// About the size of the records that are left to clean.
+  public var dirtyBytes: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
 }
 
 /// The offsets that can be read.
@@ -1400,7 +1428,7 @@ nonisolated extension Strata_V1_FetchMetadataRequest: SwiftProtobuf.Message, Swi
 
 nonisolated extension Strata_V1_PartitionMetadata: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".PartitionMetadata"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}partition\0\u{1}leader\0\u{1}term\0\u{1}replicas\0\u{3}log_start_offset\0\u{3}high_watermark\0\u{1}problem\0\u{1}offsets\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}partition\0\u{1}leader\0\u{1}term\0\u{1}replicas\0\u{3}log_start_offset\0\u{3}high_watermark\0\u{1}problem\0\u{1}offsets\0\u{1}cleaning\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1416,6 +1444,7 @@ nonisolated extension Strata_V1_PartitionMetadata: SwiftProtobuf.Message, SwiftP
       case 6: try { try decoder.decodeSingularUInt64Field(value: &self.highWatermark) }()
       case 7: try { try decoder.decodeSingularStringField(value: &self.problem) }()
       case 8: try { try decoder.decodeSingularMessageField(value: &self._offsets) }()
+      case 9: try { try decoder.decodeSingularMessageField(value: &self._cleaning) }()
       default: break
       }
     }
@@ -1450,6 +1479,9 @@ nonisolated extension Strata_V1_PartitionMetadata: SwiftProtobuf.Message, SwiftP
     try { if let v = self._offsets {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 8)
     } }()
+    try { if let v = self._cleaning {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 9)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1462,6 +1494,42 @@ nonisolated extension Strata_V1_PartitionMetadata: SwiftProtobuf.Message, SwiftP
     if lhs.highWatermark != rhs.highWatermark {return false}
     if lhs.problem != rhs.problem {return false}
     if lhs._offsets != rhs._offsets {return false}
+    if lhs._cleaning != rhs._cleaning {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Strata_V1_CleaningProgress: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".CleaningProgress"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cleaned_offset\0\u{3}dirty_bytes\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.cleanedOffset) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.dirtyBytes) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.cleanedOffset != 0 {
+      try visitor.visitSingularUInt64Field(value: self.cleanedOffset, fieldNumber: 1)
+    }
+    if self.dirtyBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.dirtyBytes, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Strata_V1_CleaningProgress, rhs: Strata_V1_CleaningProgress) -> Bool {
+    if lhs.cleanedOffset != rhs.cleanedOffset {return false}
+    if lhs.dirtyBytes != rhs.dirtyBytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

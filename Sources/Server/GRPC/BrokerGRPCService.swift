@@ -166,6 +166,10 @@ extension Strata_V1_TopicMetadata {
                 if partition.isLedHere, let offsets = partition.offsets {
                     $0.offsets.start = offsets.lowerBound
                     $0.offsets.end = offsets.upperBound
+                    if let cleaning = partition.cleaning {
+                        $0.cleaning.cleanedOffset = cleaning.cleanedOffset
+                        $0.cleaning.dirtyBytes = cleaning.dirtyBytes
+                    }
                 }
             }
         }
