@@ -20,6 +20,9 @@ extension Console {
             let name: String
             let partitions, held, leaderless: Int
             let records, bytes: UInt64?
+            let cleanupPolicy: String
+            /// The bytes that are left to clean; nil if the topic is not compacted.
+            let dirtyBytes: UInt64?
             let details: [Partition]?
             let settings: [Setting]?
             /// 0 stands for a replica on every member.
@@ -36,6 +39,8 @@ extension Console {
             let leader: String?
             let replicas: [String]
             let term, start, end: UInt64?
+            /// Nil if the topic is not compacted.
+            let cleanedOffset, dirtyBytes: UInt64?
         }
 
         let topics: [Topic]
@@ -64,18 +69,27 @@ extension Console {
         let all = gate.describe().topics.filter { !$0.isInternal && isVisible($0.name) }.sorted { $0.name < $1.name }
         let topics = all.prefix(Self.rowsMax).map { topic in
             let held = topic.partitions.filter(gate.holds)
-            let known = held.compactMap(\.offsets)
-            let records = known.reduce(UInt64(0)) { $0 &+ ($1.upperBound - $1.lowerBound) }
+            /// Nil unless every replica on this node has the figure.
+            func total(_ figure: (PartitionDescription) -> UInt64?) -> UInt64? {
+                let known = held.compactMap(figure)
+                return held.isEmpty || known.count < held.count ? nil : known.reduce(0, &+)
+            }
             return TopicList.Topic(
                 name: topic.name, partitions: topic.partitions.count, held: held.count,
                 leaderless: topic.partitions.count { $0.leader == nil || $0.isLeaderLost },
-                records: held.isEmpty || known.count < held.count ? nil : records,
+                records: total(Self.recordCount),
                 bytes: held.isEmpty ? nil : sizes.first { $0.name == topic.name }?.logBytes,
+                cleanupPolicy: topic.settings.cleanupPolicy, dirtyBytes: total { $0.cleaning?.dirtyBytes },
                 details: topic.name == detailed
                     ? topic.partitions.map { details(of: $0, isHeld: gate.holds($0)) } : nil,
                 settings: topic.name == detailed ? settings(of: topic) : nil, replicas: topic.replicationFactor)
         }
         return TopicList(topics: topics, total: all.count)
+    }
+
+    /// A compacted partition has fewer records than offsets.
+    private static func recordCount(of partition: PartitionDescription) -> UInt64? {
+        partition.offsets.map { partition.cleaning?.recordCount ?? $0.upperBound - $0.lowerBound }
     }
 
     private func settings(of topic: TopicDescription) -> [TopicList.Setting] {
@@ -87,7 +101,8 @@ extension Console {
         return TopicList.Partition(
             number: partition.partition, leader: partition.isLeaderLost ? nil : partition.leader?.name,
             replicas: partition.replicas, term: local?.term, start: local?.offsets?.lowerBound,
-            end: local?.offsets?.upperBound)
+            end: local?.offsets?.upperBound, cleanedOffset: local?.cleaning?.cleanedOffset,
+            dirtyBytes: local?.cleaning?.dirtyBytes)
     }
 
     /// The groups whose coordinator has a replica on this node. Needs a quorum.

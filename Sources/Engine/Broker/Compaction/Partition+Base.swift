@@ -12,6 +12,8 @@ package struct CleaningStatus: Hashable, Sendable {
     package let baseBytes: UInt64
     /// About the size of the records that are left to clean.
     package let dirtyBytes: UInt64
+    /// About the number of records that can be read. Holes don't count.
+    package let recordCount: UInt64
 }
 
 /// The hash of a compacted partition, which is the same on all replicas that have finished the same round.
@@ -33,7 +35,7 @@ extension Partition {
     var cleaningStatus: CleaningStatus {
         CleaningStatus(
             cleanedOffset: max(baseEnd, logStartOffset), baseBytes: base?.view.manifest.byteCount ?? 0,
-            dirtyBytes: dirtyBytes(before: .max))
+            dirtyBytes: dirtyBytes(before: .max), recordCount: recordCount)
     }
 
     /// The base's files, and then the log's segments that have later offsets.

@@ -184,22 +184,26 @@ function recordsCard(topic) {
         size(record.bytes)]), list?.problems.length ? 'No record was read.' : 'There is no record.')];
 }
 
+const isCompacted = topic => topic.cleanupPolicy !== 'delete';
 const topicCards = topic => [
   card(`Settings of ${topic.name}`, '', facts([['replicas', topic.replicas || 'on every member'],
     ...topic.settings.map(({name, value, isDefault}) => [name, [value, isDefault && box('span.note', ' default')]])])),
   recordsCard(topic),
   table(`Partitions of ${topic.name}`, 'Choose one for its records. Terms and offsets are those of this node.',
-    ['Partition', 'Leader', 'Replicas', '#Term', '#Start', '#End'],
+    ['Partition', 'Leader', 'Replicas', '#Term', '#Start', '#End',
+      ...isCompacted(topic) ? ['#Cleaned to', '#Left to clean'] : []],
     topic.details.map(partition => [button(partition.number, 'records', partition.number, 'link'), leaderOf(partition),
-      partition.replicas.join(', '), ...[partition.term, partition.start, partition.end].map(count)]))];
+      partition.replicas.join(', '), ...[partition.term, partition.start, partition.end].map(count),
+      ...isCompacted(topic) ? [count(partition.cleanedOffset), size(partition.dirtyBytes)] : []]))];
 
 function topicsView() {
   const list = state.lists.topics, chosen = list?.topics.find(topic => topic.name === state.topic);
   return [
     table('Topics', list && `${count(list.total)} in all. Records and sizes count the replicas on this node.`,
-      ['Name', '#Partitions', '#On this node', '#Without leader', '#Records', '#Size'],
+      ['Name', '#Partitions', '#On this node', '#Without leader', '#Records', '#Size', 'Cleanup', '#Left to clean'],
       list?.topics.map(topic => [button(topic.name, 'topic', topic.name, 'link'),
-        ...[topic.partitions, topic.held, topic.leaderless, topic.records].map(count), size(topic.bytes)]),
+        ...[topic.partitions, topic.held, topic.leaderless, topic.records].map(count), size(topic.bytes),
+        topic.cleanupPolicy, size(topic.dirtyBytes)]),
       'There is no topic that you may see.'),
     chosen?.details && topicCards(chosen)];
 }
