@@ -273,8 +273,8 @@ let package = Package(
         part(
             "HTTPFrontEnd", in: "Server/HTTP",
             [
-                "AccessControl", "Base", "Cluster", "DocumentInput", "EtcdFrontEnd", "FrontEndKit", "KeyValue", "Raft",
-                "ServerConfig", "StrataNode", "UserInput", http1, hummingbird, lifecycle, logging,
+                "AccessControl", "Base", "Broker", "Cluster", "DocumentInput", "EtcdFrontEnd", "FrontEndKit",
+                "KeyValue", "Raft", "ServerConfig", "StrataNode", "UserInput", http1, hummingbird, lifecycle, logging,
             ] + nio),
         part(
             "WebConsole", in: "Server/Console",

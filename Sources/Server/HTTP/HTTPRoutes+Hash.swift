@@ -2,6 +2,7 @@
 // `controller` or a partition's group as metrics name it (`partition-16`, or `16`). With `index`, the node waits until
 // that entry is applied. A partition is hashed through that entry; the other groups are hashed as they are then, which
 // may be further. `applied` in the answer is the index that was hashed.
+import Broker
 package import Cluster
 import FrontEndKit
 import HTTPTypes
@@ -36,6 +37,12 @@ extension HTTPRoutes {
             body.write("keys", found.keys)
         } else {
             body.write("first", found.first)
+        }
+        if let round = found.round {
+            var goal = JSONText()
+            goal.write("end", round.end)
+            goal.write("tombstonesEnd", round.tombstonesEnd)
+            body.write("round", object: goal)
         }
         var response = Response.json(.ok, body.finished())
         response.headers[.connection] = "close"

@@ -385,6 +385,8 @@ import Testing
                     == #"{"group":"kv","applied":9,"hash":"0000000000000abc","sessions":"0000000000000def","keys":2}"#)
             let log = try await ask(port, "GET", "/hash?group=partition-16&from=3")
             #expect(log.body == #"{"group":"partition-16","applied":7,"hash":"0000000000000abc","first":3}"#)
+            let cleaned = try await ask(port, "GET", "/hash?group=partition-17")
+            #expect(cleaned.body.hasSuffix(#""first":1,"round":{"end":40,"tombstonesEnd":25}}"#))
             let requests = [
                 ("GET", "/hash?group=controller", 503), ("GET", "/hash?group=nobody", 400),
                 ("GET", "/hash?index=x", 400), ("POST", "/hash", 405),

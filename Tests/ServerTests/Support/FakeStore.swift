@@ -1,6 +1,7 @@
 // Stand-ins for the node behind the front ends: a store that keeps its keys in memory and answers from its own threads,
 // as the engine does, with reads slower than writes or the other way round, and with faults on the keys that a test
 // names.
+import Broker
 import Cluster
 import Dispatch
 import Storage
@@ -237,9 +238,9 @@ final class FakeHashes: StateHashService {
     ) {
         if isHanging { return hanging.withLock { $0.append(isOver) } }
         guard group != .controller else { return completion(.failure(.unavailable("not here"))) }
-        completion(
-            .success(
-                GroupStateHash(
-                    group: group, applied: index ?? 7, hash: 0xabc, first: from ?? 1, sessions: 0xdef, keys: 2)))
+        var hash = GroupStateHash(
+            group: group, applied: index ?? 7, hash: 0xabc, first: from ?? 1, sessions: 0xdef, keys: 2)
+        if group.rawValue == 17 { hash.round = CleaningRound.Goal(end: 40, tombstonesEnd: 25) }
+        completion(.success(hash))
     }
 }
