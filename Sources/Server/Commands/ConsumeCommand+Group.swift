@@ -33,12 +33,13 @@ extension ConsumeCommand {
         options.start = start
         options.commitInterval = .seconds(1)
         options.clientID = "consume"
+        let marks = self.marks
         do {
             try await client.withConsumer(group: group, topics: [topic], options: options) { consumer in
                 async let _: Void = Self.warn(of: consumer)
                 var printed: UInt64 = 0
                 for try await record in consumer {
-                    _ = try output.append { format.write(record.record, of: record.topic, to: &$0) }
+                    _ = try output.append { format.write(record.record, of: record.topic, marks: marks, to: &$0) }
                     // Flush before the record can be committed: returning from the body marks it as processed.
                     guard try output.flush() else { throw NobodyReads() }
                     printed += 1

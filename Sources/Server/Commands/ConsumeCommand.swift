@@ -53,6 +53,14 @@ package struct ConsumeCommand: AsyncParsableCommand {
         help: "How a message is printed: text (its value as it is), hex, or json with everything that is known of it.")
     var format: RecordFormat = .text
 
+    @Option(parsing: .unconditional, help: "Print each message as KEY, this text, VALUE. \\t stands for a tab.")
+    var keySeparator: String?
+
+    @Option(
+        parsing: .unconditional,
+        help: "Print this text for a key or a value that is null, such as the value of a tombstone.")
+    var nullMarker: String?
+
     @OptionGroup var broker: BrokerOptions
 
     package init() {}
@@ -65,6 +73,16 @@ package struct ConsumeCommand: AsyncParsableCommand {
             throw ValidationError("--group decides which partitions are read and from where: leave out the others.")
         }
         guard !follow || !exitAtEnd else { throw ValidationError("Give --follow or --exit-at-end, not both.") }
+        guard format != .json || keySeparator == nil && nullMarker == nil else {
+            throw ValidationError("--key-separator and --null-marker go with --format text or hex.")
+        }
+        guard keySeparator != "" else { throw ValidationError("--key-separator needs at least one character.") }
+    }
+
+    var marks: RecordFormat.Marks {
+        RecordFormat.Marks(
+            keySeparator: keySeparator.map { Array($0.replacing("\\t", with: "\t").utf8) },
+            null: Array((nullMarker ?? "").utf8))
     }
 
     var start: ConsumeStart {
@@ -82,13 +100,13 @@ package struct ConsumeCommand: AsyncParsableCommand {
         try await broker.withClient { client in
             if let group { return try await consume(in: group, client, wanted) }
             // Copy the options once, to avoid going through `@Option` for each record.
-            let (topic, format) = (self.topic, self.format)
+            let (topic, format, marks) = (self.topic, self.format, self.marks)
             let records = client.records(
                 of: topic, partitions: partitions, from: start, options: ReadOptions(follows: !exitAtEnd))
             try await OutputBuffer.around { output in
                 var printed: UInt64 = 0
                 for try await record in records {
-                    guard try output.append({ format.write(record, of: topic, to: &$0) }) else { return }
+                    guard try output.append({ format.write(record, of: topic, marks: marks, to: &$0) }) else { return }
                     printed += 1
                     if printed == wanted { return }
                 }

@@ -45,6 +45,11 @@ package struct ProduceCommand: AsyncParsableCommand {
     var keySeparator: String?
 
     @Option(
+        parsing: .unconditional,
+        help: "A value that equals this text is sent as null: a tombstone, which deletes its key in a compacted topic.")
+    var nullMarker: String?
+
+    @Option(
         parsing: .unconditionalSingleValue, help: "A header of all messages, name=value; repeat the option for more.")
     var header: [HeaderArgument] = []
 
@@ -139,13 +144,11 @@ package struct ProduceCommand: AsyncParsableCommand {
         }
     }
 
-    private func record(_ message: [UInt8], separatedAt place: Range<Int>?) -> OutgoingRecord {
-        let headers = header.map(\.header)
-        if let place {
-            return OutgoingRecord(
-                key: Array(message[..<place.lowerBound]), value: Array(message[place.upperBound...]), headers: headers)
-        }
-        return OutgoingRecord(key: key.map { Array($0.utf8) }, value: message, headers: headers)
+    func record(_ message: [UInt8], separatedAt place: Range<Int>?) -> OutgoingRecord {
+        let key = place.map { Array(message[..<$0.lowerBound]) } ?? self.key.map { Array($0.utf8) }
+        let value = place.map { Array(message[$0.upperBound...]) } ?? message
+        let isNull = nullMarker?.utf8.elementsEqual(value) == true
+        return OutgoingRecord(key: key, value: isNull ? nil : value, headers: header.map(\.header))
     }
 
     /// Hands the record to the producer; creates the topic first when there is none.

@@ -15,13 +15,30 @@ enum RecordFormat: String, ExpressibleByArgument, CaseIterable {
     /// The value in hexadecimal digits.
     case hex
 
-    func write(_ record: IncomingRecord, of topic: String, to output: inout [UInt8]) {
-        switch self {
-        case .text: output += record.value ?? []
-        case .hex: Self.appendHex(record.value ?? [], to: &output)
-        case .json: output += Self.json(record, topic).readableBytesView
+    /// What `text` and `hex` print besides the value.
+    struct Marks {
+        /// Stands between the key and the value; nil if keys are not printed.
+        var keySeparator: [UInt8]?
+        /// Stands for a key or a value that is null.
+        var null: [UInt8] = []
+    }
+
+    func write(_ record: IncomingRecord, of topic: String, marks: Marks = Marks(), to output: inout [UInt8]) {
+        if self == .json {
+            output += Self.json(record, topic).readableBytesView
+        } else {
+            if let separator = marks.keySeparator {
+                append(record.key, or: marks.null, to: &output)
+                output += separator
+            }
+            append(record.value, or: marks.null, to: &output)
         }
         output.append(UInt8(ascii: "\n"))
+    }
+
+    private func append(_ bytes: [UInt8]?, or null: [UInt8], to output: inout [UInt8]) {
+        if self == .hex, let bytes { return Self.appendHex(bytes, to: &output) }
+        output += bytes ?? null
     }
 
     static func appendHex(_ bytes: some Sequence<UInt8>, to output: inout [UInt8]) {

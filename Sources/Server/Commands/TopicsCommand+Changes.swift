@@ -10,9 +10,20 @@ import UserInput
 extension TopicsCommand {
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Prints the names of all topics.")
+        @Flag(help: "Also print the number of partitions, the cleanup policy, and the bytes that are left to clean.")
+        var long: Bool = false
         @OptionGroup var broker: BrokerOptions
 
-        func run() async throws { try await broker.withClient { try await TopicsCommand.list($0) } }
+        func run() async throws {
+            try await broker.withClient { client in
+                guard long else { return try await TopicsCommand.list(client) }
+                var table = TextTable(["TOPIC", "PARTITIONS", "POLICY", "BYTES TO CLEAN"])
+                for topic in try await client.describeTopics().sorted(by: { $0.name < $1.name }) {
+                    table.add(TopicsCommand.row(topic))
+                }
+                StandardOutput.write(table)
+            }
+        }
     }
 
     struct Describe: AsyncParsableCommand {
@@ -39,7 +50,14 @@ extension TopicsCommand {
     /// Settings as they are typed: `--set retention.ms=86400000`.
     struct SettingsOptions: ParsableArguments {
         @Option(
-            help: "A setting, as retention.ms=7d; repeat the option for more. Nothing after the = resets it.")
+            help: ArgumentHelp(
+                "A setting, as retention.ms=7d; repeat the option for more. Nothing after the = resets it.",
+                discussion: """
+                    Old records: cleanup.policy (delete, compact or compact,delete), retention.ms, retention.bytes. \
+                    Compaction: delete.retention.ms, min.compaction.lag.ms, max.compaction.lag.ms, \
+                    min.cleanable.dirty.ratio. Storage: segment.bytes, segment.ms, max.message.bytes, flush, \
+                    compression.type, message.timestamp.type, min.insync.replicas. Docs/Topics.md has all settings.
+                    """))
         var set: [String] = []
 
         func parsed() throws -> [String: String] {

@@ -72,6 +72,15 @@ package struct TopicsCommand: AsyncParsableCommand {
         for name in try await client.topics().map(\.name).sorted() { StandardOutput.write(name) }
     }
 
+    /// Formats a topic as a row of `topics list --long`. Its partitions must be described by their leaders.
+    static func row(_ topic: TopicInfo) -> [String] {
+        // Older servers have no such setting.
+        let policy = topic.settings.first { $0.name == "cleanup.policy" }?.value ?? "delete"
+        let known = topic.partitions.compactMap(\.cleaning?.dirtyBytes)
+        let dirty = known.count == topic.partitions.count ? "\(known.reduce(0, &+))" : "unknown"
+        return [topic.name, "\(topic.partitions.count)", policy, policy == "delete" ? "-" : dirty]
+    }
+
     /// Prints each partition on one line.
     static func describe(_ names: [String], _ client: StrataClient) async throws {
         let topics = try await client.describeTopics(names)
@@ -86,9 +95,13 @@ package struct TopicsCommand: AsyncParsableCommand {
 
     /// Formats a partition as one line, including any problem of the answering node's replica.
     static func line(_ topic: String, _ partition: PartitionInfo) -> String {
-        "\(topic)-\(partition.partition)  leader \(partition.leader ?? "none")  "
+        let cleaning = partition.cleaning.map {
+            "  cleaned to \($0.cleanedOffset)  \($0.dirtyBytes) bytes left to clean"
+        }
+        return "\(topic)-\(partition.partition)  leader \(partition.leader ?? "none")  "
             + "offsets \(partition.offsets.map { "\($0.lowerBound) to \($0.upperBound)" } ?? "unknown")  "
             + "replicas \(partition.replicas.joined(separator: ","))"
+            + (cleaning ?? "")
             + (partition.problem.map { "  out of service on this node: \($0)" } ?? "")
     }
 

@@ -1,4 +1,5 @@
 // The output formats of `Server consume`. A failed write is always reported.
+import ArgumentParser
 import Foundation
 import StrataClient
 import SuiteTraits
@@ -27,6 +28,29 @@ import Testing
             partition: 0, offset: 0, timestampMilliseconds: 0, key: nil, value: nil, headers: [])
         #expect(line(.text, empty) == "\n")
         #expect(line(.json, empty) == #"{"topic":"t","partition":0,"offset":0,"timestamp":0}"# + "\n")
+    }
+
+    @Test(arguments: [("text", "k\tv\nk\t\nk\t-\n-\tv\n"), ("hex", "6b\t76\n6b\t\n6b\t-\n-\t76\n")])
+    func keysAndTombstonesAreShown(format: String, wanted: String) throws {
+        let words = ["--topic", "t", "--key-separator", "\\t", "--null-marker", "-", "--format"]
+        let command = try ConsumeCommand.parse(words + [format])
+        let pairs: [([UInt8]?, [UInt8]?)] = [([0x6b], [0x76]), ([0x6b], []), ([0x6b], nil), (nil, [0x76])]
+        var output: [UInt8] = []
+        for (key, value) in pairs {
+            let record = IncomingRecord(partition: 0, offset: 0, timestampMilliseconds: 0, key: key, value: value)
+            command.format.write(record, of: "t", marks: command.marks, to: &output)
+        }
+        #expect(String(decoding: output, as: UTF8.self) == wanted)
+        #expect(throws: (any Error).self) { try ConsumeCommand.parse(words + ["json"]) }
+    }
+
+    @Test func onlyTheNullMarkerIsSentAsNull() throws {
+        let command = try ProduceCommand.parse(["--topic", "t", "--key", "k", "--null-marker", "-"])
+        #expect(command.record([0x2d], separatedAt: nil) == OutgoingRecord(key: [0x6b], value: nil))
+        #expect(command.record(Array("a=-".utf8), separatedAt: 1..<2) == OutgoingRecord(key: [0x61], value: nil))
+        #expect(command.record([], separatedAt: nil).value == [])
+        #expect(command.record([0x2d, 0x2d], separatedAt: nil).value == [0x2d, 0x2d])
+        #expect(try ProduceCommand.parse(["--topic", "t"]).record([], separatedAt: nil).value == [])
     }
 
     @Test func aFullDiskIsAFailure() throws {
