@@ -27,10 +27,10 @@ import Testing
     @Test(arguments: RecordCodec.allCases, [1, 500, Int.max])
     func whatIsLeftReadsAsDenseBatches(codec: RecordCodec, bytesMax: Int) throws {
         let whole = batch(codec)
-        let isKept: (UInt64) -> Bool = { (100..<280).contains($0 - Self.first) || $0 % 29 == 3 }
+        let isKept: (UInt64) -> Bool = { (100..<280).contains($0 - Self.first) || ($0 - Self.first) % 29 == 5 }
         let records = try #require(SparseBatch(firstOf: whole[...]).flatMap(SparseRecords.init))
         let thinned = try #require(records.keeping { isKept($0.offset) })
-        #expect(thinned.offsets == Self.first..<Self.first + 300 && !thinned.isDense)
+        #expect(thinned.offsets == Self.first..<Self.first + 296 && !thinned.isDense)
         #expect(Array(thinned.bytes)[22] & 7 == UInt8(codec.rawValue))
         let left = try #require(SparseRecords(thinned))
         var (next, read): (UInt64, [UInt8]) = (Self.first, [])
@@ -51,6 +51,12 @@ import Testing
         #expect(records.keeping { _ in true }.map { Array($0.bytes) } == whole)
         #expect(records.keeping { _ in false } == nil)
         #expect(records.keeping(\.isTombstone)?.count == 43)
+    }
+
+    @Test func aMarkerIsAValidControlBatch() throws {
+        let marker = try RecordBatchView(validating: SparseBatch.marker(at: Self.first))
+        #expect(marker.isControl && marker.endOffset == Self.first + 1)
+        #expect(try marker.records().map(\.key) == [[0, 0, 0, 1]])
     }
 
     @Test func aBatchThatCannotBeReadHasNoRecords() throws {

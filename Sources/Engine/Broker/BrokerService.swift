@@ -146,7 +146,7 @@ public struct PartitionDescription: Hashable, Sendable {
     /// Those of ``replicas`` that this node does not know to be behind or away, and the leader. Only the leader knows
     /// which are behind.
     package var inSync: [String] = []
-    /// How far this node's replica is cleaned; nil without a replica, or if the topic is not compacted.
+    /// How far this node's replica is cleaned; nil without a replica, or if it neither has nor gets cleaned records.
     package var cleaning: CleaningStatus?
     /// Why the answering node's replica is out of service; nil if it is not.
     public var problem: String?

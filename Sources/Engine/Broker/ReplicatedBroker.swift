@@ -261,7 +261,7 @@ public final class ReplicatedBroker: BrokerService {
             logStartOffset: local?.logStartOffset ?? 0, highWatermark: local?.highWatermark ?? 0,
             problem: statuses.outage(of: record.group)?.reason)
         description.offsets = local?.offsets(given: status)
-        if topic.settings.compacts { description.cleaning = local?.cleaningStatus }
+        if topic.settings.compacts || local?.baseEnd ?? 0 > 0 { description.cleaning = local?.cleaningStatus }
         description.isLedHere = status?.role == .leader && description.leader != nil
         description.isLeaderLost = statuses.isLeaderLost(of: record.group)
         let missing = inbox.counters.missingReplicas.withLock { $0 }

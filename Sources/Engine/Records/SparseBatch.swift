@@ -1,11 +1,11 @@
-// A stored batch from which compaction may have removed records. It keeps its first and last offset, so its records'
+// A stored batch from which compaction may have removed records. It keeps its base offset, so its records'
 // offsets can have holes. ``RecordBatchView`` and released clients refuse such a batch, so it can also be cut into
 // dense ones. The checksum is not verified here: the log and the base verify what they read.
 
 /// The header of a stored batch.
 package struct SparseBatch {
     package let bytes: ArraySlice<UInt8>
-    /// The offsets that the batch had when it was written.
+    /// From its base offset to its last record.
     package let offsets: Range<UInt64>
     /// The records that are left.
     package let count: Int
@@ -34,13 +34,23 @@ package struct SparseBatch {
     package var isDense: Bool { UInt64(count) == offsets.upperBound - offsets.lowerBound }
 
     /// A batch without records, which tells a Kafka consumer that the offsets up to `offset` are holes.
-    package static func empty(at offset: UInt64) -> [UInt8] {
-        var bytes = [UInt8](repeating: 0, count: BatchField.headerBytes)
+    package static func empty(at offset: UInt64) -> [UInt8] { filler(at: offset, record: []) }
+
+    /// A control batch with a commit marker of no producer. Consumers skip it, and their position moves past it.
+    package static func marker(at offset: UInt64) -> [UInt8] {
+        // Its length; no attributes or deltas; a key of version 0 and type 1; a value of version 0 and epoch 0.
+        filler(at: offset, record: [32, 0, 0, 0, 8, 0, 0, 0, 1, 12, 0, 0, 0, 0, 0, 0, 0])
+    }
+
+    private static func filler(at offset: UInt64, record: [UInt8]) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: BatchField.headerBytes) + record
         // Unsafe: the buffer is used only during the call, and has a whole header.
         bytes.withUnsafeMutableBytes { raw in
             raw.putBigEndian(offset, at: BatchField.baseOffset)
             raw.putBigEndian(Int32(-1), at: BatchField.leaderEpoch)
             raw.putBigEndian(Int8(2), at: BatchField.version)
+            raw.putBigEndian(Int16(record.isEmpty ? 0 : 0x30), at: BatchField.attributes)
+            raw.putBigEndian(Int32(record.isEmpty ? 0 : 1), at: BatchField.recordCount)
             raw.putBigEndian(Int64(-1), at: BatchField.baseTimestamp)
             raw.putBigEndian(Int64(-1), at: BatchField.maxTimestamp)
             raw.removeProducer()
@@ -137,16 +147,18 @@ package struct SparseRecords {
     /// The batch with only the records that `isKept` accepts, in the same codec; nil if there are none.
     package func keeping(_ isKept: (Entry) -> Bool) -> SparseBatch? {
         var records: [UInt8] = []
-        var (count, newest) = (0, Int64.min)
+        var (count, newest, last) = (0, Int64.min, batch.offsets.lowerBound)
         visit { entry in
             guard isKept(entry) else { return true }
             records.append(contentsOf: entry.whole)
-            (count, newest) = (count + 1, max(newest, timestamp(of: entry)))
+            (count, newest, last) = (count + 1, max(newest, timestamp(of: entry)), entry.offset)
             return true
         }
         guard count > 0 else { return nil }
         if count == batch.count, newest == batch.maxTimestamp { return batch }
         let bytes = codec.batch(of: records[...], header: batch.bytes) { header in
+            // Holes behind the last record would hide the partition's end from a consumer's position.
+            header.putBigEndian(Int32(last - batch.offsets.lowerBound), at: BatchField.lastOffsetDelta)
             header.putBigEndian(Int32(count), at: BatchField.recordCount)
             header.putBigEndian(newest, at: BatchField.maxTimestamp)
         }

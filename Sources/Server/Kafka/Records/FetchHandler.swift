@@ -6,6 +6,7 @@ import FrontEndKit
 import KafkaProtocol
 import NIOCore
 import NIOPosix
+import Records
 
 struct FetchHandler {
     static let partitionsMax: Int = Int(BrokerLimits.partitionsPerClusterMax)
@@ -13,6 +14,10 @@ struct FetchHandler {
     private static let leaderCheckMilliseconds: Int64 = 1000
     /// A shorter wait has its own timer, because `PendingRequests` notices a deadline up to 50 ms late.
     private static let coarseWaitMillisecondsMin: Int64 = 500
+
+    /// From this version on, holes at a partition's end are marked by a control batch, because an empty one does not
+    /// move librdkafka's position. Some clients of older versions would show its marker as a record.
+    private static let markerVersionMin: Int16 = 11
 
     private let request: FetchRequest
     private let context: KafkaContext
@@ -170,7 +175,10 @@ struct FetchHandler {
             partition.lastStableOffset = partition.highWatermark
             partition.logStartOffset = Int64(clamping: batches.logStartOffset)
             if request.isolationLevel == 1 { partition.abortedTransactions = [] }
-            partition.records = batches.bytes
+            let isEmptyBatch = batches.bytes.count == RecordBatchView.headerBytes
+            partition.records =
+                isEmptyBatch && context.version >= Self.markerVersionMin
+                ? SparseBatch.marker(at: batches.nextOffset - 1) : batches.bytes
         }
         return partition
     }
