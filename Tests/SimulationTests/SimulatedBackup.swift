@@ -37,8 +37,12 @@ struct SimulatedBackup {
 
     /// - Parameters:
     ///   - isInOldOrder: copies as release df83b4e2 could: the controller first, and the coordinators last.
+    ///   - beforeReading: runs when a group's copy has begun, before its files are read.
     ///   - meanwhile: runs after each copy.
-    init(of cluster: SimulatedCluster, isInOldOrder: Bool, meanwhile: () throws -> Void) throws {
+    init(
+        of cluster: SimulatedCluster, isInOldOrder: Bool, beforeReading: (GroupID) throws -> Void = { _ in },
+        meanwhile: () throws -> Void
+    ) throws {
         var plan = BackupPlan()
         var postponed: [BackupPlan.Part] = []
         while let part = plan.next() {
@@ -48,18 +52,21 @@ struct SimulatedBackup {
                 postponed.append(part)
                 continue
             }
-            try copy(part, from: cluster)
+            try copy(part, from: cluster, beforeReading)
             if part == .controller { plan.learn(try #require(controller).state) }
             if !isCoordinator { try meanwhile() }
         }
-        for part in postponed { try copy(part, from: cluster) }
+        for part in postponed { try copy(part, from: cluster, beforeReading) }
     }
 
-    private mutating func copy(_ part: BackupPlan.Part, from cluster: SimulatedCluster) throws {
+    private mutating func copy(
+        _ part: BackupPlan.Part, from cluster: SimulatedCluster, _ beforeReading: (GroupID) throws -> Void
+    ) throws {
         let copy: GroupBackup = try cluster.ask { node, completion in
             guard let executor = cluster.nodes.first(where: { $0.node === node })?.executor else { return }
             NodeBackup(inbox: node.host.inbox, blocking: executor).backup(part.group, completion: completion)
         }
+        try beforeReading(part.group)
         var files: [String: [UInt8]] = [:]
         while let chunk = try copy.next() { files[chunk.file, default: []] += chunk.bytes }
         let (folder, names) = ("backup/\(part.name)", copy.files.map(\.name))

@@ -37,6 +37,11 @@ final class SimulatedCluster {
 
     /// How far the date, by which records age, is ahead of the simulated time.
     var skippedMilliseconds: Int64 = 0
+    /// How many times faster than the world's clock records age and logs are maintained. It must never be lowered.
+    var maintenanceSpeed: UInt64 = 1
+    /// The time by which records age, in milliseconds since 1970.
+    var date: Int64 { Int64(world.now * maintenanceSpeed / 1_000_000) + skippedMilliseconds }
+    let cleaningLimits: LogCleaner.Limits
 
     let leaseReads: Bool
     /// The highest level that the nodes support.
@@ -51,8 +56,10 @@ final class SimulatedCluster {
     init(
         seed: UInt64, size: Int = 3, leaseReads: Bool = false, snapshots: SnapshotSettings? = nil,
         featureLevel: UInt32 = FeatureLevel.supported, partitionsMax: Int? = nil, runsKeyUpkeep: Bool = false,
-        diskBytes: [Int] = [], history: Bool? = nil, isShortOfProcessors: Bool = false
+        diskBytes: [Int] = [], history: Bool? = nil, isShortOfProcessors: Bool = false,
+        cleaningLimits: LogCleaner.Limits = LogCleaner.Limits()
     ) throws {
+        self.cleaningLimits = cleaningLimits
         self.runsKeyUpkeep = runsKeyUpkeep
         self.history = history
         self.isShortOfProcessors = isShortOfProcessors

@@ -77,6 +77,9 @@ final class SimulatedNode: HostEnvironment {
     private(set) var executor = SimulatedExecutor()
     /// The journal's background work, which often waits for several turns.
     private var journaling = SimulatedExecutor()
+    /// The cleaner's next step, which runs in the next turn unless the cleaner is held.
+    private var cleaning = SimulatedExecutor()
+    var holdsCleaner = false
     /// Increases at each start, stop and crash. Events scheduled in an earlier epoch are ignored.
     private(set) var epoch = 0
     private var storageQueue: [StorageRequest] = []
@@ -152,6 +155,8 @@ final class SimulatedNode: HostEnvironment {
         options.journal = LogJournal.Options()
         options.journal?.fileBytes = 96 * 1024
         options.journal?.savingsBeforeCreation = 3
+        cleaning = SimulatedExecutor()
+        options.cleaning = LogCleaner.Options(on: cleaning, limits: cluster.cleaningLimits)
         options.engine = cluster.engine
         options.rack = rack
         options.partitionsMax = cluster.partitionsMax
@@ -175,6 +180,13 @@ final class SimulatedNode: HostEnvironment {
         }
         scheduleTurn(after: 0)
         if cluster.runsKeyUpkeep { scheduleKeyUpkeep(after: 0) }
+    }
+
+    /// Runs one step of the cleaner, also of one that is held. Returns false if it has no work.
+    @discardableResult func stepCleaner() -> Bool {
+        let steps = cleaning.takeAll()
+        for step in steps { step() }
+        return !steps.isEmpty
     }
 
     /// Stands in for the store's maintenance thread, for tests in which it must keep up. Otherwise it lags at random.
@@ -273,10 +285,10 @@ final class SimulatedNode: HostEnvironment {
         if cluster.world.now >= nextPoll {
             nextPoll = cluster.world.now + Self.pollInterval
             node.consumerGroups.poll()
-            let time = Int64(cluster.world.now / 1_000_000) + cluster.skippedMilliseconds
-            node.broker.maintainLogs(now: cluster.world.now, time: time)
+            node.broker.maintainLogs(now: cluster.world.now * cluster.maintenanceSpeed, time: cluster.date)
             for work in executor.takeAll() { work() }
         }
+        if !holdsCleaner { stepCleaner() }
         let isIdle = due > cluster.world.now && inbox.prepareToSleep()
         scheduleTurn(after: isIdle ? due - cluster.world.now : 10_000)
     }
