@@ -49,7 +49,11 @@ struct RoundPlanner {
         let end = ripeEnd(
             of: first..<max(first, settled), look, lag: settings[.minCompactionLagMilliseconds] ?? 0, visit)
         let retention = settings[.deleteRetentionMilliseconds] ?? TopicSettings.deleteRetentionMillisecondsDefault
-        let tombstonesEnd = max(Self.tombstonesEnd(look, retention: retention), finished.tombstonesEnd)
+        // Kafka never removes a partition's last record, and programs such as Faust wait for it when they start. So it
+        // goes only where a topic has asked for a time.
+        let mayGo =
+            look.dirty.upperBound - min(look.dirty.upperBound, settings[.deleteRetentionMilliseconds] == nil ? 1 : 0)
+        let tombstonesEnd = max(min(Self.tombstonesEnd(look, retention: retention), mayGo), finished.tombstonesEnd)
         let dirtyBytes = end > first ? bytes(end) : 0
         let isCleaningDue =
             end > first && (isWorthwhile(dirtyBytes, end: end, look, settings) || isOverdue(look, settings, visit))
