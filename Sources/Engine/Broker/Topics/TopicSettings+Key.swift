@@ -58,6 +58,8 @@ extension TopicSettings {
         case timestampBeforeMax = 25
         /// `message.timestamp.after.max.ms`: always without a limit.
         case timestampAfterMax = 26
+        /// `segment.index.bytes`: a bound that the index of any segment keeps.
+        case segmentIndexBytes = 27
 
         /// The setting's name, such as `retention.ms`.
         public var name: String { definition.name }
@@ -139,6 +141,8 @@ extension TopicSettings.Key {
                 "give producer, uncompressed, gzip, snappy, lz4 or zstd")
         case .flushMessages: Definition(name: "flush.messages", form: .number(1...most), fallback: "\(most)")
         case .flushMilliseconds: Definition(name: "flush.ms", form: .number(0...most), fallback: "\(most)")
+        case .segmentIndexBytes:
+            Definition(name: "segment.index.bytes", form: .number(4 << 20...UInt64(Int32.max)), fallback: "10485760")
         case .uncleanLeaderElection:
             .fixed("unclean.leader.election.enable", "false", "only a replica with all committed records can lead")
         case .preallocate: .fixed("preallocate", "false", "segments grow as they are written")
@@ -184,7 +188,7 @@ extension TopicSettings.Key {
         }
     }
 
-    /// Parses a value. As in Kafka, spaces around it and around the items of a list don't count.
+    /// Parses a value. As in Kafka, spaces around it and its items don't count, nor capitals in `false`.
     func value(of text: String) throws(RequestError) -> UInt64 {
         let plain = text.split(separator: ",", omittingEmptySubsequences: false)
             .map { $0.split(separator: " ").joined(separator: " ") }.joined(separator: ",")
@@ -198,7 +202,7 @@ extension TopicSettings.Key {
                 )
             case .ratio: (Double(plain)?.bitPattern, "give a number from 0 to 1")
             case .words(let words, let advice):
-                (words.firstIndex { $0.lowercased() == plain.lowercased() }.map { UInt64($0) }, advice)
+                (words.firstIndex(of: hasOneValue ? plain.lowercased() : plain).map { UInt64($0) }, advice)
             }
         guard let value, range.contains(value) else {
             throw .invalid(.invalidSetting, "\(name) can't be \"\(text.excerpt)\"; \(advice)")
