@@ -15,6 +15,8 @@ from .nodes import GRPC_PORTS, NAMES, Document, Nodes, run, wait_until
 
 # Milliseconds since 1970, in the years 2001 and 2286.
 LONG_AGO, FAR_AHEAD = 10**12, 10**13
+# About 300 years, as a setting in milliseconds.
+CENTURIES = str(10**13)
 # A small log of keys is soon trimmed, which makes the store flush.
 LOG_RETAINED_BYTES = 65536
 
@@ -83,6 +85,31 @@ def write_topics_with_settings(contents: Contents) -> None:
     contents.delete_records("tuned", 0, before=6)
     wait_until("the first segment is deleted", lambda: are_trimmed(contents.nodes, "*tuned*"))
     contents.produce_once("events", 1, [some_records(f"once {part}", 2, LONG_AGO) for part in range(3)])
+
+
+def write_compacted_topic(contents: Contents) -> None:
+    def write_pairs(codec: str, *pairs: tuple[bytes, bytes | None]) -> None:
+        records = [Record(LONG_AGO + index, key, value, [("trace", key)]) for index, (key, value) in enumerate(pairs)]
+        write_records(contents, "compacted", 0, records, codec)
+
+    settings = {"cleanup.policy": "compact", "delete.retention.ms": CENTURIES, "max.compaction.lag.ms": "1"}
+    contents.create_topic("compacted", 1, 3, settings)
+    # The first batch goes whole. The second gets a hole, and is long enough to stay compressed.
+    write_pairs("none", (b"changed", b"1"), (b"deleted", b"1"))
+    write_pairs("zstd", (b"long", b"long " * 100), (b"changed", b"2"), (b"twice", b"1"))
+    write_pairs("none", (b"deleted", None), (b"changed", b"3"), (b"", b""))
+    contents.await_cleaning("compacted")
+    # From here on no record is old enough for a round, so these stay in the log, and their keys' values in the base.
+    contents.change_topic("compacted", {"min.compaction.lag.ms": CENTURIES, "max.compaction.lag.ms": CENTURIES})
+    write_pairs("none", (b"twice", b"2"), (b"long", None), (b"late", b"1"))
+
+
+def write_further_settings(contents: Contents) -> None:
+    """The topic stays empty, because its records would get times that no request names."""
+    contents.create_topic("stamped", 1, 3, {
+        "cleanup.policy": "compact,delete", "min.cleanable.dirty.ratio": "0.25", "retention.ms": str(2**63 - 1),
+        "message.timestamp.type": "LogAppendTime", "compression.type": "lz4", "min.insync.replicas": "1",
+        "flush.messages": "1000", "flush.ms": "2000", "segment.index.bytes": "5000000", "preallocate": "false"})
 
 
 def write_groups(contents: Contents) -> None:
@@ -178,6 +205,9 @@ def write(server: pathlib.Path, work: pathlib.Path, engine: str) -> list[pathlib
     if level >= 6:
         contents.join_classic("classic", "events", 11)
         contents.keyspace = Keyspace(nodes, contents.keys, has_history=engine == "lsm")
+    if level >= 7:
+        write_compacted_topic(contents)
+        write_further_settings(contents)
     session = write_flushed_keys(contents, token)
     write_logged_keys(contents, "early", 12, token, level)
     if level >= 5:

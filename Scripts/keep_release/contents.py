@@ -10,7 +10,7 @@ import pathlib
 from . import batches, kafka
 from .batches import Record
 from .keyspace import Keyspace
-from .nodes import Document, Failure, Nodes, number
+from .nodes import GRPC_PORTS, Document, Failure, Nodes, number, run, wait_until
 
 
 def text(content: bytes | None) -> str | None:
@@ -80,7 +80,7 @@ class Contents:
 
     def note_partitions(self, topic: str, count: int) -> None:
         partitions = self.topics[topic]["partitions"]
-        partitions += [{"start": 0, "records": []} for _ in range(count - len(partitions))]
+        partitions += [{"start": 0, "records": [], "holes": []} for _ in range(count - len(partitions))]
 
     def add_partitions(self, topic: str, count: int) -> None:
         self.nodes.grpc("Admin/AddPartitions", f'name: "{topic}" count: {count}')
@@ -99,13 +99,22 @@ class Contents:
         noted = self.topics[topic]["partitions"][partition]
         noted.update(start=before, records=noted["records"][before - noted["start"]:])
 
+    def await_cleaning(self, topic: str) -> None:
+        """Waits until each key has only its newest record. The topic must have one partition, and no holes so far."""
+        (noted,) = self.topics[topic]["partitions"]
+        records = dict(enumerate(noted["records"], noted["start"]))
+        line = [str(self.nodes.server), "topics", "describe", topic, "--endpoint", f":{GRPC_PORTS[0]}"]
+        wait_until(f"{topic} is cleaned", lambda: f"cleaned to {max(records) + 1} " in run(line, self.nodes.folder))
+        kept = sorted({record["key"]: offset for offset, record in records.items()}.values())
+        noted.update(records=[records[offset] for offset in kept], holes=sorted(records.keys() - kept))
+
     def produce(self, topic: str, partition: int, records: list[Record], batch: bytes) -> int:
         """Sends the batch that holds `records`, and returns its offset."""
         escaped = "".join(f"\\{byte:03o}" for byte in batch)
         answer = self.nodes.grpc(
             "LogBroker/Produce", f'topic: "{topic}" partition: {partition} record_batch: "{escaped}"')
         noted = self.topics[topic]["partitions"][partition]
-        offset: int = noted["start"] + len(noted["records"])
+        offset: int = noted["start"] + len(noted["records"]) + len(noted["holes"])
         if number("base_offset", answer) != offset:
             raise Failure(f"a batch of {topic}-{partition} belongs at offset {offset}, but got: {answer}")
         for record in records:

@@ -28,11 +28,14 @@ struct Contents: Decodable {
     }
 
     struct Partition: Decodable {
-        /// The offset of the first record.
+        /// The first offset, of a record or a hole.
         var start: UInt64
         var records: [Record]
+        /// The offsets of the records that cleaning has removed.
+        var holes: [UInt64]?
 
-        var end: UInt64 { start + UInt64(records.count) }
+        var end: UInt64 { start + UInt64(records.count + (holes ?? []).count) }
+        var offsets: [UInt64] { (start..<end).filter { holes?.contains($0) != true } }
     }
 
     struct Record: Decodable, Equatable {

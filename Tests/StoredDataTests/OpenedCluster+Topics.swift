@@ -36,7 +36,7 @@ extension OpenedCluster {
             offsets.append(record.offset)
             records.append(Contents.Record(record))
         }
-        #expect(offsets == Array(written.start..<written.end), "\(name)")
+        #expect(offsets == written.offsets, "\(name)")
         #expect(records == written.records, "\(name)")
         for node in nodes where partition.replicas.contains(node.name) {
             var entries: [Strata_V1_LogEntry] = []
@@ -86,7 +86,7 @@ extension OpenedCluster {
             for (name, topic) in contents.topics {
                 for (number, partition) in topic.partitions.enumerated() {
                     let receipt = try await producer.send(
-                        OutgoingRecord(value: "new"), to: name, partition: UInt32(number))
+                        OutgoingRecord(key: "new", value: "new"), to: name, partition: UInt32(number))
                     #expect(receipt.offset == partition.end, "\(name)-\(number)")
                 }
             }
