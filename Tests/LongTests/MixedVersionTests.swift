@@ -80,6 +80,66 @@ import Testing
         for group in ["kv", "controller"] { try expectEqualState(of: group, on: cluster.nodes) }
     }
 
+    /// Settings that only spell a default work at once. Compaction waits for the level, and then cleans old records.
+    @Test func compactionWaitsForTheLastNodeAndThenCleansWhatTheLastReleaseWrote() throws {
+        let cluster = try TestCluster()
+        let old = try lastRelease(folder: cluster.folder.path)
+        for node in cluster.nodes { node.executable = old }
+        try cluster.start()
+        let (first, new) = (cluster.nodes[0], Program.server)
+        let level = try settledLevel(first)
+        try succeed(old, "topics create state --replication-factor 3", at: first)
+        try succeed(old, "produce --topic state --key-separator = --message a=1 --message b=2 --message a=3", at: first)
+        try succeed(old, "produce --topic state --key b --message 4 --count 100 --compression zstd", at: first)
+
+        try upgrade(first)
+        let defaults = "--set cleanup.policy=delete --set retention.ms=\(Int64.max)"
+        try succeed(new, "topics create plain \(defaults)", at: first)
+        // A last release that has compaction refuses nothing, and keeps each value as it was given.
+        if level < 7 {
+            #expect(try run(new, "topics create refused --set cleanup.policy=compact", at: first).status != 0)
+            #expect(try succeed(old, "topics describe plain", at: cluster.nodes[1]).contains("retention.ms=-1 "))
+        }
+        try expectEqualState(of: "controller", on: cluster.nodes)
+
+        for node in cluster.nodes.dropFirst() { try upgrade(node) }
+        try eventually("the level has risen") { try settledLevel(first) >= 7 }
+        try succeed(new, "topics alter state --set cleanup.policy=compact", at: first)
+        for node in cluster.nodes {
+            try eventually("\(node.name) has cleaned the topic") {
+                try node.metric(#"strata_compaction_base_bytes{topic="state"}"#) > 0
+                    && node.metric(#"strata_compaction_dirty_bytes{topic="state"}"#) == 0
+            }
+        }
+        #expect(try succeed(old, "topics list", at: first) == "plain\nstate\n")
+        let consume = "consume --topic state --exit-at-end"
+        for program in [new, old] {
+            #expect(try succeed(program, "\(consume) --from-beginning", at: first) == "3\n4\n")
+            #expect(try succeed(program, "\(consume) --offset 50", at: first) == "4\n")
+        }
+    }
+
+    private func upgrade(_ node: TestNode) throws {
+        try node.stopWell()
+        node.executable = Program.server
+        try node.start()
+        try eventually("\(node.name) has caught up", seconds: 60) { try node.curl("HOST/readyz").status == 200 }
+    }
+
+    /// Runs a command whose words have no spaces.
+    private func run(_ program: String, _ command: String, at node: TestNode) throws -> ProgramResult {
+        let words = "\(command) --endpoint :\(node.grpc)".split(separator: " ").map(String.init)
+        return try Program.run(program, words, folder: node.folder)
+    }
+
+    /// Returns the output of a command that must succeed.
+    @discardableResult
+    private func succeed(_ program: String, _ command: String, at node: TestNode) throws -> String {
+        let end = try run(program, command, at: node)
+        guard end.status == 0 else { throw TestFailure("\(command): \(end.errors)") }
+        return end.output
+    }
+
     /// Writes go on without the node, then with it as a follower, and then with it as the leader of every group.
     private func bringBack(_ node: TestNode, under load: NumberedLoad) async throws {
         try await load.waitForProgress()
