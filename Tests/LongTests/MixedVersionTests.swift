@@ -97,7 +97,8 @@ import Testing
         try succeed(new, "topics create plain \(defaults)", at: first)
         // A last release that has compaction refuses nothing, and keeps each value as it was given.
         if level < 7 {
-            #expect(try run(new, "topics create refused --set cleanup.policy=compact", at: first).status != 0)
+            let refused = try run(new, "topics create refused --set cleanup.policy=compact", at: first)
+            #expect(refused.status != 0 && refused.errors.contains("feature level 7"), "\(refused.errors)")
             #expect(try succeed(old, "topics describe plain", at: cluster.nodes[1]).contains("retention.ms=-1 "))
         }
         try expectEqualState(of: "controller", on: cluster.nodes)

@@ -61,6 +61,8 @@ extension ReplicatedBroker {
         var proposal = Proposal(payload: command.encoded) { completion($0.map { _ in }) }
         proposal.requiredLevel = command.requiredLevel
         proposal.olderForm = olderForm
+        // A client would time out first, and never learn which members are too old for its settings.
+        proposal.waitsForLevel = olderForm != nil || command.requiredLevel < FeatureLevel.compaction
         inbox.post(.propose(.controller, proposal))
     }
 }

@@ -197,7 +197,7 @@ struct KafkaCalls: Sendable {
         case .invalidPartitions: .invalidPartitions
         case .tooManyPartitions, .compactedTopic: .policyViolation
         case .invalidReplicationFactor: .invalidReplicationFactor
-        case .invalidSetting: .invalidConfig
+        case .invalidSetting, .unsupported: .invalidConfig
         case .offsetOutOfRange: .offsetOutOfRange
         case .valueTooLong: .messageTooLarge
         default: .invalidRequest
