@@ -166,7 +166,7 @@ def topics(part: Part, node: Node) -> None:
                 ("no partitions", changed(num_partitions=0), INVALID_PARTITIONS),
                 ("too many replicas", changed(replication_factor=4), INVALID_FACTOR),
                 ("an assignment", changed(assignments=[{"partition_index": 0, "broker_ids": [1]}]), INVALID_ASSIGNMENT),
-                ("compaction", messages.create_topic(name, 1, {"cleanup.policy": "compact"}), INVALID_CONFIG),
+                ("an unknown policy", messages.create_topic(name, 1, {"cleanup.policy": "tidy"}), INVALID_CONFIG),
                 ("a topic twice", but(create, topics=create.fields["topics"] * 2), INVALID_REQUEST),
                 ("fewer partitions", messages.add_partitions("work", 1), INVALID_PARTITIONS),
                 ("an unknown setting", messages.change_setting("work", "no.such", "1"), INVALID_CONFIG),

@@ -8,8 +8,8 @@ from . import messages
 from .stage import Stage, side_by_side
 from .wire import RETRIABLE, Wire, codes
 
-INVALID_CONFIG, FETCH_SESSION_ID_NOT_FOUND = 40, 70
 SECURITY_DISABLED: int = 54
+FETCH_SESSION_ID_NOT_FOUND = 70
 
 
 def declined(part: Part) -> None:
@@ -17,7 +17,7 @@ def declined(part: Part) -> None:
     with part.cluster(1, tls="off") as cluster:
         stage = Stage(cluster)
         stage.command("produce", "--topic", "plain", "--message", "one")
-        side_by_side(part, [(check, stage) for check in (transactions, compaction, fetch_sessions, acls)])
+        side_by_side(part, [(check, stage) for check in (transactions, fetch_sessions, acls)])
 
 
 def transactions(part: Part, stage: Stage) -> None:
@@ -37,20 +37,6 @@ def transactions(part: Part, stage: Stage) -> None:
         read = wire.must(messages.fetch("plain", isolation_level=1)).responses[0].partitions[0]
         part.check("read_committed reads all", read.last_stable_offset == read.high_watermark == 1 and read.records,
                    read)
-
-
-def compaction(part: Part, stage: Stage) -> None:
-    with Wire(stage.node) as wire:
-        for policy in ("compact", "compact,delete"):
-            for message in (messages.create_topic("compacted", settings={"cleanup.policy": policy}),
-                            messages.change_setting("plain", "cleanup.policy", policy)):
-                answer = wire.settle(message)
-                part.check(f"{message.api} refuses cleanup.policy={policy} and says why",
-                           codes(answer) == {INVALID_CONFIG} and "compact" in str(answer).replace("compacted'", ""),
-                           answer)
-        part.check("no compacted topic exists", "compacted" not in stage.command("topics", "list"))
-        answer = wire.settle(messages.create_topic("deleting", settings={"cleanup.policy": "delete"}))
-        part.check("cleanup.policy=delete is accepted", not codes(answer), answer)
 
 
 def fetch_sessions(part: Part, stage: Stage) -> None:
