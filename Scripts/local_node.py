@@ -58,12 +58,16 @@ class Node:
         self.offline(*words, "--endpoint", f"127.0.0.1:{self.grpc}")
 
     def get(self, path: str) -> None:
+        self.read(path)
+
+    def read(self, path: str) -> bytes:
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.http, timeout=PATIENCE_SECONDS)) as link:
             link.request("GET", path)
             answer = link.getresponse()
             body = answer.read()
         if answer.status != 200:
             raise RuntimeError(f"GET {path}: {answer.status} {body[:200]!r}")
+        return body
 
     def for_each_key(self, command: str, count: int) -> None:
         """Sends a RESP command for each key; `command` has `{}` in the place of the key."""
