@@ -23,15 +23,16 @@ KEYS: list[str] = [f"key-{number}" for number in range(10)]
 
 
 def quix(part: Part) -> None:
-    run(part, ["quixstreams==3.28.1"], "changelog__counter--events--default")
+    run(part, ["quixstreams==3.28.1"], "changelog__counter--events--default", ends_in_hole=True)
 
 
 def faust(part: Part) -> None:
-    # Faust does not run with a newer aiokafka.
-    run(part, ["faust-streaming==0.15.3", "aiokafka==0.12.0"], "counter-seen-changelog")
+    # Faust does not run with a newer aiokafka. Its recovery waits for a record at the last offset, so it needs a
+    # changelog without delete.retention.ms, whose last tombstone stays.
+    run(part, ["faust-streaming==0.15.3", "aiokafka==0.12.0"], "counter-seen-changelog", ends_in_hole=False)
 
 
-def run(part: Part, packages: list[str], changelog: str) -> None:
+def run(part: Part, packages: list[str], changelog: str, ends_in_hole: bool) -> None:
     python = client_packages.install(part.name.title(), packages) / "bin" / client_packages.PYTHON
     source = pathlib.Path(__file__).resolve().with_name(f"{part.name}_counter.py")
     with part.cluster(3, tls="off") as cluster:
@@ -42,8 +43,9 @@ def run(part: Part, packages: list[str], changelog: str) -> None:
             counter.work("at the start")
             hasten(stage, changelog)
             disturb(stage, changelog, counter.work, counter.resume)
-            counter.send("at last", KEYS[:1], forget=True)
-            counter.resume("from a changelog that ends in an expired tombstone", ends_in_hole=True)
+            if ends_in_hole:
+                counter.send("at last", KEYS[:1], forget=True)
+                counter.resume("from a changelog that ends in an expired tombstone", ends_in_hole=True)
             part.notes.append(f"{counter.holes} holes in the changelog")
 
 

@@ -106,11 +106,11 @@ def cleaned(part: Part, stage: Stage, topic: str, written: Log) -> Log:
     part.check(f"{topic} keeps its first and last offset", (log.start, log.end) == (0, written.end),
                (log.start, log.end))
 
+    # A batch may end earlier than it did, and loses its codec if that no longer makes it smaller.
     def headers(log: Log) -> set[tuple[int, ...]]:
-        return {(each.base_offset, each.last_offset_delta, each.compression_type, each.timestamp_type, each.producer_id,
-                 each.base_sequence) for each in log.batches}
+        return {(each.base_offset, each.timestamp_type, each.producer_id, each.base_sequence) for each in log.batches}
 
-    part.check(f"{topic}'s batches keep their offsets, codec and producer", headers(log) <= headers(written),
+    part.check(f"{topic}'s batches keep their first offset and their producer", headers(log) <= headers(written),
                headers(log) - headers(written))
     if topic.startswith("by-"):
         found = {batch.compression_type for batch in log.batches}
