@@ -32,7 +32,7 @@ def settings(part: Part, stage: Stage) -> None:
                 wire.must(message)
                 found = {each.name: each.value
                          for each in wire.must(messages.describe_settings(name)).results[0].configs}
-                part.check(f"{message.api} takes the largest {name} for no bound", found[name] == "-1", found)
+                part.check(f"{message.api} takes the largest {name} as given", found[name] == largest, found[name])
                 wire.must(messages.change_setting(name, name, str(2**62 - 1)))
         for name, value in (("retention.ms", -2**63), ("segment.ms", 2**64), ("segment.bytes", 2**63 - 1),
                             ("max.message.bytes", 2**31 - 1)):
