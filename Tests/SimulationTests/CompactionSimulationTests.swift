@@ -2,6 +2,7 @@
 import Base
 import Broker
 import Cluster
+import FileIO
 import Records
 import SegmentedLog
 import SimulatedIO
@@ -106,6 +107,22 @@ import Testing
         try run.check()
     }
 
+    /// A file is written again as a whole, so its bound is also that of the disk space which cleaning needs.
+    @Test func theLastFileDoesNotGrowWithEveryRound() throws {
+        let run = try CompactionRun(seed: 11, size: 1)
+        for number in 0..<12 {
+            try run.write([run.update("hot"), run.update("k\(number)", bytes: 400)])
+            try run.awaitCleaning()
+        }
+        try run.cleanAndCheck()
+        let node = run.nodes[0]
+        let sizes = try run.baseFiles(on: node).map {
+            try node.fileSystem.open("\(CompactionRun.folder)/\($0)", .read).size()
+        }
+        // The bound, one batch and the index.
+        #expect(sizes.allSatisfy { $0 < 2_000 }, "\(sizes)")
+    }
+
     /// K17076, K7385, K9065, quix-streams 1017.
     @Test(arguments: [false, true]) func readersReachTheEndBehindHoles(keepsFirst: Bool) throws {
         let run = try CompactionRun(seed: 7)
@@ -146,7 +163,7 @@ import Testing
         #expect(try run.cleanAndCheck().map(\.offset) == [far, far + 2])
     }
 
-    /// K6834, K5316. The batch's second half repeats its first, so it gains little from losing records.
+    /// K6834, K5316. The batch's second half repeats its first, so compressed it hardly shrinks when it is thinned.
     @Test(arguments: RecordCodec.allCases) func aBatchBeyondALoweredLimitIsCleaned(codec: RecordCodec) throws {
         let run = try CompactionRun(seed: 9, size: 1)
         run.holdCleaners()
@@ -275,7 +292,7 @@ import Testing
     // MARK: All at once
 
     /// Slow readers go on across power cuts, cut-off nodes and elections, while tombstones come and go.
-    @Test(arguments: 20..<24 as Range<UInt64>) func readersEndWithTheLastValuesWhateverFails(seed: UInt64) throws {
+    @Test(arguments: 20..<26 as Range<UInt64>) func readersEndWithTheLastValuesWhateverFails(seed: UInt64) throws {
         let run = try CompactionRun(seed: seed)
         var readers = [run.reader(), run.reader(takesHoles: true)]
         var (rounds, finished) = (Set<CleaningRound.Goal>(), 0)

@@ -115,6 +115,8 @@ struct CleaningPass {
     }
 
     private mutating func cleanLog(from offset: UInt64) throws(SegmentedLogError) {
+        // The copy of the base's last file may be full already. Otherwise that file could grow in every pass.
+        if output?.writer.byteCount ?? 0 >= limits.fileBytes { return try commit() }
         let frames = try readLog(from: offset, below: mapped.upperBound)
         for (place, header) in frames.headers.enumerated() {
             if map.firstNewest(in: header.baseOffset..<header.endOffset) != nil {
