@@ -23,7 +23,7 @@ import Testing
     }
 
     /// R28087. The new replica loses its power while it gets the snapshot, and the others go on cleaning.
-    @Test(arguments: [5, 25, 45]) func aPartitionMovesToANewNode(changes: Int) throws {
+    @Test(arguments: [5, 15, 25, 43]) func aPartitionMovesToANewNode(changes: Int) throws {
         let run = try cleanedRun(seed: UInt64(changes))
         let new = try run.cluster.addNode(named: "node4")
         _ = try run.cluster.ask { $0.administration.change(.add(new.member, .voter), completion: $1) }
@@ -114,7 +114,10 @@ import Testing
         node.stop()
         try inflict(fault, on: node, of: run)
         try node.start()
-        try run.wait("the rebuilt replica") { try servesAll(node, of: run) }
+        // A start reads no blocks. The next round does.
+        try run.churn(batches: 3)
+        try run.awaitCleaning()
+        #expect(try servesAll(node, of: run))
         #expect(!node.reports.texts(of: .damagedReplica).isEmpty)
         try run.makeLeader(node)
         try run.check()
