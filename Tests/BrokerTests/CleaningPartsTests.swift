@@ -1,29 +1,36 @@
 // The pure parts of compaction: the map of keys, the manifest, and the planning of rounds.
 import Base
 import Cluster
+import Records
 import SuiteTraits
 import Testing
 
 @testable import Broker
 
 @Suite(.shared) struct KeyMapTests {
+    private func records(_ batch: RecordBatch, at offset: UInt64) throws -> SparseRecords {
+        var bytes = batch.encoded()
+        RecordBatchView.stamp(&bytes, baseOffset: Int64(offset), leaderEpoch: 1)
+        return try #require(SparseBatch(firstOf: bytes[...]).flatMap(SparseRecords.init))
+    }
+
     @Test(arguments: [0, 1 << 40] as [UInt64])
-    func theNewestOffsetsAreThoseOfADictionary(start: UInt64) {
+    func theNewestOffsetsAreThoseOfADictionary(start: UInt64) throws {
         var random = SeededRandom(seed: 56)
         let offsets = start..<start + 20_000
         var map = KeyMap(for: offsets)
         var (model, keyless): ([[UInt8]: UInt64], Set<UInt64>) = ([:], [])
+        var batch = RecordBatch()
         for offset in offsets {
             let number = Int.random(in: 0..<5000, using: &random)
-            guard number > 10 else {
-                map.insert(nil, at: offset)
-                keyless.insert(offset)
-                continue
-            }
             // A key that is another one with a byte more must differ from it, and so must the empty key.
-            let key = number < 20 ? [UInt8](repeating: 1, count: number - 11) : Array("\(number)".utf8)
-            key.withUnsafeBytes { map.insert($0, at: offset) }
-            model[key] = offset
+            let key =
+                number < 10 ? nil : number < 20 ? [UInt8](repeating: 1, count: number - 10) : Array("\(number)".utf8)
+            batch.append(key: key, value: [], timestamp: 0)
+            if let key { model[key] = offset } else { keyless.insert(offset) }
+            guard number % 50 == 0 || offset == offsets.last else { continue }
+            map.insert(try records(batch, at: offset + 1 - UInt64(batch.count)), from: start)
+            batch = RecordBatch()
         }
         let expected = keyless.union(model.values).sorted()
         #expect(map.count == model.count && offsets.filter(map.isNewest) == expected)
@@ -32,8 +39,11 @@ import Testing
             found.append(next)
         }
         #expect(found == expected)
-        #expect(model.keys.allSatisfy { $0.withUnsafeBytes(map.contains) })
-        #expect(!Array("absent".utf8).withUnsafeBytes(map.contains))
+        for key in model.keys {
+            batch.append(key: key, value: [], timestamp: 0)
+            batch.append(key: key + [200], value: [], timestamp: 0)
+        }
+        #expect(try map.replaced(in: records(batch, at: 0)) == model.keys.enumerated().map { UInt64(2 * $0.offset) })
     }
 }
 

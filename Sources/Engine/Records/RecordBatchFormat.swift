@@ -77,7 +77,17 @@ struct RecordCursor {
         return bytes[position]
     }
 
+    @inline(__always)
     mutating func varint() throws(RecordsError) -> Int64 {
+        guard position < bytes.count - 1 else { return try longVarint() }
+        let (first, second) = (Int64(bytes[position]), Int64(bytes[position + 1]))
+        guard first < 0x80 || second < 0x80 else { return try longVarint() }
+        let value = first < 0x80 ? first : first & 0x7F | second << 7
+        position += first < 0x80 ? 1 : 2
+        return (value >> 1) ^ -(value & 1)
+    }
+
+    private mutating func longVarint() throws(RecordsError) -> Int64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
         while true {
@@ -93,6 +103,7 @@ struct RecordCursor {
     }
 
     /// A length: -1 is nil, less than that is malformed.
+    @inline(__always)
     mutating func length() throws(RecordsError) -> Int? {
         let value = try varint()
         if value == -1 { return nil }
@@ -101,6 +112,7 @@ struct RecordCursor {
     }
 
     /// Where a length-prefixed field stands; nil when it is null.
+    @inline(__always)
     mutating func field() throws(RecordsError) -> Range<Int>? {
         guard let count = try length() else { return nil }
         defer { position += count }

@@ -100,13 +100,10 @@ struct CleaningPass {
             if isFull, !mapped.isEmpty { return isMapping = false }
             let first = mapped.upperBound
             if let records = SparseBatch(firstOf: frames.payload(place)).flatMap(SparseRecords.init) {
-                records.visit { entry in
-                    if entry.offset >= first { map.insert(entry.key, at: entry.offset) }
-                    return true
-                }
+                map.insert(records, from: first)
                 charge(records)
             } else {
-                map.insert(nil, at: first)
+                map.keep(first)
             }
             if terms.last?.term != header.term { terms.append(.init(term: header.term, offset: header.baseOffset)) }
             mapped = mapped.lowerBound..<header.endOffset
@@ -159,9 +156,13 @@ struct CleaningPass {
         for batch in mayChange ? try read(file, from: offset) : [] {
             var isKept = true
             if let records = SparseRecords(batch) {
-                records.visit { entry in
-                    isKept = keeps(entry)
-                    return isKept
+                isKept = map.replaced(in: records).isEmpty
+                // The other reasons to go need no lookup, and few batches have one.
+                if isKept, batch.offsets.lowerBound < start || file.firstTombstone < round.goal.tombstonesEnd {
+                    records.visit { entry in
+                        isKept = !hasExpired(entry)
+                        return isKept
+                    }
                 }
                 charge(records)
             }
@@ -192,20 +193,23 @@ struct CleaningPass {
 
     // MARK: Records
 
-    private func keeps(_ entry: SparseRecords.Entry) -> Bool {
-        guard entry.offset >= start, !entry.isTombstone || entry.offset >= round.goal.tombstonesEnd else {
-            return false
-        }
-        if entry.offset >= mapped.lowerBound { return map.isNewest(entry.offset) }
-        return entry.key.map { !map.contains($0) } ?? true
+    /// Whether a record goes even if it is the newest of its key.
+    private func hasExpired(_ entry: SparseRecords.Entry) -> Bool {
+        entry.offset < start || entry.isTombstone && entry.offset < round.goal.tombstonesEnd
     }
 
     /// What is left of a batch, and the offset of its first tombstone. A batch that can't be read stays whole.
     private mutating func cleaned(_ batch: SparseBatch) -> (batch: SparseBatch, tombstone: UInt64?)? {
         guard let records = SparseRecords(batch) else { return (batch, nil) }
+        let isInLog = batch.offsets.upperBound > mapped.lowerBound
+        var replaced = (isInLog ? [] : map.replaced(in: records))[...]
         var tombstone: UInt64?
         let left = records.keeping { entry in
-            guard keeps(entry) else { return false }
+            if replaced.first == entry.offset {
+                replaced.removeFirst()
+                return false
+            }
+            guard !hasExpired(entry), !isInLog || map.isNewest(entry.offset) else { return false }
             if entry.isTombstone, tombstone == nil { tombstone = entry.offset }
             return true
         }

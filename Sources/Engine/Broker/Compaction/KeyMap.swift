@@ -1,6 +1,8 @@
 // Finds the newest record of each key in a range of a log, in bounded memory. It keeps a hash of each key, not the key.
 // The hash has 96 bits and a secret seed (Swift's SipHash), so a producer can't make two keys collide, and among
 // 5 million keys a collision by chance is less likely than one in 10^15.
+import CEngine
+import Records
 
 /// The newest offset of each key, and the offsets that are the newest of their key.
 struct KeyMap {
@@ -11,14 +13,28 @@ struct KeyMap {
         var place: UInt32 = 0
     }
 
+    private struct Lookup {
+        let high: UInt64
+        let low: UInt32
+        let shard: Int
+        let offset: UInt64
+    }
+
     /// An open-addressed table. The map has many, so that a growing one needs little extra memory.
     private struct Shard {
         var slots: [Slot] = Array(repeating: Slot(), count: 6)
         var count: Int = 0
 
+        private func home(of low: UInt32) -> Int { Int((UInt64(low) &* UInt64(slots.count)) >> 32) }
+
+        func prefetch(_ low: UInt32) {
+            // Unsafe: the address lies in the array, and is never read through.
+            slots.withUnsafeBufferPointer { strata_prefetch($0.baseAddress?.advanced(by: home(of: low))) }
+        }
+
         /// The position of the key's slot, or of the empty one that it would take.
         func position(high: UInt64, low: UInt32) -> Int {
-            var position = Int((UInt64(low) &* UInt64(slots.count)) >> 32)
+            var position = home(of: low)
             while slots[position].place != 0, slots[position].high != high || slots[position].low != low {
                 position = position + 1 == slots.count ? 0 : position + 1
             }
@@ -35,7 +51,7 @@ struct KeyMap {
         }
 
         private mutating func grow() {
-            let old = exchange(&slots, with: Array(repeating: Slot(), count: slots.count * 2))
+            let old = exchange(&slots, with: Array(repeating: Slot(), count: slots.count * 4))
             for slot in old where slot.place != 0 { slots[position(high: slot.high, low: slot.low)] = slot }
         }
     }
@@ -45,6 +61,8 @@ struct KeyMap {
     /// The offsets that fit 16 MiB of bits.
     static let offsetsMax: UInt64 = 1 << 27
     private static let shardCount: Int = 64
+    /// Keys whose slots are fetched into the cache together. A large map otherwise waits for memory most of the time.
+    private static let lookupsAtOnce: Int = 32
 
     private let start: UInt64
     private var shards: [Shard] = Array(repeating: Shard(), count: shardCount)
@@ -59,23 +77,53 @@ struct KeyMap {
         newest.reserveCapacity(Int(min(offsets.upperBound - start, Self.offsetsMax)) / 64 + 1)
     }
 
-    /// Adds a record. Call it in the order of the offsets.
-    /// - Parameter key: nil for a record that nothing replaces.
-    mutating func insert(_ key: UnsafeRawBufferPointer?, at offset: UInt64) {
+    /// Adds the records of a batch from an offset on. Call it in the order of the offsets.
+    mutating func insert(_ records: SparseRecords, from first: UInt64) {
+        var waiting: [Lookup] = []
+        records.visit { entry in
+            guard entry.offset >= first else { return true }
+            keep(entry.offset)
+            if let key = entry.key { waiting.append(prefetched(key, at: entry.offset)) }
+            if waiting.count == Self.lookupsAtOnce { insert(&waiting) }
+            return true
+        }
+        insert(&waiting)
+    }
+
+    /// Adds an offset that nothing replaces, unless its key is added too.
+    mutating func keep(_ offset: UInt64) {
         let place = Int(offset - start)
         while newest.count <= place / 64 { newest.append(0) }
         newest[place / 64] |= 1 << UInt64(place % 64)
-        guard let key else { return }
-        let (high, low, shard) = Self.hash(key)
-        let earlier = Int(shards[shard].update(Slot(high: high, low: low, place: UInt32(place + 1)))) - 1
-        if earlier < 0 { count += 1 } else { newest[earlier / 64] &= ~(1 << UInt64(earlier % 64)) }
     }
 
-    /// Whether a record of this key was added.
-    func contains(_ key: UnsafeRawBufferPointer) -> Bool {
-        guard count > 0 else { return false }
-        let (high, low, shard) = Self.hash(key)
-        return shards[shard].slots[shards[shard].position(high: high, low: low)].place != 0
+    private mutating func insert(_ waiting: inout [Lookup]) {
+        for lookup in waiting {
+            let slot = Slot(high: lookup.high, low: lookup.low, place: UInt32(lookup.offset - start + 1))
+            let earlier = Int(shards[lookup.shard].update(slot)) - 1
+            if earlier < 0 { count += 1 } else { newest[earlier / 64] &= ~(1 << UInt64(earlier % 64)) }
+        }
+        waiting.removeAll(keepingCapacity: true)
+    }
+
+    /// The offsets of an earlier batch's records whose keys are in the map, ascending.
+    func replaced(in records: SparseRecords) -> [UInt64] {
+        guard count > 0 else { return [] }
+        var (waiting, found): ([Lookup], [UInt64]) = ([], [])
+        func resolve() {
+            for lookup in waiting {
+                let position = shards[lookup.shard].position(high: lookup.high, low: lookup.low)
+                if shards[lookup.shard].slots[position].place != 0 { found.append(lookup.offset) }
+            }
+            waiting.removeAll(keepingCapacity: true)
+        }
+        records.visit { entry in
+            if let key = entry.key { waiting.append(prefetched(key, at: entry.offset)) }
+            if waiting.count == Self.lookupsAtOnce { resolve() }
+            return true
+        }
+        resolve()
+        return found
     }
 
     /// Whether a record was added at this offset, and none with its key after it.
@@ -99,15 +147,16 @@ struct KeyMap {
         return nil
     }
 
-    private static func hash(_ key: UnsafeRawBufferPointer) -> (high: UInt64, low: UInt32, shard: Int) {
+    private func prefetched(_ key: UnsafeRawBufferPointer, at offset: UInt64) -> Lookup {
         var first = Hasher()
         first.combine(bytes: key)
         var second = first
         second.combine(UInt8(1))
         let other = UInt64(truncatingIfNeeded: second.finalize())
-        return (
-            UInt64(truncatingIfNeeded: first.finalize()), UInt32(truncatingIfNeeded: other),
-            Int(other >> 32) % shardCount
-        )
+        let lookup = Lookup(
+            high: UInt64(truncatingIfNeeded: first.finalize()), low: UInt32(truncatingIfNeeded: other),
+            shard: Int(other >> 32) % Self.shardCount, offset: offset)
+        shards[lookup.shard].prefetch(lookup.low)
+        return lookup
     }
 }
