@@ -69,6 +69,27 @@ import Testing
         #expect(last.hardState?.isRecovering == false)
     }
 
+    /// The member asks with every heartbeat, and its question may come before any acknowledgement of the snapshot.
+    @Test func aMemberThatAsksAfterItsSnapshotGetsEntries() {
+        var solo = Solo(terms: [1, 1, 1, 1], commit: 4)
+        solo.leadAndCommit()
+        solo.core.compact(through: 4)
+        solo.disk.log.removeAll { $0.index <= 4 }
+        solo.drain()
+        func ask(lastIndex: LogIndex) -> Ready {
+            solo.receive(.appendResponse, from: 2, term: solo.core.term) { question in
+                (question.reject, question.force, question.commit) = (true, true, 1 << 24)
+                (question.rejectHint, question.logTerm) = (lastIndex, min(lastIndex, 1))
+            }
+            return solo.drain()
+        }
+        #expect(ask(lastIndex: 0).snapshotsNeeded == [NodeID(2)])
+        solo.step(.snapshotFinished(NodeID(2), index: 4))
+        let answer = ask(lastIndex: 4)
+        #expect(answer.snapshotsNeeded.isEmpty)
+        #expect(answer.messages.of(.append, to: 2).map { [$0.index, $0.rejectHint] } == [[4, 5]])
+    }
+
     @Test func theLeaderSendsAgainWhatWasAcknowledgedBeforeTheLoss() {
         var solo = Solo(terms: [1, 1, 1])
         solo.leadAndCommit()

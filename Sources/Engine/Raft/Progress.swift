@@ -162,8 +162,11 @@ package struct Progress: Hashable, Sendable {
     }
 
     /// The member has not heard ``recoveryTarget``: another append will tell it.
-    mutating func askAgain() {
-        if state != .snapshot { becomeProbe() }
+    /// - Parameter index: the probe names no earlier entry.
+    mutating func askAgain(after index: LogIndex) {
+        guard state != .snapshot else { return }
+        become(.probe, next: Swift.max(match, index) + 1)
+        attempt += 1
     }
 
     /// A snapshot up to `index` reached the member; wait for its acknowledgement or the next heartbeat answer.

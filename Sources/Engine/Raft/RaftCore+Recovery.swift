@@ -127,7 +127,8 @@ extension RaftCore {
             let next = (answer.reject ? answer.rejectHint : answer.index) + 1
             progress[slot].beginRecovery(number: answer.commit, target: lastIndex, next: next)
         } else if isQuestion && progress[slot].isRecovering {
-            progress[slot].askAgain()
+            // A probe from before the log's start would offer a member the snapshot that it has just installed.
+            progress[slot].askAgain(after: answer.rejectHint >= snapshot.index ? snapshot.index : 0)
         } else {
             return isQuestion
         }
