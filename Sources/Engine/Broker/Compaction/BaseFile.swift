@@ -138,7 +138,7 @@ struct BaseFile: Hashable, Sendable {
 /// Writes one file from its first batch to its index.
 struct BaseFileWriter {
     /// The bytes after which the file is written and synced, so that no sync of a log waits behind many dirty pages.
-    private static let syncBytes: Int = 2 * 1024 * 1024
+    private static let syncBytes: Int = 512 * 1024
 
     private let file: any File
     private let fileSystem: any FileSystem
