@@ -84,7 +84,7 @@ package struct DescribeAclsResponse: KafkaResponse {
         }
     }
 
-    package struct Resource: KafkaStructure {
+    package struct AclResource: KafkaStructure {
         package var type: Int8 = 0
         package var name: String = ""
         package var patternType: Int8 = KafkaAcl.PatternType.literal.rawValue
@@ -103,7 +103,7 @@ package struct DescribeAclsResponse: KafkaResponse {
     package var throttleTimeMs: Int32 = 0
     package var errorCode: KafkaErrorCode = .none
     package var errorMessage: String?
-    package var resources: [Resource] = []
+    package var resources: [AclResource] = []
 
     package init() {}
 

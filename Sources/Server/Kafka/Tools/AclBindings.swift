@@ -17,12 +17,12 @@ enum AclBindings {
     /// The bindings that pass a filter, grouped by their pattern, in the order of the users' names.
     static func matching(
         _ filter: KafkaAclFilter, in table: AccessTable, countMax: Int = KafkaLimits.aclBindingsMax
-    ) -> Result<[DescribeAclsResponse.Resource], KafkaFailure> {
+    ) -> Result<[DescribeAclsResponse.AclResource], KafkaFailure> {
         guard [filter.resourceType, filter.patternType, filter.operation, filter.permissionType].allSatisfy({ $0 > 0 })
         else { return .failure(KafkaFailure(.invalidRequest, "the filter has an UNKNOWN element; use ANY")) }
         let allow = KafkaAcl.PermissionType.allow.rawValue
         guard passes(allow, filter.permissionType), passes(KafkaAcl.wildcard, filter.host) else { return .success([]) }
-        var resources: [DescribeAclsResponse.Resource] = []
+        var resources: [DescribeAclsResponse.AclResource] = []
         var places: [Pattern: Int] = [:]
         var count = 0
         for user in table.users where passes("User:" + user.name, filter.principal) {
@@ -48,8 +48,8 @@ enum AclBindings {
         return .success(resources)
     }
 
-    private static func resource(_ pattern: Pattern) -> DescribeAclsResponse.Resource {
-        var resource = DescribeAclsResponse.Resource()
+    private static func resource(_ pattern: Pattern) -> DescribeAclsResponse.AclResource {
+        var resource = DescribeAclsResponse.AclResource()
         (resource.type, resource.patternType) = (pattern.type.rawValue, pattern.kind.rawValue)
         resource.name = String(decoding: pattern.name, as: UTF8.self)
         return resource
