@@ -52,7 +52,8 @@ def acls(part: Part, stage: Stage) -> None:
     """The node has no authentication."""
     kinds = confluent_kafka.admin
     client = kinds.AdminClient(stage.settings.confluent)
-    everything = kinds.AclBindingFilter(kinds.ResourceType.ANY, None, kinds.ResourcePatternType.ANY, None, None,
-                                        kinds.AclOperation.ANY, kinds.AclPermissionType.ANY)
-    error = client.describe_acls(everything).exception(WAIT_SECONDS)
+    # librdkafka drops the error of DescribeAcls, so this creates one. The part "versions" asks all three calls.
+    binding = kinds.AclBinding(kinds.ResourceType.TOPIC, "plain", kinds.ResourcePatternType.LITERAL, "User:ada", "*",
+                               kinds.AclOperation.READ, kinds.AclPermissionType.ALLOW)
+    error = client.create_acls([binding])[binding].exception(WAIT_SECONDS)
     part.check("ACLs are said to be disabled", error and error.args[0].code() == SECURITY_DISABLED, error)
