@@ -180,6 +180,38 @@ import Testing
         try run.cleanAndCheck()
     }
 
+    /// It can't know which rounds it has missed, and so which of its values have lost their tombstones.
+    @Test func aFollowerThatIsCutOffServesNoReader() throws {
+        let run = try CompactionRun(seed: 51)
+        try run.write([run.update("gone")])
+        let away = try run.follower()
+        func offsets() throws -> Result<PartitionOffsets, RequestError> {
+            try run.cluster.answer {
+                away.node?.broker.offsets(topic: CompactionRun.topic, partition: 0, from: .any, completion: $0)
+            }
+        }
+        #expect(try offsets().get().highWatermark == 1)
+        run.cluster.isolated = [away.member.id]
+        #expect(throws: RequestError.self) { try offsets().get() }
+    }
+
+    /// It drops the records in front of the leader's round, so that round never reaches it.
+    @Test func aFollowerWithAFullDiskCleansByItself() throws {
+        let run = try CompactionRun(seed: 53, limits: LogCleaner.Limits(), ["cleanup.policy": "delete"])
+        let full = try run.follower()
+        full.fileSystem.capacityBytes = 2_000_000
+        for count in 0..<200 {
+            try run.write([run.update("k\(count % 5)", bytes: 12_000)])
+            run.cluster.world.run(for: 5_000_000)
+        }
+        try #require(run.partition(on: full)?.highWatermark ?? .max < run.oracle.end)
+        // Otherwise the leader would trim its log, and send a snapshot.
+        for node in run.nodes { node.holdsCleaner = node !== full }
+        try run.change(["cleanup.policy": "compact"])
+        try run.wait("the follower to catch up") { run.partition(on: full)?.highWatermark == run.oracle.end }
+        #expect(try run.cleanAndCheck().count == 5)
+    }
+
     /// Cleaning needs little free space, and its round must pass a disk that refuses records.
     @Test(arguments: [1, 3]) func aFullDiskTakesRecordsAgainOnceItIsCleaned(size: Int) throws {
         let run = try CompactionRun(seed: 52, size: size, limits: LogCleaner.Limits())

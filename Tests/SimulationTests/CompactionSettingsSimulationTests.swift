@@ -69,6 +69,17 @@ import Testing
         try run.wait("no records") { run.nodes.allSatisfy { run.partition(on: $0)?.logStartOffset == 4 } }
     }
 
+    @Test func cleanedRecordsWithoutATimeExpireToo() throws {
+        let run = try CompactionRun(seed: 67, size: 1, ["retention.ms": "\(Self.hour)"])
+        for value in ["1", "2"] { try run.write([KeyedRecord(key: "timeless", value: value, time: -1)]) }
+        try run.cleanAndCheck()
+        try run.change(["cleanup.policy": "delete"])
+        run.skip(Self.hour / 2)
+        #expect(run.partition(on: run.nodes[0])?.logStartOffset == 0)
+        run.skip(Self.hour)
+        try run.wait("the records' end") { run.partition(on: run.nodes[0])?.logStartOffset == 2 }
+    }
+
     @Test func aRecordWithoutAKeyIsRefusedAndOlderOnesStay() throws {
         let run = try CompactionRun(seed: 64, size: 1, ["cleanup.policy": "delete"])
         try run.write([run.update(nil), run.update(""), run.update(nil), KeyedRecord(time: run.cluster.date)])
