@@ -200,8 +200,8 @@ import Testing
         let run = try CompactionRun(seed: 53, limits: LogCleaner.Limits(), ["cleanup.policy": "delete"])
         let full = try run.follower()
         full.fileSystem.capacityBytes = 2_000_000
-        for count in 0..<200 {
-            try run.write([run.update("k\(count % 5)", bytes: 12_000)])
+        for count in 0..<600 {
+            try run.write([run.update("k\(count % 3)", bytes: 4_000)])
             run.cluster.world.run(for: 5_000_000)
         }
         try #require(run.partition(on: full)?.highWatermark ?? .max < run.oracle.end)
@@ -209,7 +209,7 @@ import Testing
         for node in run.nodes { node.holdsCleaner = node !== full }
         try run.change(["cleanup.policy": "compact"])
         try run.wait("the follower to catch up") { run.partition(on: full)?.highWatermark == run.oracle.end }
-        #expect(try run.cleanAndCheck().count == 5)
+        #expect(try run.cleanAndCheck().count == 3)
     }
 
     /// Cleaning needs little free space, and its round must pass a disk that refuses records.
