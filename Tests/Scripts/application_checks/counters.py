@@ -20,6 +20,8 @@ from security_checks.part import Part
 from .scene import Program, cleaned, disturb, hasten
 
 KEYS: list[str] = [f"key-{number}" for number in range(10)]
+# Faust skips the event that it has in hand during a rebalance (its streams.py), so none is sent until it has recovered.
+FAUST_READY: str = "Worker ready"
 
 
 def quix(part: Part) -> None:
@@ -88,5 +90,8 @@ class Counter:
         self.part.check(f"the changelog has one record for each key {when}", len(log.entries) == len(+self.counts), log)
         if ends_in_hole:
             self.part.check("the changelog ends in a hole", log.entries[-1].offset < log.end - 1, log)
+        readied = self.program.log.read_text().count(FAUST_READY)
         self.program.start()
+        if readied:
+            self.program.until("the recovery", lambda: self.program.log.read_text().count(FAUST_READY) > readied)
         self.work(f"after a rebuild {when}")
