@@ -36,10 +36,10 @@ extension ProcessTests {
             #expect(try away.get("after") == "it")
             #expect(try away.get("before") == "it")
             for number in 0..<30 { #expect(try away.get("k\(number)") == "\(number)\(value)") }
-            // Low-priority threads: one reads, two write, one hashes, one flushes, one compacts, and with TCP two
-            // send and two receive. Threads that serve clients keep their priority.
+            // Low-priority threads: one reads, two write, one hashes, one flushes, one compacts, one cleans topics,
+            // and with TCP two send and two receive. Threads that serve clients keep their priority.
             for node in cluster.nodes {
-                #expect(try Self.niceThreads(of: node) <= (serverArguments[1] == "tcp" ? 10 : 6))
+                #expect(try Self.niceThreads(of: node) <= (serverArguments[1] == "tcp" ? 11 : 7))
             }
             try eventually("the leader knows") { try leader.metric("strata_snapshots_sent_total") == 1 }
             try away.kill()
