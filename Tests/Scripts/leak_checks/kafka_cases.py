@@ -82,3 +82,4 @@ CASES: list[Case] = [
       for name, codec in CODECS.items()),
     case("Fetch that waits", Client.kafka, messages.fetch(TOPIC, 1, max_wait_ms=1)),
     case("dropped Fetch that waits", drop, messages.fetch(TOPIC, 1, max_wait_ms=300_000)), *named(topic, group)]
+USER_CASES: list[Case] = [case("DescribeAcls", Client.kafka, messages.describe_acls())]

@@ -19,7 +19,7 @@ from .usage import Gauge, Usage
 PROTOCOLS: dict[str, list[Case]] = {
     "resp": resp_cases.CASES, "http": http_cases.CASES, "grpc": grpc_cases.CASES, "etcd": etcd_cases.CASES,
     "gateway": etcd_cases.GATEWAY_CASES, "kafka": kafka_cases.CASES,
-    "users": http_cases.USER_CASES + etcd_cases.USER_CASES + sign_in_cases.CASES}
+    "users": http_cases.USER_CASES + etcd_cases.USER_CASES + kafka_cases.USER_CASES + sign_in_cases.CASES}
 OPEN: tuple[str, ...] = tuple(name for name in PROTOCOLS if name != "users")
 FLAGS: list[str] = ["--threads", "2", "--stall-limit", "60000", "--log-retained", str(64 << 20)]
 # A node may keep what belongs to a dropped connection until a timer of at most 15 s ends it.
