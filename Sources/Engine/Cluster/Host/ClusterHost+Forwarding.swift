@@ -9,7 +9,17 @@ extension ClusterHost {
 
     /// A proposal of this node or of its clients.
     func accept(_ proposal: Proposal, for id: GroupID) {
-        enqueue(proposal.accepted(at: now, timeout: settings.requestTimeout), for: id)
+        guard let leader = proposal.addressee else {
+            return enqueue(proposal.accepted(at: now, timeout: settings.requestTimeout), for: id)
+        }
+        let proposal = proposal.accepted(at: now, timeout: min(settings.requestTimeout, Proposal.addressedTimeout))
+        if leader == member.id {
+            enqueue(proposal, for: id)
+        } else if environment.canReach(leader), !peers.isInDoubt(leader, now: now) {
+            send(proposal, of: id, to: leader)
+        } else {
+            proposal.answer(.failure(.unavailable("the leader of \(id) can't be reached; try again")))
+        }
     }
 
     private func enqueue(_ proposal: Proposal, for id: GroupID) {
@@ -56,13 +66,17 @@ extension ClusterHost {
         guard !mustWait, let leader = group.core.leader, leader != member.id, environment.canReach(leader),
             !peers.isInDoubt(leader, now: now)
         else { return false }
-        let request = forwarded.add(proposal, of: group.id, to: leader)
+        send(proposal, of: group.id, to: leader)
+        return true
+    }
+
+    private func send(_ proposal: Proposal, of id: GroupID, to leader: NodeID) {
+        let request = forwarded.add(proposal, of: id, to: leader)
         outbox.add(
             ForwardedProposal(
-                request: request, group: group.id, operations: proposal.operations, payload: proposal.payload,
+                request: request, group: id, operations: proposal.operations, payload: proposal.payload,
                 wantsEach: proposal.eachCompletion != nil),
             to: leader)
-        return true
     }
 
     /// Keeps a proposal until it can go on its way.
@@ -120,7 +134,9 @@ extension ClusterHost {
     /// The leader answered a forwarded proposal.
     func finish(_ result: ForwardedResult) {
         guard let sent = forwarded.remove(request: result.request) else { return }
-        if case .failure(.notLeader) = result.result {
+        if sent.proposal.addressee != nil {
+            sent.proposal.answer(result.result)
+        } else if case .failure(.notLeader) = result.result {
             release(forwarded.takeBack(sent), of: sent.group)
         } else {
             forwarded.hold(HeldAnswer(result, to: sent, now: now))

@@ -40,6 +40,9 @@ public enum FeatureLevel {
     /// Compacted topics: their settings and those added with them (keys from 7 on), and rounds of cleaning.
     package static let compaction: UInt32 = 7
 
+    /// Transactions: their batches, markers and notes in partitions, and tags from 32 on of the coordinators' commands.
+    package static let transactions: UInt32 = 7
+
     /// Passwords with credentials for SCRAM.
     package static let scram: UInt32 = 7
 

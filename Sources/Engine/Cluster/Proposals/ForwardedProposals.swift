@@ -56,7 +56,7 @@ struct ForwardedProposals {
     /// Notes a proposal that goes to a leader. Returns the number of the request.
     mutating func add(_ proposal: Proposal, of group: GroupID, to leader: NodeID) -> UInt64 {
         lastRequest &+= 1
-        let position = orders[group, default: ForwardOrder(to: leader)].send()
+        let position = proposal.addressee == nil ? orders[group, default: ForwardOrder(to: leader)].send() : 0
         sent.append(
             SentProposal(
                 request: lastRequest, leader: leader, group: group, proposal: proposal, position: position))
@@ -112,6 +112,7 @@ struct ForwardedProposals {
     mutating func end(
         _ forwarded: SentProposal, isDone: Bool
     ) -> (again: [Proposal], tooLate: [Proposal])? {
+        guard forwarded.proposal.addressee == nil else { return nil }
         orders[forwarded.group]?.end(forwarded.position, isDone: isDone)
         return release(forwarded.group)
     }

@@ -1,6 +1,6 @@
 // A client's command on its way into a log, and the one answer that it gets: its result, "not applied", or, when nobody
 // can know, "unknown".
-import Raft
+package import Raft
 public import SegmentedLog
 import Synchronization
 
@@ -35,6 +35,9 @@ public struct Proposal: Sendable {
     var isUnordered = false
     /// Whether the command frees the disk space that others wait for. It overtakes them, and gets an entry of its own.
     package var freesSpace: Bool = false
+    /// The node that is believed to lead the group, for a request between groups. This node needs no replica. Such a
+    /// proposal is sent once, keeps no order with others, and times out after ``addressedTimeout``.
+    package var addressee: NodeID?
     /// The ``FeatureLevel`` that the cluster must reach before the command is proposed.
     public var requiredLevel: UInt32
     /// Whether the proposal waits for the required level. If false, it fails with ``RequestError/Invalid/unsupported``
@@ -72,6 +75,9 @@ public struct Proposal: Sendable {
 
     /// The commands that wait for this proposal's answer. A duplicate has no operations, and counts as one.
     var commandCount: Int { max(1, Int(operations)) }
+
+    /// Nanoseconds. The sender repeats its request, perhaps to another leader.
+    static let addressedTimeout: UInt64 = 2_000_000_000
 
     /// Bytes charged in addition to the payload, for the memory of the waiting request.
     static let overheadBytes = 256
