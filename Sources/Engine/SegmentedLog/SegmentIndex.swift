@@ -21,6 +21,9 @@ struct SegmentIndex: Hashable, Sendable {
     /// Ascending in every field but `kind`.
     private(set) var entries: [Entry] = []
 
+    /// The entries of the kind `command`. Every command without a payload has one.
+    private(set) var commandCount: Int = 0
+
     init(head: LogEnd) {
         self.head = head
     }
@@ -32,13 +35,14 @@ struct SegmentIndex: Hashable, Sendable {
     }
 
     /// Adds an entry for the first frame, every `interval` bytes, at each new term, and for each frame that recovery
-    /// reports (membership and prefix trim).
+    /// reports (membership and prefix trim) or that is an empty command.
     mutating func note(_ header: FrameHeader, at position: UInt64, interval: Int) {
         if let last = entries.last, last.term == header.term, position - UInt64(last.position) < UInt64(interval),
-            header.kind != .membership, header.kind != .prefixTrim
+            header.kind != .membership, header.kind != .prefixTrim, header.kind != .command || header.payloadCount > 0
         {
             return
         }
+        if header.kind == .command { commandCount += 1 }
         // The log rolls before any of these three exceeds 32 bits, and refuses segments where one does.
         entries.append(
             Entry(
@@ -48,7 +52,9 @@ struct SegmentIndex: Hashable, Sendable {
 
     /// Removes the entries at or after a file position.
     mutating func cut(at position: UInt64) {
-        while let last = entries.last, UInt64(last.position) >= position { entries.removeLast() }
+        while let last = entries.last, UInt64(last.position) >= position {
+            if entries.removeLast().kind == .command { commandCount -= 1 }
+        }
     }
 
     func index(of entry: Entry) -> UInt64 { head.lastIndex + UInt64(entry.index) }
@@ -138,6 +144,7 @@ extension SegmentIndex {
                 guard let kind = FrameKind(rawValue: UInt8(truncatingIfNeeded: get(start + 12, UInt32.self))) else {
                     return nil
                 }
+                if kind == .command { index.commandCount += 1 }
                 index.entries.append(
                     Entry(
                         offset: get(start, UInt32.self), index: get(start + 4, UInt32.self),

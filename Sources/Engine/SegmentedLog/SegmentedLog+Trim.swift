@@ -165,6 +165,10 @@ extension SegmentedLog {
         }
     }
 
+    /// Whether the log has a frame of the kind `command`. It is exact for commands without a payload.
+    /// - Complexity: O(segments).
+    package var hasCommands: Bool { state.withLock { $0.segments.contains { $0.index.commandCount > 0 } } }
+
     /// Returns the index to trim before so that at least `bytes` remain, or the first index if the log is smaller.
     public func index(leaving bytes: UInt64) -> UInt64 {
         state.withLock { state in
