@@ -198,7 +198,7 @@ let package = Package(
             name: "StrataNode",
             dependencies: [
                 "Base", "Cluster", "KeyValue", "Broker", "ConsumerGroups", "GroupService", "ReplicatedStore", "Storage",
-                "SegmentedLog", "Raft", "FileIO", "CEngine", "AccessControl",
+                "SegmentedLog", "Raft", "FileIO", "CEngine", "AccessControl", "Records",
             ],
             path: "Sources/Engine/Node", swiftSettings: engineSettings),
 

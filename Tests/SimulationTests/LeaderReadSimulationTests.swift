@@ -60,7 +60,7 @@ import Testing
                 FetchPosition(topic: "t", partition: UInt32($0.offset), offset: $0.element, maxBytes: each)
             }
             return try cluster.answer { (done: @escaping SimulatedCluster.Completion<FetchedPartitions>) in
-                broker.fetch(positions, maxBytes: total) { done(.success($0)) }
+                broker.fetch(positions, maxBytes: total, isolation: .uncommitted) { done(.success($0)) }
             }.get()
         }
     }

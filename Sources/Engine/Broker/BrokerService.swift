@@ -41,6 +41,16 @@ public struct PartitionOffsets: Hashable, Sendable {
     public var highWatermark: UInt64
     /// Distinguishes this partition from a partition of a deleted topic with the same name.
     public var partitionID: UInt64 = 0
+    /// The first offset of the oldest open transaction; nil if none is open.
+    private var firstOpenOffset: UInt64?
+    /// Where reads of committed records end.
+    package var stableOffset: UInt64 { min(max(firstOpenOffset ?? .max, logStartOffset), highWatermark) }
+
+    init(of group: GroupID, logStartOffset: UInt64, firstOpenOffset: UInt64?, highWatermark: UInt64) {
+        self.init(logStartOffset: logStartOffset, highWatermark: highWatermark)
+        (partitionID, self.firstOpenOffset) = (group.rawValue, firstOpenOffset)
+    }
+
     /// Creates a range of readable offsets.
     public init(logStartOffset: UInt64, highWatermark: UInt64) {
         self.logStartOffset = logStartOffset
@@ -78,11 +88,13 @@ public struct ProduceReceipt: Hashable, Sendable {
 
 /// What a fetch found: whole record batches (Kafka v2), back to back. The first may begin below the asked offset.
 public struct FetchedBatches: Sendable {
-    /// The encoded batches; empty at the end of the log, and where compaction has left only holes before it.
+    /// The encoded batches. Empty at the end of the log, and where there are only holes before ``nextOffset``:
+    /// compaction, transactions' markers and aborted records leave those.
     public var bytes: [UInt8]
     /// Offset to ask for next.
     public var nextOffset: UInt64
-    /// First offset that is not committed yet; nothing at or above it is ever returned.
+    /// First offset that is not committed yet; nothing at or above it is ever returned. For the readers of
+    /// ``BrokerService``, an open transaction holds it back.
     public var highWatermark: UInt64
     /// The partition's first readable offset.
     public var logStartOffset: UInt64
@@ -90,8 +102,24 @@ public struct FetchedBatches: Sendable {
     public var partitionID: UInt64 = 0
     /// The number of records, if holes make it less than the number of offsets.
     var recordCount: UInt64?
-    /// Whether the batches come from a compacted partition's base, so that they may end before ``nextOffset``.
+    /// The first offset of the oldest open transaction; nil if none is open.
+    private var firstOpenOffset: UInt64?
+    /// Where reads of committed records end.
+    package var stableOffset: UInt64 { min(firstOpenOffset ?? .max, highWatermark) }
+    /// The aborted transactions among the batches, by first offset. Only ``LeaderService`` returns their records.
+    package internal(set) var aborted: [AbortedTransaction] = []
+    /// Whether the batches may have gaps between them, and may end before ``nextOffset``.
     package var mayHaveHoles: Bool { recordCount != nil }
+
+    /// No batches yet, at `offset` of a partition.
+    init(at offset: UInt64, in offsets: PartitionOffsets) {
+        self.init(
+            bytes: [], nextOffset: offset, highWatermark: offsets.highWatermark, logStartOffset: offsets.logStartOffset)
+        (partitionID, firstOpenOffset) = (offsets.partitionID, offsets.stableOffset)
+    }
+
+    func end(for isolation: Isolation) -> UInt64 { isolation == .committed ? stableOffset : highWatermark }
+
     /// Creates the result of a fetch.
     public init(bytes: [UInt8], nextOffset: UInt64, highWatermark: UInt64, logStartOffset: UInt64) {
         self.bytes = bytes
@@ -235,7 +263,8 @@ public protocol BrokerService: AnyObject, Sendable {
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void)
 
-    /// Reads committed batches from an offset. At the end of the log it waits up to `waitMilliseconds` for more, then
+    /// Reads committed batches from an offset, without the markers of transactions and their aborted records. The log
+    /// ends at the first open transaction. At the end of the log it waits up to `waitMilliseconds` for more, then
     /// answers empty. `offset` above the high watermark or below the log start is `offsetOutOfRange`. An empty
     /// answer proves that the log ends there only if the fetch did not wait.
     func fetch(

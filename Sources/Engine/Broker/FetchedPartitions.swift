@@ -35,8 +35,9 @@ package struct FetchedPartitions: Sendable {
     package private(set) var byteCount: Int = 0
     /// Whether committed records were left out. The consumer should then ask again, and not wait.
     package private(set) var isCut: Bool = false
-    /// Each partition with its ``Partition/committedBytes`` before it was read.
+    /// Each partition with its readable bytes before it was read.
     private var marks: [(partition: Partition, bytes: Int)] = []
+    private var isolation: Isolation = .uncommitted
     private var missCount: Int = 0
     private var traffic: [(counters: TopicCounters, records: UInt64, bytes: Int)] = []
 
@@ -48,15 +49,16 @@ package struct FetchedPartitions: Sendable {
     /// - Parameter confirmed: the partitions whose leader a majority has confirmed. Only these know their end.
     init(
         reading sources: [Result<Partition, RequestError>], at positions: [FetchPosition], maxBytes: Int?,
-        confirmed: Set<GroupID>, damaged: (GroupID, SegmentedLogError) -> Void
+        isolation: Isolation, confirmed: Set<GroupID>, damaged: (GroupID, SegmentedLogError) -> Void
     ) {
-        var windows = maxBytes.map { Self.windows(sources, positions, bytesMax: $0) } ?? [:]
+        self.isolation = isolation
+        var windows = maxBytes.map { Self.windows(sources, positions, isolation, bytesMax: $0) } ?? [:]
         for (source, position) in zip(sources, positions) {
             let window = windows.removeValue(forKey: parts.count)
             switch source {
             case .failure(let error): parts.append(Part(term: nil, batches: .failure(error)))
             case .success(let local):
-                marks.append((local, local.committedBytes))
+                marks.append((local, local.readableBytes(for: isolation)))
                 let batches = Result { () throws(RequestError) in
                     let found = try read(local, at: position, budget: maxBytes, window, damaged)
                     guard confirmed.contains(local.group), local.isBeyondLog(position.offset) else { return found }
@@ -70,11 +72,12 @@ package struct FetchedPartitions: Sendable {
     /// Begins the reads of the partitions that have records, all at once.
     /// - Returns: the windows by the place of their partitions.
     private static func windows(
-        _ sources: [Result<Partition, RequestError>], _ positions: [FetchPosition], bytesMax: Int
+        _ sources: [Result<Partition, RequestError>], _ positions: [FetchPosition], _ isolation: Isolation,
+        bytesMax: Int
     ) -> [Int: ReadWindow] {
         var (places, reads): ([Int], [SegmentedLog.OffsetRead]) = ([], [])
         for (place, (source, position)) in zip(sources, positions).enumerated() {
-            guard case .success(let local) = source, position.offset < local.highWatermark,
+            guard case .success(let local) = source, position.offset < local.end(for: isolation),
                 position.offset >= local.baseEnd
             else { continue }
             places.append(place)
@@ -93,20 +96,21 @@ package struct FetchedPartitions: Sendable {
         _ damaged: (GroupID, SegmentedLogError) -> Void
     ) throws(RequestError) -> FetchedBatches {
         let offset = position.offset
-        var found = try local.emptyBatches(at: offset)
-        guard offset < found.highWatermark else { return found }
+        guard let offsets = budget == nil ? local.knownOffsets : try local.readOffsets() else {
+            throw .unavailable("\(local.title) is reading its transactions; try again")
+        }
+        var found = try local.emptyBatches(at: offset, in: offsets)
+        guard offset < found.end(for: isolation) else { return found }
         if let budget, byteCount == 0 || byteCount < budget && missCount < Self.missesMax {
             let limit = max(min(budget - byteCount, position.maxBytes), 0)
-            found = try local.read(
-                from: offset, maxBytes: limit, mayExceed: byteCount == 0, keepsHoles: true, window: window
-            ) {
-                damaged(local.group, $0)
-            }
+            let manner = Partition.ReadManner(
+                maxBytes: limit, mayExceed: byteCount == 0, isolation: isolation, keepsHoles: true)
+            found = try local.read(from: offset, manner, window: window) { damaged(local.group, $0) }
             byteCount += found.bytes.count
             traffic.append((local.counters, found.recordCount ?? found.nextOffset - offset, found.bytes.count))
             if found.bytes.isEmpty { missCount += 1 }
         }
-        if found.nextOffset < found.highWatermark { isCut = true }
+        if found.nextOffset < found.end(for: isolation) { isCut = true }
         return found
     }
 
@@ -121,16 +125,21 @@ package struct FetchedPartitions: Sendable {
     /// Calls `ready` once, on any thread, when the partitions have together committed `bytes` since they were read, or
     /// one of them has left this node. The caller must cancel the wait, at the latest when its own time is over.
     package func wait(forBytes bytes: Int, ready: @escaping @Sendable () -> Void) -> RecordWait {
-        RecordWait(marks, bytes: bytes, ready: ready)
+        RecordWait(marks, isolation, bytes: bytes, ready: ready)
     }
 }
 
 /// A wait for new records in any of several partitions.
 package final class RecordWait: Sendable {
+    let isolation: Isolation
     private let partitions: [Partition]
     private let state: Mutex<(missing: Int, ready: (@Sendable () -> Void)?)>
 
-    fileprivate init(_ marks: [(partition: Partition, bytes: Int)], bytes: Int, ready: @escaping @Sendable () -> Void) {
+    fileprivate init(
+        _ marks: [(partition: Partition, bytes: Int)], _ isolation: Isolation, bytes: Int,
+        ready: @escaping @Sendable () -> Void
+    ) {
+        self.isolation = isolation
         partitions = marks.map(\.partition)
         state = Mutex((max(bytes, 1), ready))
         for (partition, seen) in marks {

@@ -26,7 +26,10 @@ package protocol LeaderService: Sendable {
     /// Reads committed batches of many partitions, in their order, until `maxBytes` are used. Waits for no records.
     ///
     /// The first batch that is found is returned whatever its size, so that a consumer always advances.
-    func fetch(_ positions: [FetchPosition], maxBytes: Int, completion: @escaping @Sendable (FetchedPartitions) -> Void)
+    /// Markers and aborted records are among the batches, as Kafka's clients expect.
+    func fetch(
+        _ positions: [FetchPosition], maxBytes: Int, isolation: Isolation,
+        completion: @escaping @Sendable (FetchedPartitions) -> Void)
 
     /// Finds the end of a term, once a majority has confirmed the leader. Completes with nil for a future term.
     func end(
@@ -43,7 +46,8 @@ extension ReplicatedBroker: LeaderService {
     }
 
     package func fetch(
-        _ positions: [FetchPosition], maxBytes: Int, completion: @escaping @Sendable (FetchedPartitions) -> Void
+        _ positions: [FetchPosition], maxBytes: Int, isolation: Isolation,
+        completion: @escaping @Sendable (FetchedPartitions) -> Void
     ) {
         // Two answers need a majority's word: that a partition does not exist, and that an offset is beyond the end.
         let sources = positions.map { source(of: $0) }
@@ -51,7 +55,7 @@ extension ReplicatedBroker: LeaderService {
         for (position, source) in zip(positions, sources) {
             if let group = Self.doubt(source, at: position.offset) { doubted.insert(group) }
         }
-        guard !doubted.isEmpty else { return read(sources, positions, maxBytes, confirmed: [], completion) }
+        guard !doubted.isEmpty else { return read(sources, positions, maxBytes, isolation, confirmed: [], completion) }
         inbox.confirm(doubted.sorted(), timeout: Self.confirmationTimeout) { [self] confirmed in
             let settled = positions.map { position in
                 let found = source(of: position)
@@ -60,7 +64,7 @@ extension ReplicatedBroker: LeaderService {
                 }
                 return .failure(.unavailable("no majority has confirmed this node's view of the partition; try again"))
             }
-            read(settled, positions, maxBytes, confirmed: confirmed, completion)
+            read(settled, positions, maxBytes, isolation, confirmed: confirmed, completion)
         }
     }
 
@@ -86,20 +90,23 @@ extension ReplicatedBroker: LeaderService {
 
     private func read(
         _ sources: [Result<Partition, RequestError>], _ positions: [FetchPosition], _ maxBytes: Int,
-        confirmed: Set<GroupID>, _ completion: @escaping @Sendable (FetchedPartitions) -> Void
+        _ isolation: Isolation, confirmed: Set<GroupID>, _ completion: @escaping @Sendable (FetchedPartitions) -> Void
     ) {
         let inbox = inbox
         let collect: @Sendable (_ maxBytes: Int?) -> FetchedPartitions = { maxBytes in
-            FetchedPartitions(reading: sources, at: positions, maxBytes: maxBytes, confirmed: confirmed) {
+            FetchedPartitions(
+                reading: sources, at: positions, maxBytes: maxBytes, isolation: isolation, confirmed: confirmed
+            ) {
                 group, damage in
                 inbox.post(.run { $0.noteDamage(of: group, "\(damage)") }, lane: .control)
             }
         }
-        let hasRecords = zip(sources, positions).contains { source, position in
+        let needsDisk = zip(sources, positions).contains { source, position in
             guard case .success(let local) = source else { return false }
-            return position.offset < local.highWatermark
+            guard let offsets = local.knownOffsets else { return true }
+            return position.offset < (isolation == .committed ? offsets.stableOffset : offsets.highWatermark)
         }
-        guard hasRecords else { return completion(collect(nil)) }
+        guard needsDisk else { return completion(collect(nil)) }
         let isTaken = blocking.offer { completion(collect(min(maxBytes, BrokerLimits.fetchBytesMax))) }
         if !isTaken { completion(FetchedPartitions(failing: positions.count, with: .tooManyReads)) }
     }

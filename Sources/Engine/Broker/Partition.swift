@@ -26,7 +26,8 @@ public final class Partition: Sendable {
         var applied: SnapshotPoint
         var producers = ProducerLedger()
         /// See ``Partition/loadProducers()``.
-        var producersLoader: (@Sendable () -> Void)?
+        weak var producersFile: PartitionSnapshots?
+        var grants: TransactionGrants = TransactionGrants()
         /// Set when log damage prevents loading the producer table.
         var producersFailure: String?
         /// See ``Partition/discard(before:)``.
@@ -34,14 +35,32 @@ public final class Partition: Sendable {
         /// See ``Partition/claimRemoval(from:to:)``.
         var removalsCounted: UInt64 = 0
         var waiters: [Waiter] = []
-        /// See ``Partition/committedBytes``.
-        var committedBytes: Int = 0
-        /// The part of `committedBytes` that the `waits` have been told of.
-        var announcedBytes: Int = 0
+        /// See ``Partition/readableBytes(for:)``.
+        var readableBytes: ByteCounts = ByteCounts()
+        /// The part of `readableBytes` that the `waits` have been told of.
+        var announcedBytes: ByteCounts = ByteCounts()
         /// Unlike `waiters`, these span several partitions, and stay until they are cancelled.
         var waits: [ObjectIdentifier: RecordWait] = [:]
+
+        func end(for isolation: Isolation) -> UInt64 {
+            isolation == .committed ? min(producers.firstOpenOffset ?? .max, highWatermark) : highWatermark
+        }
+
+        /// Counts an applied entry. Whenever the stable offset rises, all earlier bytes count as stable.
+        mutating func count(bytes: UInt32, stableBefore: UInt64) {
+            readableBytes.uncommitted += Int(bytes)
+            if end(for: .committed) != stableBefore { readableBytes.committed = readableBytes.uncommitted }
+        }
+    }
+    private struct ByteCounts {
+        var uncommitted: Int = 0
+        var committed: Int = 0
+
+        subscript(isolation: Isolation) -> Int { isolation == .committed ? committed : uncommitted }
     }
     private struct Waiter {
+        var offset: UInt64
+        var isolation: Isolation
         var deadline: UInt64
         var body: @Sendable () -> Void
     }
@@ -99,76 +118,6 @@ public final class Partition: Sendable {
         return min(start, end)..<end
     }
 
-    /// Reads committed batches from `offset` on. Blocks on the disk.
-    ///
-    /// The batches of a compacted partition have gaps between them, and there may be none before the high watermark.
-    /// Calls `damaged` if the read finds log damage.
-    /// - Throws: `offsetOutOfRange`, or `storage` if the log can't be read.
-    public func read(
-        from offset: UInt64, maxBytes: Int, damaged: (SegmentedLogError) -> Void = { _ in }
-    ) throws(RequestError) -> FetchedBatches {
-        let found = try read(from: offset, maxBytes: maxBytes, mayExceed: true, keepsHoles: false, damaged: damaged)
-        counters.countConsumed(records: found.recordCount ?? found.nextOffset - offset, bytes: found.bytes.count)
-        return found
-    }
-
-    /// Reads without counting the batches as consumed.
-    /// - Parameters:
-    ///   - mayExceed: whether a first batch of more than `maxBytes` is returned, or none.
-    ///   - keepsHoles: whether batches may have holes, as Kafka's clients know them.
-    func read(
-        from offset: UInt64, maxBytes: Int, mayExceed: Bool, keepsHoles: Bool, window: ReadWindow? = nil,
-        damaged: (SegmentedLogError) -> Void
-    ) throws(RequestError) -> FetchedBatches {
-        var found = try emptyBatches(at: offset)
-        let highWatermark = found.highWatermark
-        guard offset <= highWatermark else { throw outside(offset, found) }
-        guard offset < highWatermark else { return found }
-        if let error = lateness(at: offset, end: highWatermark) { throw error }
-        let frames: FrameBatch
-        do throws(SegmentedLogError) {
-            if base?.exists == true,
-                try readBase(into: &found, maxBytes: maxBytes, mayExceed: mayExceed, keepsHoles: keepsHoles)
-            {
-                return found
-            }
-            frames = try log.readOffsets(
-                from: found.nextOffset, belowOffset: highWatermark, maxBytes: maxBytes, window: window)
-        } catch {
-            // Retention may have taken it away a moment ago.
-            if offset < logStartOffset { throw removed(offset) }
-            if error.isDamage { damaged(error) }
-            guard error.code == .outOfRange, base?.exists == true else { throw .storage("\(error)") }
-            // The cleaner may have moved it from the log to the base. Each retry needs another such change.
-            guard error.path == log.path, found.nextOffset < baseEnd else { throw .unavailable("\(error); try again") }
-            return try read(
-                from: offset, maxBytes: maxBytes, mayExceed: mayExceed, keepsHoles: keepsHoles, damaged: damaged)
-        }
-        if found.nextOffset > offset { found.recordCount = frames.headers.reduce(0) { $0 + UInt64($1.recordCount) } }
-        guard mayExceed || Int(frames.headers.first?.payloadCount ?? 0) <= maxBytes else { return found }
-        found.bytes.reserveCapacity(frames.byteCount)
-        for (position, header) in frames.headers.enumerated() {
-            found.bytes.append(contentsOf: frames.payload(position))
-            found.nextOffset = header.baseOffset + UInt64(header.recordCount)
-        }
-        return found
-    }
-
-    /// The partition's offsets as the result of a read. Throws if `offset` was removed.
-    func emptyBatches(at offset: UInt64) throws(RequestError) -> FetchedBatches {
-        var found = FetchedBatches(
-            bytes: [], nextOffset: offset, highWatermark: highWatermark, logStartOffset: logStartOffset)
-        found.partitionID = group.rawValue
-        guard offset >= found.logStartOffset else { throw removed(offset) }
-        return found
-    }
-
-    func outside(_ offset: UInt64, _ found: FetchedBatches) -> RequestError {
-        .invalid(
-            .offsetOutOfRange,
-            "offset \(offset) of \(title) is outside \(found.logStartOffset)...\(found.highWatermark)")
-    }
-
     /// See ``TimeIndexService/newestIndexedTime(topic:partition:in:)``.
     func newestIndexedTime(in offsets: Range<UInt64>) -> Int64? {
         let version = base?.view.version ?? 0
@@ -193,18 +142,14 @@ public final class Partition: Sendable {
         return times.withLock { $0.firstCandidate(from: from, at: time) ?? max($0.endOffset, from) }
     }
 
-    private func removed(_ offset: UInt64) -> RequestError {
-        .invalid(
-            .offsetOutOfRange,
-            "offset \(offset) of \(title) was removed; its records begin at \(logStartOffset) now, read from there")
-    }
-
-    /// Runs `body` once, when the high watermark has passed `offset` or at the next ``expire(now:)`` after `deadline`.
+    /// Runs `body` once, when the reader's end has passed `offset` or at the next ``expire(now:)`` after `deadline`.
     /// Returns false when it has passed already, or too many wait: then `body` is not kept.
-    func wait(past offset: UInt64, deadline: UInt64, _ body: @escaping @Sendable () -> Void) -> Bool {
+    func wait(past offset: UInt64, isolation: Isolation, deadline: UInt64, _ body: @escaping @Sendable () -> Void)
+        -> Bool
+    {
         state.withLock { state in
-            guard state.highWatermark <= offset, state.waiters.count < Self.waitersMax else { return false }
-            state.waiters.append(Waiter(deadline: deadline, body: body))
+            guard state.end(for: isolation) <= offset, state.waiters.count < Self.waitersMax else { return false }
+            state.waiters.append(Waiter(offset: offset, isolation: isolation, deadline: deadline, body: body))
             noteWaiters(state.waiters)
             return true
         }
@@ -230,16 +175,16 @@ public final class Partition: Sendable {
         for waiter in late { waiter.body() }
     }
 
-    /// The bytes of the batches that were applied since the partition was opened.
-    var committedBytes: Int { state.withLock { $0.committedBytes } }
+    /// The bytes of the batches that have become readable since the partition was opened.
+    func readableBytes(for isolation: Isolation) -> Int { state.withLock { $0.readableBytes[isolation] } }
 
     /// Tells a wait of all further commits.
-    /// - Returns: the ``committedBytes`` that it will not be told of; nil if too many wait, and it is not kept.
+    /// - Returns: the readable bytes that it will not be told of; nil if too many wait, and it is not kept.
     func add(_ wait: RecordWait) -> Int? {
         state.withLock { state in
             guard state.waits.count < Self.waitersMax, state.waits[ObjectIdentifier(wait)] == nil else { return nil }
             state.waits[ObjectIdentifier(wait)] = wait
-            return state.announcedBytes
+            return state.announcedBytes[wait.isolation]
         }
     }
 
@@ -260,9 +205,14 @@ public final class Partition: Sendable {
     func advance(to header: FrameHeader) {
         state.withLock { state in
             if header.endOffset > state.highWatermark {
+                let stable = state.end(for: .committed)
                 state.producers.skip(to: header.endOffset)
                 state.highWatermark = header.endOffset
-                state.committedBytes += Int(header.payloadCount)
+                state.count(bytes: header.payloadCount, stableBefore: stable)
+            }
+            if header.kind == TransactionGate.noteKind {
+                state.producers.expectTransactions()
+                state.grants.note(announcementIn: header.term)
             }
             state.applied = SnapshotPoint(index: header.index, term: header.term)
         }
@@ -270,27 +220,34 @@ public final class Partition: Sendable {
 
     /// Records an applied batch.
     /// - Returns: true if the producer table needs loading: it is not loaded, no load runs, and no damage is known.
-    func append(_ header: FrameHeader, by producer: RecordBatch.Producer) -> Bool {
+    func append(_ header: FrameHeader, by producer: RecordBatch.Producer, as role: BatchRole) -> Bool {
         state.withLock { state in
+            let stable = state.end(for: .committed)
             if header.baseOffset > state.highWatermark { state.producers.skip(to: header.baseOffset) }
-            state.producers.note(producer, count: header.recordCount, at: header.baseOffset)
+            if role.isMarker { state.grants.remove(producer.id) }
+            state.producers.note(producer, as: role, count: header.recordCount, at: header.baseOffset)
             state.highWatermark = max(state.highWatermark, header.endOffset)
-            state.committedBytes += Int(header.payloadCount)
+            state.count(bytes: header.payloadCount, stableBefore: stable)
             state.applied = SnapshotPoint(index: header.index, term: header.term)
             return state.producers.isUnread && state.producersFailure == nil
         }
     }
 
     func wake() {
-        let (waiters, waits, bytes) = state.withLock { state in
-            let waiters = state.waiters
-            state.waiters = []
+        let (waiters, waits, before, now) = state.withLock { state in
+            var due: [Waiter] = []
+            for waiter in exchange(&state.waiters, with: []) {
+                if state.end(for: waiter.isolation) > waiter.offset {
+                    due.append(waiter)
+                } else {
+                    state.waiters.append(waiter)
+                }
+            }
             noteWaiters(state.waiters)
-            defer { state.announcedBytes = state.committedBytes }
-            return (waiters, state.waits, state.committedBytes - state.announcedBytes)
+            return (due, state.waits, exchange(&state.announcedBytes, with: state.readableBytes), state.readableBytes)
         }
         for waiter in waiters { waiter.body() }
-        for wait in waits.values { wait.note(bytes: bytes) }
+        for wait in waits.values { wait.note(bytes: now[wait.isolation] - before[wait.isolation]) }
     }
 
     // MARK: retention
@@ -348,9 +305,9 @@ extension Partition {
     }
 
     /// Has the table of producers read in the background. Returns at once.
-    func loadProducers() { state.withLock { $0.producersLoader }?() }
+    func loadProducers() { state.withLock { $0.producersFile }?.readInBackground() }
 
-    func setProducersLoader(_ load: @escaping @Sendable () -> Void) { state.withLock { $0.producersLoader = load } }
+    func setProducersFile(_ file: PartitionSnapshots) { state.withLock { $0.producersFile = file } }
 
     /// Starts a load of the producer table.
     /// - Returns: the offset to read up to; nil if the table is already loaded.
@@ -379,4 +336,61 @@ extension Partition {
             state.applied = point
         }
     }
+}
+
+// MARK: - Transactions
+
+extension Partition {
+    /// Where a reader's records end. Until the transactions are known it may be too high, so it is only for waits.
+    func end(for isolation: Isolation) -> UInt64 { state.withLock { $0.end(for: isolation) } }
+
+    /// The offsets at one moment; nil until the transactions are known.
+    var knownOffsets: PartitionOffsets? {
+        let start = logStartOffset
+        return state.withLock { state in
+            guard state.producers.knowsTransactions else { return nil }
+            return PartitionOffsets(
+                of: group, logStartOffset: start, firstOpenOffset: state.producers.firstOpenOffset,
+                highWatermark: state.highWatermark)
+        }
+    }
+
+    /// The offsets at one moment. Blocks if the transactions are not known yet.
+    func readOffsets() throws(RequestError) -> PartitionOffsets {
+        while true {
+            if let knownOffsets { return knownOffsets }
+            try readTransactions()
+        }
+    }
+
+    /// Looks at the transactions under the partition's lock. Blocks if they are not known yet.
+    func withTransactions<Value: Sendable>(_ body: (TransactionTable) -> Value) throws(RequestError) -> Value {
+        while true {
+            if let value = withGrants({ _, table in table.map(body) }) { return value }
+            try readTransactions()
+        }
+    }
+
+    /// Changes the grants under the partition's lock. `body` gets the transactions too, if they are known.
+    func withGrants<Value: Sendable>(_ body: (inout TransactionGrants, TransactionTable?) -> Value) -> Value {
+        state.withLock { body(&$0.grants, $0.producers.knowsTransactions ? $0.producers.transactions : nil) }
+    }
+
+    private func readTransactions() throws(RequestError) {
+        let (file, failure) = state.withLock { ($0.producersFile, $0.producersFailure) }
+        if let failure { throw .storage(failure) }
+        guard let file else { throw .unavailable("\(title) is not in service on this node; try again") }
+        do throws(SnapshotFailure) {
+            try file.readTransactions()
+        } catch {
+            throw .storage("\(error)")
+        }
+    }
+
+    func expectTransactions() { state.withLock { $0.producers.expectTransactions() } }
+
+    /// See ``ProducerLedger/doubts``.
+    var transactionDoubts: UInt64 { state.withLock { $0.producers.doubts } }
+
+    func noteNoTransactions(at doubts: UInt64) { state.withLock { $0.producers.notePlain(at: doubts) } }
 }

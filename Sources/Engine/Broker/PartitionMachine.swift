@@ -1,6 +1,6 @@
 // The state machine of a partition's group. The log is the data: applying an entry moves the high watermark and records
 // its producer. On the leader it also detects batches of idempotent producers that are already stored or proposed. It
-// must never admit such a batch twice.
+// must never admit such a batch twice, nor one outside its transaction.
 public import Cluster
 import Raft
 import Records
@@ -14,6 +14,8 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     private let start: UInt64
     private var before: UInt64
     private var proposed = ProposedBatches()
+    /// The markers that are proposed in the term of `proposed` and not yet applied; at most one of each producer.
+    private var markers: [Int64: (index: LogIndex, marker: TransactionMarker)] = [:]
     /// Bytes of batches applied since the table of producers was last written to its file.
     private var bytesSinceSave = 0
     /// Removals that the log held when it was opened, and that are not known to be committed.
@@ -29,7 +31,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
         self.files = files
         start = partition.log.head.index
         before = partition.highWatermark
-        partition.setProducersLoader { [weak files] in files?.readInBackground() }
+        partition.setProducersFile(files)
     }
 
     /// A partition's entries are record frames.
@@ -54,11 +56,14 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     {
         RecordBatchView.stamp(
             payload, baseOffset: Int64(baseOffset), leaderEpoch: Int32(truncatingIfNeeded: term & 0x7fff_ffff))
+        guard !BatchRole(ofHead: UnsafeRawBufferPointer(payload)).isMarker else { return }
         partition.counters.countProduced(records: records, bytes: payload.count)
     }
 
     /// Refuses a batch that is too large or malformed.
     public func validate(_ payload: [UInt8]) -> RequestError? {
+        // Only nodes propose markers: a client's batch is checked before it is proposed.
+        if TransactionMarker(validating: payload) != nil { return nil }
         do throws(RequestError) {
             _ = try BrokerLimits.check(batch: payload)
             return nil
@@ -67,34 +72,38 @@ public final class PartitionMachine: StateMachine, FrameStamper {
         }
     }
 
-    /// Always true: every command adds records. Prefix trims use another frame kind.
-    public func grows(by payload: [UInt8]) -> Bool { true }
+    /// True except for the marker of a transaction, which must end on a full disk too. Prefix trims use another frame
+    /// kind.
+    public func grows(by payload: [UInt8]) -> Bool { !BatchRole(of: payload[...]).isMarker }
 
     /// Reads the number of records from a batch's header.
     public func recordCount(of payload: [UInt8]) -> UInt32 {
         RecordBatchView.recordCount(of: payload)
     }
 
-    /// Checks an idempotent producer's batch for duplicates, sequence gaps and a stale epoch.
+    /// Checks an idempotent producer's batch for duplicates, sequence gaps, a stale epoch and its transaction.
     public func admit(_ payload: [UInt8], at place: LogPlace) -> Admission {
         let producer = payload.withUnsafeBytes { RecordBatchView.producer(ofHead: $0) }
-        guard producer.isIdempotent else { return .propose }
+        let role = BatchRole(of: payload[...])
+        guard producer.isIdempotent || role.isMarker else { return .propose }
         // Once an entry of this term is applied, so are all entries of earlier leaders.
         guard partition.appliedTerm == place.term else { return .wait }
-        if proposed.term != place.term { proposed = ProposedBatches(term: place.term) }
-        var known = proposed.history(of: producer.id)
+        if proposed.term != place.term { (proposed, markers) = (ProposedBatches(term: place.term), [:]) }
+        var known = role == .plain ? proposed.history(of: producer.id) : nil
         if known == nil {
             switch partition.history(of: producer.id) {
-            case .known(let history): known = history
+            case .known(let history): known = proposed.history(of: producer.id) ?? history
             case .unread:
                 files.readInBackground()
                 return .wait
             case .unreadable(let why): return .answer(.failure(.storage(why)))
             }
         }
+        if case .marker(let marker) = role { return admit(marker, at: place) }
         let count = recordCount(of: payload)
         switch known?.verdict(for: producer, count: count) ?? .write {
         case .write:
+            if let other = check(producer, isTransactional: role == .transactional, term: place.term) { return other }
             proposed.append(producer, count: count, at: place, after: known)
             return .propose
         case .duplicate(let baseOffset):
@@ -106,6 +115,29 @@ public final class PartitionMachine: StateMachine, FrameStamper {
         }
     }
 
+    /// Nil if the producer's transactions allow a new batch.
+    private func check(_ producer: RecordBatch.Producer, isTransactional: Bool, term: Term) -> Admission? {
+        let ending = markers.isEmpty ? nil : markers[producer.id]?.marker
+        return partition.withGrants { grants, table in
+            guard let table else { return isTransactional ? .wait : nil }
+            guard isTransactional || table.isUsed else { return nil }
+            return grants.refusal(
+                of: ProducerIdentity(id: producer.id, epoch: producer.epoch), isTransactional: isTransactional,
+                in: table, ending: ending, term: term
+            ).map { .answer(.failure($0)) }
+        }
+    }
+
+    private func admit(_ marker: TransactionMarker, at place: LogPlace) -> Admission {
+        if let (index, other) = markers[marker.producerID] { return other == marker ? .follow(index) : .wait }
+        guard
+            let isRepeated = partition.withGrants({ grants, table in table.map { grants.isRepeated(marker, in: $0) } })
+        else { return .wait }
+        if isRepeated { return .answer(.success(0)) }
+        markers[marker.producerID] = (place.index, marker)
+        return .propose
+    }
+
     private func isApplied(_ producer: RecordBatch.Producer, count: UInt32) -> Bool {
         guard case .known(let history?) = partition.history(of: producer.id) else { return false }
         return history.covers(producer, count: count)
@@ -113,6 +145,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
 
     /// Forgets the admitted batches from `index` on, which were not proposed after all.
     public func withdraw(from index: UInt64) {
+        markers = markers.filter { $0.value.index < index }
         proposed.withdraw(from: index) { id in
             if case .known(let history) = partition.history(of: id) { history } else { nil }
         }
@@ -124,8 +157,10 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     public func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
         let producer = entry.payload.withUnsafeBytes { RecordBatchView.producer(ofHead: $0) }
         if !recordedTrims.isEmpty { carryOutTrims(through: entry.header) }
-        let isUnread = partition.append(entry.header, by: producer)
-        if producer.isIdempotent {
+        let role = BatchRole(of: entry.payload)
+        let isUnread = partition.append(entry.header, by: producer, as: role)
+        if role.isMarker, markers[producer.id]?.index ?? .max <= entry.index { markers[producer.id] = nil }
+        if producer.isIdempotent || role.isMarker {
             proposed.removeApplied(through: entry.index)
             // Load the table now, so that this replica is ready if it becomes the leader.
             if isUnread { files.readInBackground() }
@@ -153,6 +188,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     /// Moves to an entry without reading its payload.
     public func advance(to header: FrameHeader) {
         if !recordedTrims.isEmpty { carryOutTrims(through: header) }
+        if !markers.isEmpty { markers = markers.filter { $0.value.index > header.index } }
         partition.advance(to: header)
     }
 

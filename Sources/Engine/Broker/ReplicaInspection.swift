@@ -32,6 +32,8 @@ package struct ProducerProgress: Hashable, Sendable {
     package let epoch: Int16
     /// The sequence number of its newest committed record.
     package let lastSequence: Int32
+    /// The first offset of its open transaction; nil without one.
+    package let transactionStart: UInt64?
 }
 
 /// Describes the replicas of this node.
@@ -83,7 +85,9 @@ extension ProducerTable {
     /// All producers, by id.
     var progress: [ProducerProgress] {
         let all = histories.map { id, history in
-            ProducerProgress(id: id, epoch: history.epoch, lastSequence: Int32(clamping: history.lastSequence))
+            ProducerProgress(
+                id: id, epoch: history.epoch, lastSequence: Int32(clamping: history.lastSequence),
+                transactionStart: transactions.open[id]?.firstOffset)
         }
         return all.sorted { $0.id < $1.id }
     }

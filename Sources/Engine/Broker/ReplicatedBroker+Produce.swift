@@ -47,10 +47,12 @@ extension ReplicatedBroker {
         let time = settings.usesAppendTime ? wallClock() : nil
         do {
             let admitted = try BrokerLimits.admit(batch, needsKeys: settings.compacts)
+            // A transaction must not commit a record that a new leader may lack, so its batches wait for a majority.
             // The slice is a whole array, so this copies nothing unless the topic changes the batch.
             return CheckedBatch(
                 bytes: try admitted.rewritten(codec: settings.codec, appendTime: time), records: UInt32(admitted.count),
-                appendTime: time, acks: acks, leaderTimeout: timeout, completion: completion)
+                appendTime: time, acks: admitted.isTransactional && acks == .leader ? .quorum : acks,
+                leaderTimeout: timeout, completion: completion)
         } catch {
             completion(.failure(error as? RequestError ?? .invalid(.invalidRecord, "\(error)")))
             return nil
@@ -76,6 +78,20 @@ extension ReplicatedBroker {
         if batch.acks == .quorum, let error = record.flatMap({ shortage(of: partition, in: $0) }) {
             return batch.completion(.failure(error))
         }
+        // Without a leadership the proposal waits for one, and the producer is told to try again.
+        guard BatchRole(of: batch.bytes[...]) == .transactional, let local = topics.partition(group),
+            let status = statuses.status(of: group), status.role == .leader
+        else { return spendBudget(on: batch, for: group) }
+        let producer = RecordBatch.Producer(of: batch.bytes[...])
+        transactionGate.enter(
+            local, term: status.term, as: ProducerIdentity(id: producer.id, epoch: producer.epoch),
+            bytes: batch.bytes.count
+        ) { [self] refusal in
+            if let refusal { batch.completion(.failure(refusal)) } else { spendBudget(on: batch, for: group) }
+        }
+    }
+
+    private func spendBudget(on batch: CheckedBatch, for group: GroupID) {
         if budget.enterAtOnce(bytes: batch.bytes.count) { return propose(batch, to: group) }
         budget.enter(bytes: batch.bytes.count) { [self] in
             propose(batch, to: group)

@@ -14,6 +14,7 @@ extension ReplicatedBroker {
         retention.poll(now: now, time: time)
         cleaner.poll(now: now, time: time)
         intervalFlush.poll(now: now)
+        transactionWatch.poll(now: now, time: time)
     }
 
     /// Removes the records before an offset on all replicas, and completes with the new log start offset.

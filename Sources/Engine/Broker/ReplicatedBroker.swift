@@ -6,7 +6,7 @@ import Raft
 import Synchronization
 
 /// The broker service of one node, with a Raft group for each partition.
-public final class ReplicatedBroker: BrokerService {
+public final class ReplicatedBroker: BrokerService, IsolatingService {
     let inbox: HostInbox
     let topics: TopicTable
     let controller: ControllerView
@@ -26,6 +26,8 @@ public final class ReplicatedBroker: BrokerService {
     /// The monitor of this node's free disk space.
     public let disk: DiskWatermark
     let producerIDs: ProducerIDs
+    let transactionGate: TransactionGate
+    let transactionWatch: TransactionWatch
 
     /// How long a reader waits to learn whether a topic exists, or where a log ends, in nanoseconds.
     static let confirmationTimeout = UInt64(BrokerLimits.readyWaitMilliseconds) * 1_000_000
@@ -41,13 +43,14 @@ public final class ReplicatedBroker: BrokerService {
         self.init(
             inbox: inbox, topics: topics, controller: controller, statuses: statuses, clusterID: clusterID,
             members: members, member: member, disk: disk, blocking: blocking, cleaning: LogCleaner.Options(),
-            wallClock: WallClock.unixMilliseconds, clock: clock)
+            coordinators: nil, wallClock: WallClock.unixMilliseconds, clock: clock)
     }
 
     package init(
         inbox: HostInbox, topics: TopicTable, controller: ControllerView, statuses: StatusTable, clusterID: String,
         members: MembershipTable, member: Member, disk: DiskWatermark, blocking: any BlockingExecutor,
-        cleaning: LogCleaner.Options, wallClock: @escaping @Sendable () -> Int64,
+        cleaning: LogCleaner.Options, coordinators: (any TransactionCoordinators)?,
+        wallClock: @escaping @Sendable () -> Int64,
         clock: @escaping @Sendable () -> UInt64
     ) {
         self.wallClock = wallClock
@@ -66,14 +69,10 @@ public final class ReplicatedBroker: BrokerService {
         retention = Retention(topics: topics, statuses: statuses, inbox: inbox, blocking: blocking)
         intervalFlush = IntervalFlush(topics: topics, blocking: blocking)
         budget = ProduceBudget(clock: clock)
-        producerIDs = ProducerIDs { count, completion in
-            let command = ControllerCommand.topics(.allocateProducers(count: count))
-            var proposal = Proposal(payload: command.encoded, completion: completion)
-            proposal.requiredLevel = command.requiredLevel
-            // During an upgrade producers go on without ids, as before it.
-            proposal.waitsForLevel = false
-            inbox.post(.propose(.controller, proposal))
-        }
+        producerIDs = ProducerIDs(inbox: inbox)
+        transactionGate = TransactionGate(coordinators: coordinators, inbox: inbox)
+        transactionWatch = TransactionWatch(
+            topics: topics, statuses: statuses, inbox: inbox, coordinators: coordinators)
     }
 
     /// The node to redirect to for a partition; nil if this node holds the partition or knows no other holder.
@@ -99,16 +98,25 @@ public final class ReplicatedBroker: BrokerService {
         topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
         from replica: ReadReplica, completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
     ) {
+        fetch(
+            FetchPosition(topic: topic, partition: partition, offset: offset, maxBytes: maxBytes),
+            waitMilliseconds: waitMilliseconds, from: replica, isolation: .committed, completion: completion)
+    }
+
+    package func fetch(
+        _ position: FetchPosition, waitMilliseconds: UInt32, from replica: ReadReplica, isolation: Isolation,
+        completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
+    ) {
+        let (topic, partition, offset) = (position.topic, position.partition, position.offset)
         locate(topic, partition, timeout: Self.confirmationTimeout, completion) { [self] group in
             do throws(RequestError) {
                 let local = try readable(group, topic, partition, from: replica, offset: offset)
-                let end = local.highWatermark
-                if offset < end || offset == end && waitMilliseconds > 0 {
-                    return fetch(local, offset, maxBytes, waitMilliseconds, completion)
+                if offset < local.end(for: isolation) || offset <= local.highWatermark && waitMilliseconds > 0 {
+                    return fetch(local, position, isolation, waitMilliseconds, completion)
                 }
                 // "Nothing more" and "out of range" both name the end of the log.
                 confirmEnd(of: local, from: replica, offset: offset, completion) { [self] in
-                    fetch($0, offset, maxBytes, waitMilliseconds, completion)
+                    fetch($0, position, isolation, waitMilliseconds, completion)
                 }
             } catch {
                 completion(.failure(error))
@@ -117,15 +125,15 @@ public final class ReplicatedBroker: BrokerService {
     }
 
     private func fetch(
-        _ local: Partition, _ offset: UInt64, _ maxBytes: Int, _ waitMilliseconds: UInt32,
+        _ local: Partition, _ position: FetchPosition, _ isolation: Isolation, _ waitMilliseconds: UInt32,
         _ completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
     ) {
-        let bytes = min(max(maxBytes, 1), BrokerLimits.fetchBytesMax)
+        let (offset, bytes) = (position.offset, min(max(position.maxBytes, 1), BrokerLimits.fetchBytesMax))
         let (blocking, inbox) = (blocking, inbox)
         let read: @Sendable () -> Void = {
             let isTaken = blocking.offer {
                 do throws(RequestError) {
-                    let batches = try local.read(from: offset, maxBytes: bytes) { damage in
+                    let batches = try local.read(from: offset, maxBytes: bytes, isolation: isolation) { damage in
                         inbox.post(.run { $0.noteDamage(of: local.group, "\(damage)") }, lane: .control)
                     }
                     completion(.success(batches))
@@ -135,12 +143,14 @@ public final class ReplicatedBroker: BrokerService {
             }
             if !isTaken { completion(.failure(.tooManyReads)) }
         }
-        if waitMilliseconds > 0, offset == local.highWatermark, statuses.leader(of: local.group) == nil {
+        let mayWait = waitMilliseconds > 0 && offset >= local.end(for: isolation) && offset <= local.highWatermark
+        if mayWait, statuses.leader(of: local.group) == nil {
             // A follower that is cut off would let its reader wait for records that only other replicas get.
             return completion(.failure(.unavailable("the replica on \(member.name) has no leader; ask another")))
         }
-        if waitMilliseconds > 0, offset == local.highWatermark,
-            local.wait(past: offset, deadline: clock() + UInt64(waitMilliseconds) * 1_000_000, read)
+        if mayWait,
+            local.wait(
+                past: offset, isolation: isolation, deadline: clock() + UInt64(waitMilliseconds) * 1_000_000, read)
         {
             return
         }
@@ -163,10 +173,12 @@ public final class ReplicatedBroker: BrokerService {
         locate(topic, partition, timeout: Self.confirmationTimeout, completion) { [self] group in
             do throws(RequestError) {
                 let local = try readable(group, topic, partition, from: replica)
-                confirmEnd(of: local, from: replica, completion) {
-                    var offsets = PartitionOffsets(logStartOffset: $0.logStartOffset, highWatermark: $0.highWatermark)
-                    offsets.partitionID = group.rawValue
-                    completion(.success(offsets))
+                confirmEnd(of: local, from: replica, completion) { [blocking] confirmed in
+                    if let offsets = confirmed.knownOffsets { return completion(.success(offsets)) }
+                    let isTaken = blocking.offer {
+                        completion(Result { () throws(RequestError) in try confirmed.readOffsets() })
+                    }
+                    if !isTaken { completion(.failure(.tooManyReads)) }
                 }
             } catch {
                 completion(.failure(error))

@@ -34,4 +34,8 @@ extension RequestError.Invalid {
     public static let accessConflict = Self(rawValue: 40)
     /// The topic's `cleanup.policy` does not allow records to be deleted.
     package static let compactedTopic: Self = Self(rawValue: 41)
+    /// A batch is outside its producer's transaction: none is open, or the partition was not added to it.
+    package static let outsideTransaction: Self = Self(rawValue: 42)
+    /// A partition has as many open transactions as it may have.
+    package static let tooManyTransactions: Self = Self(rawValue: 43)
 }

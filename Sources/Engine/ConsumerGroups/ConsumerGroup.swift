@@ -125,6 +125,21 @@ struct ConsumerGroup: Hashable, Sendable {
         }
     }
 
+    /// The same for a transaction. As in Kafka, a producer need not name a member, and a member that has its new
+    /// generation need not wait for the assignments.
+    func check(inTransaction commit: OffsetCommit) throws(GroupError) {
+        guard let id = commit.memberID else {
+            let current = max(classic.generation, consumer.epoch)
+            guard commit.epoch < 0 || commit.epoch == current else {
+                throw .illegalGeneration(group: name, generation: commit.epoch, current: current)
+            }
+            return
+        }
+        guard type == .classic else { return try check(commit) }
+        _ = try classic.member(
+            id, instance: nil, generation: commit.epoch < 0 ? classic.generation : commit.epoch, group: name)
+    }
+
     mutating func store(_ offset: CommittedOffset) { offsets.store(offset) }
 
     mutating func removeOffsets(_ partitions: [TopicPartition]) -> [TopicPartition] { offsets.remove(partitions) }

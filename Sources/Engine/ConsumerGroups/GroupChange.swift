@@ -1,5 +1,5 @@
 // The keys of a coordinator's store. A group's key is `g | name`. An offset's key is `o | name length | name | topic |
-// partition`, so a group's offsets are adjacent.
+// partition`, so a group's offsets are adjacent. Transactions have the keys that begin with `x`, `c` and `p`.
 import Base
 
 /// One change of the stored state.

@@ -17,6 +17,9 @@ extension GroupCoded where Self: FixedWidthInteger {
     }
 }
 
+extension UInt8: GroupCoded {}
+extension Int16: GroupCoded {}
+extension Int64: GroupCoded {}
 extension UInt32: GroupCoded {}
 extension UInt64: GroupCoded {}
 extension Int32: GroupCoded {}
@@ -75,5 +78,17 @@ extension Array: GroupCoded where Element: GroupCoded {
 extension ByteWriter {
     mutating func put<each Value: GroupCoded>(_ value: repeat each Value) {
         repeat (each value).write(to: &self)
+    }
+}
+
+extension ByteReader {
+    /// Reads values in order; nil if one is truncated or invalid.
+    mutating func take<each Value: GroupCoded>(_ types: repeat (each Value).Type) -> (repeat each Value)? {
+        try? (repeat take(one: each types))
+    }
+
+    private mutating func take<Value: GroupCoded>(one _: Value.Type) throws -> Value {
+        guard let value = Value(from: &self) else { throw GroupError.corruptRecord("a field") }
+        return value
     }
 }

@@ -190,7 +190,8 @@ extension GroupCoordinator {
     ///
     /// - Complexity: linear in offsets.
     public var topicIDs: Set<UInt64> {
-        groups.values.reduce(into: []) { ids, group in
+        groups.values.reduce(into: Set(held.holding.flatMap(\.offsets).map(\.offset.value.partition.topic))) {
+            ids, group in
             ids.formUnion(group.consumer.topics.values.lazy.map(\.id))
             ids.formUnion(group.offsets.entries.keys.lazy.map(\.topic))
         }
@@ -241,6 +242,14 @@ extension GroupCoordinator {
     public func committedOffsets(of group: String) -> [CommittedOffset] {
         self.group(spelled: group)?.offsets.sorted.filter { !$0.value.isCleared } ?? []
     }
+
+    /// The offsets of a group that wait for their transactions' markers.
+    package func heldOffsets(of group: String) -> [OffsetToCommit] {
+        self.group(spelled: group) == nil ? [] : held.offsets(of: group)
+    }
+
+    /// The transactions that hold offsets, by producer.
+    package var heldTransactions: [HeldTransaction] { held.holding }
 
     /// The committed offset of one partition.
     public func committedOffset(of group: String, _ partition: TopicPartition) -> CommittedOffset? {

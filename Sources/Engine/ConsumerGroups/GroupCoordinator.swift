@@ -18,6 +18,7 @@ public struct GroupCoordinator: Sendable {
     /// The bounds that commands are checked against.
     public let limits: GroupLimits
     private(set) var groups: [String: ConsumerGroup] = [:]
+    private(set) var held: HeldOffsets = HeldOffsets()
     private var changes: [GroupChange] = []
 
     /// A coordinator without groups.
@@ -46,7 +47,10 @@ public struct GroupCoordinator: Sendable {
                 guard let offset = CommittedOffset(from: &reader), reader.isAtEnd, offset.value.partition == partition
                 else { throw .corruptRecord("offset of group \(name)") }
                 offsets.append((name, offset))
-            case nil: throw .corruptRecord("a key of \(key.count) bytes")
+            case nil:
+                guard key.first == HeldOffsets.keyPrefix, held.load(value) else {
+                    throw .corruptRecord("a key of \(key.count) bytes")
+                }
             }
         }
         for (name, offset) in offsets {
@@ -72,10 +76,13 @@ public struct GroupCoordinator: Sendable {
             case .topicsChanged(let change): apply(change)
             case .deleteGroup(let name):
                 try existingGroup(name).requireNoMembers()
+                // The transaction's producer stands for a member.
+                if held.holds(group: name) { throw .groupNotEmpty(group: name, members: 1) }
                 removeGroup(name)
             case .deleteOffsets(let name, let partitions):
                 try existingGroup(name).requireNoMembers()
                 removeOffsets(partitions, of: name)
+                overtakeHeldOffsets(partitions, of: name)
             case .classicJoin(let join): try apply(join)
             case .classicSync(let sync):
                 let limits = limits
@@ -155,12 +162,13 @@ public struct GroupCoordinator: Sendable {
         for name in due.map(\.name).sorted() {
             guard var group = groups[name] else { continue }
             if group.tick(tick.time, silent: silent[name] ?? []) { store(group) }
-            if group.isExpired(at: tick.time, limits: limits) { removeGroup(name) }
+            if group.isExpired(at: tick.time, limits: limits), !held.holds(group: name) { removeGroup(name) }
         }
     }
 
     private mutating func apply(_ change: TopicsChange) {
         let deleted = Set(change.deleted)
+        held.drop(topics: deleted, &changes)
         for name in groups.keys.sorted() {
             guard var group = groups[name] else { continue }
             if group.topicsChanged(change, limits: limits) { store(group) }
@@ -193,14 +201,66 @@ public struct GroupCoordinator: Sendable {
         let name = groups.values[place].name
         let end = commit.time.after(commit.retentionMs ?? limits.retentionMs)
         for value in commit.offsets {
-            let offset = CommittedOffset(value: value, commitTime: commit.time, expiresAt: end)
-            groups.values[place].store(offset)
-            var writer = ByteWriter()
-            writer.put(offset)
-            changes.append(
-                GroupChange(key: GroupKey.offset(group: name, value.partition).bytes, value: writer.bytes))
+            store(CommittedOffset(value: value, commitTime: commit.time, expiresAt: end), at: place)
+        }
+        if held.holds(group: name) { overtakeHeldOffsets(commit.offsets.map(\.partition), of: name) }
+    }
+
+    private mutating func store(_ offset: CommittedOffset, at place: Dictionary<String, ConsumerGroup>.Index) {
+        groups.values[place].store(offset)
+        var writer = ByteWriter()
+        writer.put(offset)
+        let key = GroupKey.offset(group: groups.values[place].name, offset.value.partition)
+        changes.append(GroupChange(key: key.bytes, value: writer.bytes))
+    }
+
+    private mutating func overtakeHeldOffsets(_ partitions: [TopicPartition], of group: String) {
+        held.drop(before: Dictionary(partitions.map { ($0, .max) }) { $1 }, of: group, &changes)
+    }
+
+    // MARK: Offsets in transactions
+
+    /// Applies ``TransactionCommand/holdOffsets(_:_:epoch:)``. It makes the group if there is none.
+    package mutating func hold(_ commit: OffsetCommit, in transaction: TransactionNumber, epoch: Int16)
+        -> TransactionAnswer
+    {
+        let group = groups[commit.group] ?? ConsumerGroup(name: commit.group, time: commit.time)
+        do throws(GroupError) {
+            try limits.check(group: commit.group)
+            try group.check(inTransaction: commit)
+            if groups[commit.group] == nil { try checkCapacityForGroup() }
+            try check(commit.offsets, beside: group.offsets.entries)
+        } catch {
+            return .refusedByGroup(error)
+        }
+        let end = commit.time.after(limits.retentionMs)
+        let offsets = commit.offsets.map { CommittedOffset(value: $0, commitTime: commit.time, expiresAt: end) }
+        if let refusal = held.hold(offsets, of: group.name, in: transaction, epoch: epoch, &changes) {
+            return .refused(refusal)
+        }
+        if groups[commit.group] == nil { store(group) }
+        return .number(0)
+    }
+
+    /// Applies a transaction's marker.
+    package mutating func mark(_ transaction: TransactionNumber, commits: Bool) {
+        let offsets = held.end(transaction, &changes)
+        guard commits else { return }
+        var serials: [String: [TopicPartition: UInt64]] = [:]
+        for one in offsets {
+            // A group stays while a transaction holds offsets of it.
+            guard let place = groups.index(forKey: one.group) else { continue }
+            store(one.offset, at: place)
+            if held.holds(group: one.group) {
+                serials[one.group, default: [:]][one.offset.value.partition] = one.serial
+            }
+        }
+        for (group, serials) in serials.sorted(by: { $0.key < $1.key }) {
+            held.drop(before: serials, of: group, &changes)
         }
     }
+
+    // MARK: Checks and repairs of offsets
 
     private func check(
         _ offsets: [OffsetToCommit], beside known: [TopicPartition: CommittedOffset]
@@ -228,12 +288,8 @@ public struct GroupCoordinator: Sendable {
                 var value = old.value
                 guard let end = end(value.partition), end < value.offset else { continue }
                 value.offset = end
-                let offset = CommittedOffset(value: value, commitTime: old.commitTime, expiresAt: old.expiresAt)
-                groups[group.name]?.store(offset)
-                var writer = ByteWriter()
-                writer.put(offset)
-                changes.append(
-                    GroupChange(key: GroupKey.offset(group: group.name, value.partition).bytes, value: writer.bytes))
+                guard let place = groups.index(forKey: group.name) else { continue }
+                store(CommittedOffset(value: value, commitTime: old.commitTime, expiresAt: old.expiresAt), at: place)
             }
         }
     }

@@ -25,10 +25,13 @@ public final class Coordinator: Sendable {
         var waiters = ClassicWaiters()
     }
     private let state: Mutex<State>
+    /// Has its own lock, which is never held while the store is used. So any thread may use it.
+    let desk: Mutex<TransactionDesk>
     /// The term of the last applied entry. A leader may answer once it has applied an entry of its own term.
     private let term = Atomic<UInt64>(0)
-    /// A snapshot has replaced the store, so the state in memory must be reloaded.
-    private let isOutdated = Atomic<Bool>(false)
+    /// The snapshots that have replaced the store, and how many of them the state in memory follows.
+    private let installCount: Atomic<UInt64> = Atomic(0)
+    private let loadedInstalls: Atomic<UInt64> = Atomic(0)
     private let clock: @Sendable () -> UInt64
 
     /// Loads a coordinator from its store. `clock` returns monotonic nanoseconds.
@@ -40,7 +43,8 @@ public final class Coordinator: Sendable {
         self.group = group
         self.store = store
         self.clock = clock
-        let (groups, time) = try GroupStore.load(store, limits: limits)
+        let (groups, transactions, time) = try GroupStore.load(store, limits: limits)
+        desk = Mutex(TransactionDesk(transactions, time: time, clock: clock))
         state = Mutex(State(groups: groups, time: time, clock: ClusterClock(start: time, clock: clock)))
     }
 
@@ -61,17 +65,15 @@ public final class Coordinator: Sendable {
         -> Value
     {
         try state.withLock { (state) throws(StorageError) -> Value in
-            if isOutdated.exchange(false, ordering: .acquiringAndReleasing) {
-                do throws(StorageError) {
-                    let (groups, time) = try GroupStore.load(store, limits: state.groups.limits)
-                    state.groups = groups
-                    state.time = time
-                    state.clock.saw(time)
-                    state.leadership = nil
-                } catch {
-                    isOutdated.store(true, ordering: .releasing)
-                    throw error
-                }
+            let installs = installCount.load(ordering: .acquiring)
+            if installs != loadedInstalls.load(ordering: .acquiring) {
+                let (groups, transactions, time) = try GroupStore.load(store, limits: state.groups.limits)
+                state.groups = groups
+                state.time = time
+                state.clock.saw(time)
+                state.leadership = nil
+                desk.withLock { $0.replace(transactions, time: time) }
+                loadedInstalls.store(installs, ordering: .releasing)
             }
             return try body(&state)
         }
@@ -79,15 +81,17 @@ public final class Coordinator: Sendable {
 
     /// Applies the commands of a committed entry. Nil stands for an unreadable command, which every replica skips.
     func apply(
-        _ commands: [GroupCommand?], at position: LogPosition
-    ) throws(StorageError) -> [Result<GroupResult, GroupError>?] {
+        _ commands: [CoordinatorCommand?], at position: LogPosition
+    ) throws(StorageError) -> [Result<UInt64, RequestError>?] {
         defer { note(term: position.term) }
         let (results, answers) = try locked { (state) throws(StorageError) in
-            var results: [Result<GroupResult, GroupError>?] = []
+            var results: [Result<UInt64, RequestError>?] = []
             var answers: [@Sendable () -> Void] = []
             for command in commands {
-                results.append(command.map { state.groups.apply($0) })
-                if !state.waiters.isEmpty, let group = command?.answersClassicMembers {
+                results.append(command.map { apply($0, to: &state.groups, index: position.index) })
+                if !state.waiters.isEmpty, case .groups(let command) = command,
+                    let group = command.answersClassicMembers
+                {
                     answers += state.waiters.answered(in: state.groups, group: group)
                 }
             }
@@ -97,7 +101,8 @@ public final class Coordinator: Sendable {
                 state.time = time
                 state.clock.saw(time)
             }
-            let changes = try GroupStore.batch(state.groups.drainChanges(), time: isNewTime ? time : nil)
+            let further = desk.withLock { $0.drainChanges(time: time) }
+            let changes = try GroupStore.batch(state.groups.drainChanges() + further, time: isNewTime ? time : nil)
             _ = try store.apply(changes, at: position)
             return (results, answers)
         }
@@ -105,8 +110,22 @@ public final class Coordinator: Sendable {
         return results
     }
 
+    private func apply(
+        _ command: CoordinatorCommand, to groups: inout GroupCoordinator, index: UInt64
+    ) -> Result<UInt64, RequestError> {
+        switch command {
+        case .groups(let command): return groups.apply(command).map { _ in index }.mapError { RequestError($0) }
+        case .transactions(.holdOffsets(let commit, let transaction, let epoch)):
+            return groups.hold(commit, in: transaction, epoch: epoch).result
+        case .transactions(.mark(let transaction, let commits)):
+            groups.mark(transaction, commits: commits)
+            return .success(index)
+        case .transactions(let command): return desk.withLock { $0.apply(command) }.result
+        }
+    }
+
     /// Moves offsets back to the ends of their partitions and raises the groups' epochs, as the entry at `position`.
-    /// The node must not be running.
+    /// With an epoch above 0 it also forgets the transactional ids. The node must not be running.
     /// - Returns: false if there was nothing to change. The store is then unchanged.
     package func reconcile(
         ends end: (TopicPartition) -> UInt64?, epoch: Int32, at position: LogPosition
@@ -114,7 +133,7 @@ public final class Coordinator: Sendable {
         try locked { (state) throws(StorageError) in
             state.groups.lowerOffsets(to: end)
             state.groups.raiseEpochs(to: epoch)
-            let changes = state.groups.drainChanges()
+            let changes = state.groups.drainChanges() + (epoch > 0 ? desk.withLock { $0.forget() } : [])
             guard !changes.isEmpty else { return false }
             _ = try store.apply(try GroupStore.batch(changes, time: nil), at: position)
             return true
@@ -125,7 +144,13 @@ public final class Coordinator: Sendable {
     func note(term new: UInt64) { term.store(new, ordering: .releasing) }
 
     /// A snapshot was installed. Any thread.
-    func outdate() { isOutdated.store(true, ordering: .releasing) }
+    func outdate() { installCount.add(1, ordering: .releasing) }
+
+    /// Whether the desk has every entry before those of a term. Any thread.
+    func isCurrent(in current: UInt64) -> Bool {
+        term.load(ordering: .acquiring) == current
+            && installCount.load(ordering: .acquiring) == loadedInstalls.load(ordering: .acquiring)
+    }
 
     // MARK: members that wait for others
 
@@ -142,9 +167,10 @@ public final class Coordinator: Sendable {
     /// Members with a pending join or sync. They count as alive without heartbeats.
     var waitingMembers: [GroupMemberName] { state.withLock { $0.waiters.names } }
 
-    /// Fails all pending joins and syncs.
+    /// Fails all pending joins and syncs, and ends the waits for markers.
     func failWaiters(_ error: RequestError) {
         for waiter in state.withLock({ $0.waiters.removeAll() }) { waiter.fail(error) }
+        for waiter in desk.withLock({ $0.resign() }) { waiter(false) }
     }
 
     // MARK: leading
@@ -191,11 +217,15 @@ struct Leadership: Sendable {
     /// Topics that existed when the groups were last compared with them.
     private var knownTopics: Set<UInt64>?
     private var nextTopicCheck: UInt64 = 0
+    private var seenHeld: Set<TransactionNumber>?
+    private var nextHeldCheck: UInt64 = 0
 
     /// Milliseconds between checks for expired sessions.
     private static let sessionCheckInterval: UInt64 = 500
     /// Milliseconds between checks for deleted topics.
     private static let topicCheckInterval: UInt64 = 1_000
+    /// Milliseconds between checks for offsets whose marker will never come.
+    private static let heldCheckInterval: UInt64 = 2_500
     /// Milliseconds between deadline checks, and between ticks.
     private static let tickInterval: UInt64 = 100
 
@@ -260,7 +290,38 @@ struct Leadership: Sendable {
         return groups.topicIDs.filter { $0 <= newest && !known.contains($0) }.sorted()
     }
 
+    /// The transactions that have held offsets since the last check, or since before this term.
+    mutating func lastingTransactions(in groups: GroupCoordinator) -> [HeldTransaction] {
+        guard now >= nextHeldCheck else { return [] }
+        nextHeldCheck = now + Self.heldCheckInterval
+        let held = groups.heldTransactions
+        let before = exchange(&seenHeld, with: Set(held.map(\.transaction)))
+        return held.filter { before?.contains($0.transaction) ?? true }
+    }
+
     mutating func forgetTopics() { knownTopics = nil }
+}
+
+/// One command of a coordinator's log.
+enum CoordinatorCommand {
+    case groups(GroupCommand)
+    case transactions(TransactionCommand)
+
+    /// Nil if the bytes are malformed, or of an unknown kind.
+    init?(_ bytes: ArraySlice<UInt8>) {
+        let command =
+            TransactionCommand.isTag(bytes.first)
+            ? TransactionCommand(bytes).map(Self.transactions) : GroupCommand(bytes).map(Self.groups)
+        guard let command else { return nil }
+        self = command
+    }
+
+    fileprivate var time: UInt64? {
+        switch self {
+        case .groups(let command): command.time
+        case .transactions(let command): command.time
+        }
+    }
 }
 
 extension GroupCommand {

@@ -10,11 +10,11 @@ enum GroupStore {
     /// Records read at a time.
     private static let pageCount = 4096
 
-    /// Loads all groups and the latest time.
+    /// Loads all groups, all transactional ids and the latest time.
     /// - Throws: ``StorageError/corruption(path:position:detail:)`` for a record that can't be read.
     static func load(
         _ store: any KeyValueStore, limits: GroupLimits
-    ) throws(StorageError) -> (groups: GroupCoordinator, time: UInt64) {
+    ) throws(StorageError) -> (groups: GroupCoordinator, transactions: TransactionCoordinator, time: UInt64) {
         var records: [(key: [UInt8], value: [UInt8])] = []
         var time: UInt64 = 0
         var from: [UInt8] = []
@@ -33,7 +33,12 @@ enum GroupStore {
             from = last.key + [0]
         }
         do throws(GroupError) {
-            return (try GroupCoordinator(limits: limits, records: records), time)
+            var transactions = TransactionCoordinator()
+            for (key, value) in records where TransactionCoordinator.owns(key: key) {
+                try transactions.load(key: key, value: value)
+            }
+            records.removeAll { TransactionCoordinator.owns(key: $0.key) }
+            return (try GroupCoordinator(limits: limits, records: records), transactions, time)
         } catch {
             throw damage("\(error)")
         }

@@ -5,6 +5,7 @@ import ConsumerGroups
 import ReplicatedStore
 public import SegmentedLog
 import Storage
+import Synchronization
 
 /// Applies the commands of consumer groups to a ``Coordinator``.
 public final class GroupsMachine: StateMachine {
@@ -49,7 +50,19 @@ public final class GroupsMachine: StateMachine {
 
     /// Refuses a command that can't be decoded.
     public func validate(_ payload: [UInt8]) -> RequestError? {
-        GroupCommand(payload[...]) == nil ? Self.unreadable : nil
+        CoordinatorCommand(payload[...]) == nil && TransactionQuestion(payload[...]) == nil ? Self.unreadable : nil
+    }
+
+    /// Answers a participant's question about a transaction, and admits every command.
+    public func admit(_ payload: [UInt8], at place: LogPlace) -> Admission {
+        guard TransactionQuestion.isTag(payload.first), let question = TransactionQuestion(payload[...]) else {
+            return .propose
+        }
+        guard coordinator.isCurrent(in: place.term) else { return .wait }
+        switch coordinator.desk.withLock({ $0.transactions.answer(question) }).result {
+        case .success(let number): return .answer(.success(number))
+        case .failure(let error): return .refuse(error)
+        }
     }
 
     /// Combines several commands into one log entry.
@@ -59,18 +72,13 @@ public final class GroupsMachine: StateMachine {
     public func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
         defer { owedNanoseconds += coordinator.store.writeDelayNanoseconds(bytes: entry.payload.count) }
         do throws(StorageError) {
-            let commands = JoinedCommands.split(entry.payload).map { GroupCommand($0) }
+            let commands = JoinedCommands.split(entry.payload).map { CoordinatorCommand($0) }
             let results = try coordinator.apply(commands, at: LogPosition(index: entry.index, term: entry.term))
             answers = results.map { result in
-                switch result {
-                case .success?: return .success(entry.index)
-                case .failure(let error)?: return .failure(RequestError(error))
-                case nil:
-                    diagnostics.report(
-                        .unreadableCommand,
-                        "entry \(entry.index) of coordinator \(coordinator.number): \(Self.unreadable)")
-                    return .failure(Self.unreadable)
-                }
+                if let result { return result }
+                diagnostics.report(
+                    .unreadableCommand, "entry \(entry.index) of coordinator \(coordinator.number): \(Self.unreadable)")
+                return .failure(Self.unreadable)
             }
             return answers.count == 1 ? answers[0] : .success(entry.index)
         } catch {

@@ -5,7 +5,7 @@ import ConsumerGroups
 import Storage
 
 extension ReplicatedGroups {
-    private static let diskIsFull: RequestError = .unavailable(
+    static let diskIsFull: RequestError = .unavailable(
         "the disk of the coordinator is nearly full; existing groups and deletions go on, and new groups and offsets "
             + "once there is room")
 

@@ -50,12 +50,7 @@ extension ReplicatedGroups {
                     fenced[commit.place] = full
                     continue
                 }
-                guard let member = commit.commit.member else { continue }
-                let name = GroupMemberName(group: group, member: member)
-                fenced[commit.place] = RequestError.refusal { () throws(GroupError) in
-                    try groups.checkInstance(commit.commit.instanceID, of: name)
-                }
-                leadership.noteClassicContact(name, generation: commit.commit.epoch, in: groups)
+                fenced[commit.place] = leadership.refusal(of: commit.commit, in: groups)
             }
             return .success((leadership.time, fenced))
         } then: { [inbox] decision, coordinator, _ in
@@ -94,7 +89,7 @@ extension ReplicatedGroups {
     }
 
     /// Resolves topic names to ids. Catches up with the controller if a topic is unknown, because it may be new.
-    private func resolve(
+    func resolve(
         _ offsets: [NamedOffset], _ completion: @escaping @Sendable (Result<Void, RequestError>) -> Void,
         _ found: @escaping @Sendable ([OffsetToCommit]) -> Void
     ) {
@@ -117,8 +112,18 @@ extension ReplicatedGroups {
     }
 }
 
+extension Leadership {
+    /// Counts a commit as a sign of life. Refuses it if another member has taken its instance id.
+    mutating func refusal(of commit: NamedCommit, in groups: GroupCoordinator) -> RequestError? {
+        guard let member = commit.member else { return nil }
+        let name = GroupMemberName(group: commit.group, member: member)
+        noteClassicContact(name, generation: commit.epoch, in: groups)
+        return RequestError.refusal { () throws(GroupError) in try groups.checkInstance(commit.instanceID, of: name) }
+    }
+}
+
 /// Collects the results of one request's commits, and completes when the last one arrives.
-private final class CommitAnswers: Sendable {
+final class CommitAnswers: Sendable {
     private let state: Mutex<(answers: [Result<Void, RequestError>], missing: Int)>
     private let completion: @Sendable ([Result<Void, RequestError>]) -> Void
 

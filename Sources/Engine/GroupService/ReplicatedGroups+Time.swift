@@ -37,9 +37,14 @@ extension ReplicatedGroups {
             for name in waiting {
                 groups.sessionTimeoutMs(of: name).map { leadership.noteContact(name, sessionTimeoutMs: $0) }
             }
-            return (leadership.dueTick(in: groups), leadership.deletedTopics(in: groups, directory))
+            return (
+                leadership.dueTick(in: groups), leadership.deletedTopics(in: groups, directory),
+                leadership.lastingTransactions(in: groups)
+            )
         }
-        guard let (tick, deleted) = due else { return }
+        guard let (tick, deleted, lasting) = due else { return }
+        advanceTransactions(of: coordinator, term: term)
+        for held in lasting { check(held, at: coordinator) }
         if let tick {
             propose(.tick(tick), to: coordinator) { [self] result in
                 blocking.run { _ = try? coordinator.lead(term: term) { $1.tickEnded(result) } }

@@ -13,6 +13,10 @@ public final class ReplicatedGroups: ConsumerGroupService {
     let statuses: StatusTable
     let directory: any TopicDirectory
     let blocking: any BlockingExecutor
+    /// Nil for a service without transactions.
+    let participants: (any TransactionParticipants)?
+    /// The decisions that closed coordinators have counted.
+    let retiredStatistics: Mutex<TransactionStatistics> = Mutex(TransactionStatistics())
     private let coordinators = Mutex<[GroupID: Coordinator]>([:])
     /// Requests that came before their coordinator could answer; ``poll()`` tries them again.
     let early = Mutex(EarlyRequests())
@@ -22,10 +26,20 @@ public final class ReplicatedGroups: ConsumerGroupService {
     let clock: @Sendable () -> UInt64
 
     /// Creates the service. It accesses coordinators on `blocking`; `clock` returns monotonic nanoseconds.
-    public init(
+    public convenience init(
         inbox: HostInbox, statuses: StatusTable, directory: any TopicDirectory, blocking: any BlockingExecutor,
         clock: @escaping @Sendable () -> UInt64
     ) {
+        self.init(
+            inbox: inbox, statuses: statuses, directory: directory, participants: nil, blocking: blocking, clock: clock)
+    }
+
+    package init(
+        inbox: HostInbox, statuses: StatusTable, directory: any TopicDirectory,
+        participants: (any TransactionParticipants)?, blocking: any BlockingExecutor,
+        clock: @escaping @Sendable () -> UInt64
+    ) {
+        self.participants = participants
         self.clock = clock
         self.inbox = inbox
         self.statuses = statuses
@@ -40,6 +54,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
     public func close(_ group: GroupID) {
         guard let coordinator = coordinators.withLock({ $0.removeValue(forKey: group) }) else { return }
         coordinator.failWaiters(Self.opening)
+        retiredStatistics.withLock { $0.add(coordinator.desk.withLock { $0.statistics }) }
         coordinator.store.close()
     }
 
@@ -68,28 +83,21 @@ public final class ReplicatedGroups: ConsumerGroupService {
 
     // MARK: requests to the leader
 
-    /// Runs `decide` on a blocking thread if this node leads the group's coordinator. Waits for a coordinator that is
-    /// opening or electing a leader, because client retries would only delay it.
+    /// Runs `body` if this node leads the coordinator of a group or a transactional id. Waits for a coordinator that is
+    /// opening or electing a leader, because client retries would only delay it. `body` may postpone the request too.
     /// - Parameter end: the deadline of that wait, in nanoseconds; nil for a new request.
-    func lead<Value: Sendable, Decision: Sendable>(
-        _ group: String, until end: UInt64? = nil,
+    func whenLeading<Value: Sendable>(
+        _ name: String, until end: UInt64? = nil,
         _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
-        decide: @escaping @Sendable (GroupCoordinator, inout Leadership) -> Result<Decision, RequestError>,
-        then carryOut: @escaping @Sendable (Decision, Coordinator, _ term: UInt64) -> Void
+        _ body: @escaping @Sendable (Coordinator, _ term: UInt64, _ postpone: @escaping @Sendable () -> Void) -> Void
     ) {
         let end = end ?? clock() + EarlyRequests.timeout
         let postpone: @Sendable (RequestError) -> Void = { [self] error in
-            let isTaken =
-                clock() < end
-                && early.withLock {
-                    $0.insert { [self] isOver in
-                        if isOver { return completion(.failure(error)) }
-                        lead(group, until: end, completion, decide: decide, then: carryOut)
-                    }
-                }
-            if !isTaken { completion(.failure(error)) }
+            retry(until: end, orFail: completion, with: error) { [self] in
+                whenLeading(name, until: end, completion, body)
+            }
         }
-        locate(group, makes: true, completion) { [self] id in
+        locate(name, makes: true, completion) { [self] id in
             guard let id else { return postpone(Self.opening) }
             guard let term = ledTerm(of: id) else {
                 if let outage = statuses.outage(of: id) { return completion(.failure(outage.error)) }
@@ -97,6 +105,26 @@ public final class ReplicatedGroups: ConsumerGroupService {
                 return postpone(.notLeader(leader: nil))
             }
             guard let coordinator = coordinator(id) else { return postpone(Self.opening) }
+            body(coordinator, term) { postpone(Self.opening) }
+        }
+    }
+
+    /// Runs `body` at the next poll, unless the time is over.
+    func retry<Value: Sendable>(
+        until end: UInt64, orFail completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
+        with error: RequestError, _ body: @escaping @Sendable () -> Void
+    ) {
+        let isTaken = clock() < end && early.withLock { $0.insert { $0 ? completion(.failure(error)) : body() } }
+        if !isTaken { completion(.failure(error)) }
+    }
+
+    /// Runs `decide` on a blocking thread if this node leads the group's coordinator.
+    func lead<Value: Sendable, Decision: Sendable>(
+        _ group: String, _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
+        decide: @escaping @Sendable (GroupCoordinator, inout Leadership) -> Result<Decision, RequestError>,
+        then carryOut: @escaping @Sendable (Decision, Coordinator, _ term: UInt64) -> Void
+    ) {
+        whenLeading(group, completion) { [self] coordinator, term, postpone in
             let isTaken = blocking.offer { [self] in
                 do throws(StorageError) {
                     let decision = try coordinator.lead(term: term) { groups, leadership in
@@ -107,7 +135,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
                     switch decision {
                     case .success(let decision)?: carryOut(decision, coordinator, term)
                     case .failure(let error)?: completion(.failure(error))
-                    case nil: postpone(Self.opening)
+                    case nil: postpone()
                     }
                 } catch {
                     completion(.failure(.storage("\(error)")))
@@ -170,13 +198,14 @@ public final class ReplicatedGroups: ConsumerGroupService {
         }
     }
 
+    static let electing: RequestError = .unavailable("a coordinator has no leader yet; try again in a moment")
     private static let opening = RequestError.unavailable(
         "the coordinator of this consumer group is just being opened; try again in a moment")
 
     // MARK: finding coordinators
 
     /// Finds the Raft group of a consumer group's coordinator. nil: there is none, because no group was ever made.
-    private func locate<Value>(
+    func locate<Value>(
         _ group: String, makes: Bool, _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
         _ found: @escaping @Sendable (GroupID?) -> Void
     ) {
@@ -195,7 +224,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
     }
 
     /// Reads the state of any replica, once it covers everything that was acknowledged before.
-    private func look<Value: Sendable>(
+    func look<Value: Sendable>(
         at group: String, _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
         _ body: @escaping @Sendable (GroupCoordinator) -> Result<Value, GroupError>
     ) {
@@ -290,16 +319,15 @@ public final class ReplicatedGroups: ConsumerGroupService {
     public func offsets(
         of group: String, completion: @escaping @Sendable (Result<[CommittedOffset], RequestError>) -> Void
     ) {
-        look(at: group, completion) { [directory] groups in
-            let offsets = groups.committedOffsets(of: group)
-            if Set(offsets.map(\.value.partition.topic)).allSatisfy({ directory.name(of: $0) != nil }) {
-                return .success(offsets)
-            }
-            // Offsets outlive their topic by a moment. A client that goes by names would apply them to its successor.
-            let (known, newest) = directory.topicIDs
-            return .success(
-                offsets.filter { $0.value.partition.topic > newest || known.contains($0.value.partition.topic) })
-        }
+        look(at: group, completion) { [self] in .success(currentOffsets(of: group, in: $0)) }
+    }
+
+    func currentOffsets(of group: String, in groups: GroupCoordinator) -> [CommittedOffset] {
+        let offsets = groups.committedOffsets(of: group)
+        if Set(offsets.map(\.value.partition.topic)).allSatisfy({ directory.name(of: $0) != nil }) { return offsets }
+        // Offsets outlive their topic by a moment. A client that goes by names would apply them to its successor.
+        let (known, newest) = directory.topicIDs
+        return offsets.filter { $0.value.partition.topic > newest || known.contains($0.value.partition.topic) }
     }
 
     /// Describes a group, or fails with `groupNotFound`.
@@ -325,14 +353,14 @@ public final class ReplicatedGroups: ConsumerGroupService {
     }
 
     package func listCoordinated(completion: @escaping @Sendable (Result<[GroupDescription], RequestError>) -> Void) {
-        let electing: RequestError = .unavailable("a coordinator has no leader yet; try again in a moment")
         let serving = all.filter { statuses.outage(of: $0.group) == nil }
         guard serving.allSatisfy({ statuses.leader(of: $0.group) != nil }) else {
-            return completion(.failure(electing))
+            return completion(.failure(Self.electing))
         }
         let led = serving.filter { ledTerm(of: $0.group) != nil }
         list(led) { result in
-            completion(result.flatMap { $0.coordinators.count == led.count ? .success($0.groups) : .failure(electing) })
+            completion(
+                result.flatMap { $0.coordinators.count == led.count ? .success($0.groups) : .failure(Self.electing) })
         }
     }
 
@@ -384,13 +412,11 @@ private final class ListingInProgress: Sendable {
     }
 }
 
-extension Result<Void, RequestError> {
+extension Result where Failure == RequestError {
     /// Goes on after a success, and passes a failure on.
-    fileprivate func proceed<Value>(
-        orFail completion: (Result<Value, RequestError>) -> Void, _ body: () -> Void
-    ) {
+    func proceed<Value>(orFail completion: (Result<Value, RequestError>) -> Void, _ body: (Success) -> Void) {
         switch self {
-        case .success: body()
+        case .success(let value): body(value)
         case .failure(let error): completion(.failure(error))
         }
     }

@@ -15,7 +15,26 @@ extension RequestError.Invalid {
     fileprivate init(groupErrorCode: UInt8) { self.init(rawValue: Self.firstOfGroups + groupErrorCode) }
 }
 
+extension TransactionAnswer {
+    var result: Result<UInt64, RequestError> {
+        switch self {
+        case .number(let number): .success(number)
+        case .refused(let refusal): .failure(RequestError(refusal))
+        case .refusedByGroup(let error): .failure(RequestError(error))
+        }
+    }
+}
+
 extension RequestError {
+    package init(_ refusal: TransactionRefusal) {
+        self = .invalid(Invalid(groupErrorCode: UInt8(refusal.reason.rawValue)), refusal.message)
+    }
+
+    /// Nil unless a coordinator has refused a request about a transaction.
+    package var transactionRefusal: TransactionRefusal.Reason? {
+        if case .invalid(let kind, _) = self { kind.transactionRefusal } else { nil }
+    }
+
     /// Wraps a coordinator's refusal.
     public init(_ error: GroupError) {
         // The Kafka error numbers used here end at 113. A damaged record has none and becomes a storage error.

@@ -8,9 +8,9 @@ import Raft
 
 final class GroupTopics: TopicDirectory {
     private let node: NodeID
-    private let inbox: HostInbox
-    private let topics: TopicTable
-    private let statuses: StatusTable
+    let inbox: HostInbox
+    let topics: TopicTable
+    let statuses: StatusTable
     private let members: MembershipTable
 
     /// Bytes of a segment of a coordinator's log; whole segments are dropped once the store covers them.

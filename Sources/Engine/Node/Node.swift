@@ -120,11 +120,13 @@ public final class Node {
             diagnostics: inbox.diagnostics, budget: budget, clock: clock, journal: journal, cleaning: topics.cleaning)
         let founding = ClusterMembership(founders: cluster.founders).initial
         try opener.finishRemovals()
-        let consumerGroups = ReplicatedGroups(
-            inbox: inbox, statuses: statuses,
+        let routes = TransactionRoutes(
             directory: GroupTopics(
                 node: member.id, inbox: inbox, topics: topics, statuses: statuses, members: host.members),
-            blocking: blocking, clock: clock)
+            wallClock: options.wallClock)
+        let consumerGroups = ReplicatedGroups(
+            inbox: inbox, statuses: statuses, directory: routes.directory, participants: routes, blocking: blocking,
+            clock: clock)
         self.consumerGroups = consumerGroups
         let keeper = PartitionKeeper(
             node: member.id, opener: opener, topics: topics, statuses: statuses, inbox: inbox, blocking: opening,
@@ -157,7 +159,8 @@ public final class Node {
             {
                 (keyValue.store?.memory.unwrittenBytes ?? 0) + consumerGroups.unwrittenBytes
             },
-            blocking: blocking, cleaning: options.cleaning, wallClock: options.wallClock, clock: clock)
+            blocking: blocking, cleaning: options.cleaning, coordinators: routes, wallClock: options.wallClock,
+            clock: clock)
         administration = ReplicatedAdministration(
             inbox: inbox, statuses: statuses, members: host.members, clusterID: cluster.id)
     }

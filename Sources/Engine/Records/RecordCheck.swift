@@ -280,7 +280,9 @@ extension RecordBatchView {
         guard RecordCodec(rawValue: compression) != nil else { throw unknownCodec }
         if usesAppendTime { throw refuse("the batch claims the broker's time of append, which only a broker gives") }
         if isControl { throw refuse("the batch is a control batch, which only a broker writes") }
-        if isTransactional { throw refuse("the batch belongs to a transaction, and there are none here") }
+        if isTransactional, !producer.isIdempotent {
+            throw refuse("the batch claims a transaction, but has no producer id, epoch and sequence")
+        }
         if attributes & 0x40 != 0 { throw refuse("the batch has a delete horizon, which only a broker sets") }
         if attributes & ~0x7F != 0 {
             let bits = String(UInt16(bitPattern: attributes), radix: 16)

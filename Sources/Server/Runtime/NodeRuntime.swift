@@ -81,7 +81,9 @@ package final class NodeRuntime: Sendable {
     /// The parts of a running node that other threads may use.
     package struct Services: Sendable {
         var keyValue: ReplicatedKeyValue
-        var broker: any BrokerService & TimeIndexService & LeaderService & RecompressingService & ReplicaInspection
+        var broker:
+            any BrokerService & TimeIndexService & LeaderService & RecompressingService & ReplicaInspection
+                & IsolatingService
         package var topics: any TopicAdministration & TopicValidation
         var consumerGroups: ReplicatedGroups
         var administration: any ClusterAdministration
@@ -90,7 +92,7 @@ package final class NodeRuntime: Sendable {
         var statuses: StatusTable
         var topicTable: TopicTable
         var stateHash: any StateHashService
-        var backups: any BackupService
+        var backups: any CutBackupService
         /// Nil while the key-value group is out of service because its files can't be opened.
         package var store: (any KeyValueStore)?
         var snapshots: SnapshotCounters

@@ -4,6 +4,7 @@ package import AccessControl
 package import Broker
 package import Cluster
 import FrontEndKit
+import GroupService
 package import KeyValue
 package import PeerNetworking
 import Storage
@@ -37,6 +38,9 @@ package final class ServiceGate: Sendable {
     package var keyValue: Result<any KeyValueBatchService, RequestError> {
         current.map { .success($0.keyValue) } ?? .failure(notYet)
     }
+
+    /// Avoids copying all of `Services`, because each transaction reads this several times.
+    var transactions: (any TransactionService)? { services.withLock { $0?.consumerGroups } }
 
     package var notYet: RequestError {
         .unavailable(directory.cluster == nil ? directory.formingMessage : "the node is starting")
@@ -128,6 +132,17 @@ extension ServiceGate: BrokerService {
     }
 }
 
+extension ServiceGate: IsolatingService {
+    package func fetch(
+        _ position: FetchPosition, waitMilliseconds: UInt32, from replica: ReadReplica, isolation: Isolation,
+        completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
+    ) {
+        guard let current else { return completion(.failure(notYet)) }
+        current.broker.fetch(
+            position, waitMilliseconds: waitMilliseconds, from: replica, isolation: isolation, completion: completion)
+    }
+}
+
 extension ServiceGate: RecompressingService {
     package func recompresses(topic: String) -> Bool {
         services.withLock { $0?.broker }?.recompresses(topic: topic) == true
@@ -158,10 +173,11 @@ extension ServiceGate: LeaderService {
     }
 
     package func fetch(
-        _ positions: [FetchPosition], maxBytes: Int, completion: @escaping @Sendable (FetchedPartitions) -> Void
+        _ positions: [FetchPosition], maxBytes: Int, isolation: Isolation,
+        completion: @escaping @Sendable (FetchedPartitions) -> Void
     ) {
         guard let leader else { return completion(FetchedPartitions(failing: positions.count, with: notYet)) }
-        leader.fetch(positions, maxBytes: maxBytes, completion: completion)
+        leader.fetch(positions, maxBytes: maxBytes, isolation: isolation, completion: completion)
     }
 
     package func end(

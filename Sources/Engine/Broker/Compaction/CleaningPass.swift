@@ -1,6 +1,7 @@
 // One pass of a round over one partition, in small steps. It first maps the keys of the log's records, as many as the
 // map takes. It then goes through the base and those records, lowest offsets first, and replaces one file at a time.
 // Because of that order, a key's older records are gone before its tombstone goes, and a crash may come at any step.
+import Cluster
 import FileIO
 import Records
 import SegmentedLog
@@ -93,22 +94,39 @@ struct CleaningPass {
 
     private mutating func mapKeys() throws(SegmentedLogError) {
         let frames = try readLog(from: mapped.upperBound, below: round.goal.end)
+        let hidden = try hiddenBatches(in: frames)
         for (place, header) in frames.headers.enumerated() {
             let isFull =
                 map.count + Int(header.recordCount) > limits.keysMax
                 || header.endOffset - mapped.lowerBound > KeyMap.offsetsMax
             if isFull, !mapped.isEmpty { return isMapping = false }
             let first = mapped.upperBound
-            if let records = SparseBatch(firstOf: frames.payload(place)).flatMap(SparseRecords.init) {
-                map.insert(records, from: first)
-                charge(records)
-            } else {
-                map.keep(first)
+            // What is not in the map replaces nothing, and is not copied.
+            if !hidden.contains(frames.payload(place), at: header.baseOffset) {
+                mapKeys(of: frames.payload(place), from: first)
             }
             if terms.last?.term != header.term { terms.append(.init(term: header.term, offset: header.baseOffset)) }
             mapped = mapped.lowerBound..<header.endOffset
         }
         isMapping = !endsRound
+    }
+
+    private mutating func mapKeys(of batch: ArraySlice<UInt8>, from offset: UInt64) {
+        guard let records = SparseBatch(firstOf: batch).flatMap(SparseRecords.init) else { return map.keep(offset) }
+        map.insert(records, from: offset)
+        charge(records)
+    }
+
+    private func hiddenBatches(in frames: FrameBatch) throws(SegmentedLogError) -> HiddenBatches {
+        do {
+            // After a restart or a snapshot, a round may be due before the markers of its records are applied.
+            guard try partition.readOffsets().stableOffset >= round.goal.end else {
+                throw RequestError.unavailable("a transaction before offset \(round.goal.end) has not ended yet")
+            }
+            return HiddenBatches(try partition.aborted(in: frames))
+        } catch {
+            throw error as? SegmentedLogError ?? SegmentedLogError(.outOfRange, "\(error)", path: partition.log.path)
+        }
     }
 
     private mutating func cleanLog(from offset: UInt64) throws(SegmentedLogError) {

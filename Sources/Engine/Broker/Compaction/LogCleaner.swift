@@ -233,9 +233,9 @@ package final class LogCleaner: Sendable {
 }
 
 extension Partition {
-    /// The due round, once this replica has its records. A snapshot can bring a round ahead of them.
+    /// The due round, once this replica has its records and their markers. A snapshot can bring a round ahead of them.
     fileprivate var possibleRound: CleaningRound? {
-        base?.dueRound.flatMap { $0.goal.end <= highWatermark ? $0 : nil }
+        base?.dueRound.flatMap { $0.goal.end <= knownOffsets?.stableOffset ?? highWatermark ? $0 : nil }
     }
 
     /// Whether a round is due, or retention has removed records of the base.

@@ -68,22 +68,23 @@ extension Partition {
     /// Reads from the base.
     /// - Parameters:
     ///   - found: the partition's offsets, and the one to read from.
+    ///   - limit: the reader's end.
     ///   - keepsHoles: whether batches may have holes, and may be empty to mark holes at the end.
     /// - Returns: false if the read goes on in the log, at `found.nextOffset`.
     func readBase(
-        into found: inout FetchedBatches, maxBytes: Int, mayExceed: Bool, keepsHoles: Bool
+        into found: inout FetchedBatches, below limit: UInt64, maxBytes: Int, mayExceed: Bool, keepsHoles: Bool
     ) throws(SegmentedLogError) -> Bool {
         let offset = found.nextOffset
         var records: UInt64 = 0
         defer { if found.nextOffset > offset { found.recordCount = records } }
         while found.bytes.isEmpty {
             guard let (batches, end) = try base?.batches(from: found.nextOffset, bytes: maxBytes) else { return false }
-            guard end <= found.highWatermark else {
+            guard end <= limit else {
                 throw SegmentedLogError(.outOfRange, "\(title) has not caught up with its cleaned records")
             }
             if batches.isEmpty {
                 found.nextOffset = end
-                if end < found.highWatermark { continue }
+                if end < limit { continue }
                 if keepsHoles { found.bytes = SparseBatch.empty(at: end - 1) }
                 return true
             }

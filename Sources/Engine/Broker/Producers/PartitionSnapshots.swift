@@ -122,9 +122,11 @@ public final class PartitionSnapshots: SnapshotStore {
     private func known() throws(SnapshotFailure) -> (table: ProducerTable, point: SnapshotPoint) {
         var read: ProducerTable?
         while true {
+            // A saved table takes the place of the entries that announce transactions.
+            if partition.log.hasCommands { partition.expectTransactions() }
             if let known = partition.producers { return known }
             guard let end = partition.beginReadingProducers() else { continue }
-            var table = read ?? stored()
+            var table = read ?? stored() ?? ProducerTable()
             do throws(SegmentedLogError) {
                 try follow(&table, through: end)
             } catch {
@@ -138,10 +140,45 @@ public final class PartitionSnapshots: SnapshotStore {
         }
     }
 
-    /// Returns the saved table, or an empty one if the file is missing or damaged.
-    private func stored() -> ProducerTable {
+    /// Makes the partition know its transactions. The log is read only if it may have some.
+    func readTransactions() throws(SnapshotFailure) {
+        let doubts = partition.transactionDoubts
+        // The log comes first: it loses its announcement only after the file has it.
+        if !partition.log.hasCommands, stored().map({ !$0.transactions.isUsed }) ?? (partition.log.firstIndex == 1) {
+            return partition.noteNoTransactions(at: doubts)
+        }
+        _ = try exclusively { () throws(SnapshotFailure) in try known() }
+    }
+
+    /// Returns the saved table; nil if the file is missing or damaged.
+    private func stored() -> ProducerTable? {
         let bytes = try? fileSystem.readFile(folder.file, bytesMax: SnapshotFolder.fileBytesMax)
-        return bytes.flatMap { ProducerTable(encoded: $0, for: group) } ?? ProducerTable()
+        return bytes.flatMap { ProducerTable(encoded: $0, for: group) }
+    }
+
+    /// Removes a saved table that covers more than a restored log has. The table is then made from the log.
+    package static func removeTable(ahead log: SegmentedLog, of group: GroupID, _ fileSystem: any FileSystem) throws {
+        let file = folder(log.path, fileSystem).file
+        guard let bytes = try fileSystem.readFile(file, bytesMax: SnapshotFolder.fileBytesMax),
+            let table = ProducerTable(encoded: bytes, for: group), table.endOffset > log.nextOffset
+        else { return }
+        try fileSystem.remove(file)
+    }
+
+    /// The last entry before the first commit that follows a backup's cut; nil if there is no such commit.
+    package func lastIndex(before cut: UInt64) throws(SnapshotFailure) -> LogIndex? {
+        do {
+            let cuts = try partition.withTransactions { $0.cuts }
+            guard let first = cuts.firstIndex(where: { $0.number >= cut }) else { return nil }
+            guard first > 0 || cuts[0].number == cut || cuts.count < TransactionTable.cutsMax else {
+                throw SnapshotFailure("\(cuts.count) later backups have overtaken this one")
+            }
+            let log = partition.log
+            guard cuts[first].markerOffset >= log.firstOffset else { return log.head.index }
+            return try log.entry(holdingOffset: cuts[first].markerOffset) - 1
+        } catch {
+            throw SnapshotFailure("\(error)")
+        }
     }
 
     /// Adds the log's batches from the table's end offset on.
@@ -152,10 +189,11 @@ public final class PartitionSnapshots: SnapshotStore {
             if table.endOffset < first { table = ProducerTable(endOffset: first) }
             do throws(SegmentedLogError) {
                 try partition.log.visitRecords(
-                    from: table.endOffset, belowOffset: end, payloadBytes: RecordBatchView.headerBytes
+                    from: table.endOffset, belowOffset: end, payloadBytes: TransactionMarker.byteCount
                 ) { header, head in
                     table.note(
-                        RecordBatchView.producer(ofHead: head), count: header.recordCount, at: header.baseOffset)
+                        RecordBatchView.producer(ofHead: head), as: BatchRole(ofHead: head), count: header.recordCount,
+                        at: header.baseOffset)
                 }
                 table.advance(to: end)
             } catch {

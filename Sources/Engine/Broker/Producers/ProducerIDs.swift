@@ -18,13 +18,13 @@ public struct ProducerIdentity: Hashable, Sendable {
 }
 
 /// The ids of one node. Safe to use from any thread.
-final class ProducerIDs: Sendable {
+package final class ProducerIDs: Sendable {
     /// Ids that the controller sets aside at once.
     static let blockCount: UInt32 = 1000
     /// Producers that may wait for a block.
     static let waitersMax = 4096
 
-    typealias Completion = @Sendable (Result<ProducerIdentity, RequestError>) -> Void
+    package typealias Completion = @Sendable (Result<ProducerIdentity, RequestError>) -> Void
 
     private struct State {
         var next: UInt64 = 0
@@ -49,8 +49,20 @@ final class ProducerIDs: Sendable {
         self.allocate = allocate
     }
 
+    /// Takes its ids from the controller.
+    package convenience init(inbox: HostInbox) {
+        self.init { count, completion in
+            let command = ControllerCommand.topics(.allocateProducers(count: count))
+            var proposal = Proposal(payload: command.encoded, completion: completion)
+            proposal.requiredLevel = command.requiredLevel
+            // During an upgrade producers go on without ids, as before it.
+            proposal.waitsForLevel = false
+            inbox.post(.propose(.controller, proposal))
+        }
+    }
+
     /// Gives out an id that nobody had before.
-    func next(_ completion: @escaping Completion) {
+    package func next(_ completion: @escaping Completion) {
         enum Step { case give(ProducerIdentity), ask, wait, refuse }
         let step: Step = state.withLock { state in
             if let identity = state.take() { return .give(identity) }

@@ -13,6 +13,7 @@ struct ProducerLedger {
     }
     private struct Missed {
         var producer: RecordBatch.Producer
+        var role: BatchRole
         var count: UInt32
         var baseOffset: UInt64
     }
@@ -24,19 +25,41 @@ struct ProducerLedger {
     private var storage = ProducerTable()
     private var missed: [Missed] = []
 
+    /// Counts the events after which an unread log may hold transactions.
+    private(set) var doubts: UInt64 = 0
+    /// The count of `doubts` at which the log was found to have none.
+    private var plainAt: UInt64?
+
     /// Nil until it was read.
     var table: ProducerTable? { phase == .known ? storage : nil }
     var isUnread: Bool { phase == .unread }
 
+    /// Whether ``transactions`` is complete. For a log without transactions, the table need not be read.
+    var knowsTransactions: Bool { phase == .known || plainAt == doubts }
+    /// Empty unless they are known.
+    var transactions: TransactionTable { storage.transactions }
+
+    var firstOpenOffset: UInt64? { storage.transactions.firstOpenOffset }
+
+    /// The log had no transactions when `doubts` had this value.
+    mutating func notePlain(at doubts: UInt64) { plainAt = doubts }
+
+    /// The log has announced transactions.
+    mutating func expectTransactions() {
+        doubts += 1
+        storage.expectTransactions()
+    }
+
     /// A batch was applied.
-    mutating func note(_ producer: RecordBatch.Producer, count: UInt32, at baseOffset: UInt64) {
+    mutating func note(_ producer: RecordBatch.Producer, as role: BatchRole, count: UInt32, at baseOffset: UInt64) {
+        if phase == .known { return storage.note(producer, as: role, count: count, at: baseOffset) }
+        if role != .plain { doubts += 1 }
         switch phase {
-        case .known: storage.note(producer, count: count, at: baseOffset)
-        case .unread: break
+        case .known, .unread: break
         case .reading:
-            guard producer.isIdempotent else { return }
+            guard producer.isIdempotent || role.isMarker else { return }
             if missed.count < Self.missedMax {
-                missed.append(Missed(producer: producer, count: count, baseOffset: baseOffset))
+                missed.append(Missed(producer: producer, role: role, count: count, baseOffset: baseOffset))
             } else {
                 forget()
             }
@@ -45,6 +68,7 @@ struct ProducerLedger {
 
     /// Notes that the records before an offset were applied without being examined.
     mutating func skip(to offset: UInt64) {
+        doubts += 1
         if phase != .known || storage.endOffset < offset { forget() }
     }
 
@@ -70,7 +94,7 @@ struct ProducerLedger {
         // If the buffer overflowed meanwhile, the caller loads again.
         guard phase == .reading else { return }
         storage = table
-        for batch in missed { storage.note(batch.producer, count: batch.count, at: batch.baseOffset) }
+        for batch in missed { storage.note(batch.producer, as: batch.role, count: batch.count, at: batch.baseOffset) }
         storage.advance(to: end)
         missed = []
         phase = .known

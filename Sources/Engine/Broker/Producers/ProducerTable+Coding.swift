@@ -7,21 +7,23 @@ public import Cluster
 extension ProducerTable {
     /// "STRATAPR" read as little endian.
     private static let magic: UInt64 = 0x5250_4154_4152_5453
-    private static let version: UInt32 = 1
+    /// Version 2 adds transactions, and is written only for a partition that has had some.
+    private static let versions: ClosedRange<UInt32> = 1...2
     /// The encoded size of an empty table.
     private static let emptyBytes = 36
     /// No real log reaches a higher offset.
     private static let offsetMax: UInt64 = 1 << 62
 
     /// Encodes the table with its partition's group id and a checksum. Equal tables have equal bytes.
-    /// - Complexity: O(producers), at most 750 KB.
+    /// - Complexity: O(producers), at most 750 KB, and 1.7 MB more with transactions.
     public func encoded(for group: GroupID) -> [UInt8] {
         var writer = ByteWriter()
         writer.bytes.reserveCapacity(Self.emptyBytes + count * 91)
         writer.write(Self.magic)
-        writer.write(Self.version)
+        writer.write(transactions.isUsed ? Self.versions.upperBound : Self.versions.lowerBound)
         writer.write(group.rawValue)
         writer.write(endOffset)
+        if transactions.isUsed { transactions.write(to: &writer) }
         writer.write(UInt32(count))
         for (id, history) in histories {
             writer.write(id)
@@ -46,11 +48,14 @@ extension ProducerTable {
         var tail = ByteReader(bytes[body...])
         var reader = ByteReader(bytes[..<body])
         guard tail.read(UInt32.self) == checksum, reader.read(UInt64.self) == Self.magic,
-            reader.read(UInt32.self) == Self.version, reader.read(UInt64.self) == group.rawValue,
+            let version = reader.read(UInt32.self), Self.versions.contains(version),
+            reader.read(UInt64.self) == group.rawValue,
             let endOffset = reader.read(UInt64.self),
-            endOffset <= Self.offsetMax, let count = reader.read(UInt32.self), count <= Self.producersMax
+            endOffset <= Self.offsetMax,
+            let transactions = version == 1 ? TransactionTable() : TransactionTable(&reader, below: endOffset),
+            let count = reader.read(UInt32.self), count <= Self.producersMax
         else { return nil }
-        self.init(endOffset: endOffset)
+        self.init(endOffset: endOffset, transactions: transactions)
         var last: UInt64?
         for _ in 0..<count {
             guard let id = reader.read(Int64.self), id >= 0, self.history(of: id) == nil,

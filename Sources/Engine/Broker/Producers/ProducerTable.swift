@@ -2,7 +2,8 @@
 // on the log, so replicas that applied the same entries have equal tables. It must never hold uncommitted batches.
 public import Records
 
-/// The recent batches of a partition's producers. A full table evicts the producer that wrote least recently.
+/// The recent batches of a partition's producers. A full table evicts the producer that wrote least recently,
+/// of those without an open transaction.
 public struct ProducerTable: Sendable {
     /// The maximum number of producers in the table.
     public static let producersMax = 8192
@@ -21,9 +22,14 @@ public struct ProducerTable: Sendable {
     private var newest = -1
     /// The table covers all records before this offset.
     public private(set) var endOffset: UInt64
+    private(set) var transactions: TransactionTable = TransactionTable()
 
     /// Creates an empty table for a log that starts at `endOffset`.
     public init(endOffset: UInt64 = 0) { self.endOffset = endOffset }
+
+    init(endOffset: UInt64, transactions: TransactionTable) {
+        (self.endOffset, self.transactions) = (endOffset, transactions)
+    }
 
     /// The number of producers in the table.
     public var count: Int { slots.count }
@@ -56,8 +62,17 @@ public struct ProducerTable: Sendable {
     ///
     /// A batch that the table already covers is ignored, so a replay may start too early.
     public mutating func note(_ producer: RecordBatch.Producer, count: UInt32, at baseOffset: UInt64) {
+        note(producer, as: .plain, count: count, at: baseOffset)
+    }
+
+    mutating func note(_ producer: RecordBatch.Producer, as role: BatchRole, count: UInt32, at baseOffset: UInt64) {
         guard baseOffset >= endOffset else { return }
         endOffset = baseOffset + UInt64(count)
+        switch role {
+        case .plain: break
+        case .transactional: transactions.note(producer, at: baseOffset)
+        case .marker(let marker): transactions.note(marker, at: baseOffset)
+        }
         guard producer.isIdempotent else { return }
         guard let place = slotByID[producer.id] else {
             return insert(producer.id, ProducerHistory(producer, count: count, at: baseOffset))
@@ -67,6 +82,9 @@ public struct ProducerTable: Sendable {
         unlink(place)
         linkAsNewest(place)
     }
+
+    /// The log has announced transactions.
+    mutating func expectTransactions() { transactions.beginUse() }
 
     /// Moves the end offset forward without adding a batch.
     mutating func advance(to offset: UInt64) { endOffset = max(endOffset, offset) }
@@ -78,7 +96,7 @@ public struct ProducerTable: Sendable {
             place = slots.count
             slots.append(Slot(id: id, history: history, older: -1, newer: -1))
         } else {
-            place = oldest
+            place = evictable
             unlink(place)
             slotByID[slots[place].id] = nil
             slots[place].id = id
@@ -86,6 +104,12 @@ public struct ProducerTable: Sendable {
         }
         slotByID[id] = place
         linkAsNewest(place)
+    }
+
+    private var evictable: Int {
+        var place = oldest
+        while slots[place].newer >= 0, transactions.open[slots[place].id] != nil { place = slots[place].newer }
+        return place
     }
 
     private mutating func unlink(_ place: Int) {
@@ -103,8 +127,9 @@ public struct ProducerTable: Sendable {
 }
 
 extension ProducerTable: Equatable {
-    /// Compares the end offsets, the histories and the eviction order.
+    /// Compares the end offsets, the histories, the eviction order and the transactions.
     public static func == (left: ProducerTable, right: ProducerTable) -> Bool {
         left.endOffset == right.endOffset && left.histories.elementsEqual(right.histories, by: ==)
+            && left.transactions == right.transactions
     }
 }

@@ -140,11 +140,11 @@ public final class Retention: Sendable {
     private func clean(
         _ partition: Partition, leads: Bool, _ settings: TopicSettings, _ planner: inout RoundPlanner, time: Int64
     ) {
-        let end = partition.highWatermark
-        guard leads || inbox.diskRoom == .full, let base = partition.base, base.dueRound == nil else {
-            return planner.skip(end: end)
-        }
-        let first = min(max(partition.baseEnd, partition.logStartOffset), end)
+        guard leads || inbox.diskRoom == .full, let base = partition.base, base.dueRound == nil,
+            let cleanable = try? partition.cleanableEnd()
+        else { return planner.skip(end: partition.highWatermark) }
+        let first = min(max(partition.baseEnd, partition.logStartOffset), partition.highWatermark)
+        let end = max(first, cleanable)
         let look = RoundPlanner.Look(
             manifest: base.view.manifest, dirty: first..<end, leftoverBytes: partition.log.bytes(in: 0..<first),
             isDiskTight: inbox.diskBudget.isTight, time: time)

@@ -174,6 +174,7 @@ public struct ClusterRestore {
                 try copy("\(group.folder)/\(name)", to: "\(folder)/\(name)")
             }
             try append(framesOf: "\(group.folder)/\(GroupBackup.framesName)", to: log)
+            try PartitionSnapshots.removeTable(ahead: log, of: group.id, fileSystem)
         case "controller":
             // Its state is written when the group is settled.
             break

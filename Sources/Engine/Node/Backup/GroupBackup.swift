@@ -63,7 +63,7 @@ public final class GroupBackup: Sendable {
 
     /// - Parameters:
     ///   - checkpoint: nil for a partition whose log begins with its first entry.
-    ///   - applied: the newest applied entry, read after the checkpoint was made.
+    ///   - applied: the last entry to copy. It was applied when it was read, after the checkpoint was made.
     init(
         of store: any SnapshotStore, _ checkpoint: SnapshotCheckpoint?, log: SegmentedLog, hold: LogHold?,
         applied: LogIndex,
@@ -74,7 +74,7 @@ public final class GroupBackup: Sendable {
         format = store.format
         self.point = point
         nextOffset = checkpoint?.nextOffset ?? 0
-        lastIndex = isLogData ? applied : point.index
+        lastIndex = isLogData ? max(applied, point.index) : point.index
         folder = checkpoint?.folder
         self.fileSystem = fileSystem
         (self.log, self.hold) = (log, hold)

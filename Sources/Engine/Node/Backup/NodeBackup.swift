@@ -12,8 +12,16 @@ public protocol BackupService: AnyObject, Sendable {
     func backup(_ group: GroupID, completion: @escaping @Sendable (Result<GroupBackup, RequestError>) -> Void)
 }
 
+/// A node that can leave out the transactions that were committed after a backup's cut.
+package protocol CutBackupService: BackupService {
+    /// - Parameter cut: a partition's copy ends before the first commit that follows this cut; 0 for none.
+    func backup(
+        _ group: GroupID, before cut: UInt64,
+        completion: @escaping @Sendable (Result<GroupBackup, RequestError>) -> Void)
+}
+
 /// ``BackupService`` of a running node.
-public final class NodeBackup: BackupService {
+public final class NodeBackup: BackupService, CutBackupService {
     private let inbox: HostInbox
     private let blocking: any BlockingExecutor
 
@@ -25,6 +33,12 @@ public final class NodeBackup: BackupService {
 
     /// Waits until this replica has applied all acknowledged writes, then starts a backup of it.
     public func backup(_ id: GroupID, completion: @escaping @Sendable (Result<GroupBackup, RequestError>) -> Void) {
+        backup(id, before: 0, completion: completion)
+    }
+
+    package func backup(
+        _ id: GroupID, before cut: UInt64, completion: @escaping @Sendable (Result<GroupBackup, RequestError>) -> Void
+    ) {
         let read = ReadRequest { [self] result in
             if case .failure(let error) = result { return completion(.failure(error)) }
             inbox.post(
@@ -32,14 +46,14 @@ public final class NodeBackup: BackupService {
                     guard let log = host.log(of: id), let store = host.snapshotStore(of: id) else {
                         return completion(.failure(.unavailable("\(id) is not on this node")))
                     }
-                    blocking.run { [self] in begin(id, store, log, completion) }
+                    blocking.run { [self] in begin(id, store, log, before: cut, completion) }
                 })
         }
         inbox.post(.read(id, read))
     }
 
     private func begin(
-        _ id: GroupID, _ store: any SnapshotStore, _ log: SegmentedLog,
+        _ id: GroupID, _ store: any SnapshotStore, _ log: SegmentedLog, before cut: UInt64,
         _ completion: @escaping @Sendable (Result<GroupBackup, RequestError>) -> Void
     ) {
         let partition = store as? PartitionSnapshots
@@ -51,20 +65,25 @@ public final class NodeBackup: BackupService {
         } catch {
             return completion(.failure(.unavailable("\(id) can't be copied: \(error)")))
         }
+        let finish: @Sendable (Result<LogIndex, RequestError>) -> Void = { applied in
+            let result = applied.flatMap { applied in
+                Result { () throws(SnapshotFailure) in
+                    let last = cut == 0 ? nil : try partition?.lastIndex(before: cut)
+                    return GroupBackup(
+                        of: store, checkpoint, log: log, hold: hold, applied: min(applied, last ?? .max),
+                        fileSystem: store.fileSystem)
+                }.mapError { RequestError.unavailable("\(id) can't be copied: \($0)") }
+            }
+            if case .failure = result, let folder = checkpoint?.folder {
+                // If this fails, the node's next start removes the folder.
+                try? store.fileSystem.removeTree(folder)
+            }
+            completion(result)
+        }
         // If the host is closed, the node's next start removes the checkpoint.
         inbox.post(
             .ask(orFail: completion) { [blocking] host in
-                host.atApplied(nil, of: id) { result in
-                    if case .failure = result, let folder = checkpoint?.folder {
-                        // If this fails, the node's next start removes the folder.
-                        blocking.run { try? store.fileSystem.removeTree(folder) }
-                    }
-                    completion(
-                        result.map {
-                            GroupBackup(
-                                of: store, checkpoint, log: log, hold: hold, applied: $0, fileSystem: store.fileSystem)
-                        })
-                }
+                host.atApplied(nil, of: id) { applied in blocking.run { finish(applied) } }
             })
     }
 }

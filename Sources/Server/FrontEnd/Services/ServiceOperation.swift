@@ -26,6 +26,9 @@ package enum ServiceOperation: Sendable {
     /// The group's offsets or members.
     case describeGroup(String)
     case listGroups, deleteGroup(String)
+    /// To take a transactional id, to add to its transaction or to end it. Topics and groups are admitted apart.
+    case transact(String)
+    case describeTransaction(String), listTransactions
     case placeReplicas, checkPlacement, balanceReplicas, describeNode, copyGroup
     /// The members' names and addresses, which every client needs.
     case describeMembers
@@ -49,12 +52,13 @@ package enum ServiceOperation: Sendable {
 
     package var effect: Effect {
         switch self {
-        case .describeGroup, .listGroups, .previewRecords, .describeUsers: .reads
+        case .describeGroup, .listGroups, .previewRecords, .describeUsers, .describeTransaction, .listTransactions:
+            .reads
         case .describeTopics, .describeNode, .describeMembers, .previewKeys, .describeService, .checkHealth:
             .showsOwnView
         case .createTopic, .deleteTopic, .growTopic, .changeTopic, .trimTopic, .initProducer, .produce, .consume,
             .heartbeat, .leaveGroup, .commitOffsets, .commitMany, .resetOffsets, .deleteGroup, .placeReplicas,
-            .checkPlacement, .balanceReplicas, .copyGroup:
+            .checkPlacement, .balanceReplicas, .copyGroup, .transact:
             .changes
         }
     }
@@ -67,7 +71,8 @@ package enum ServiceOperation: Sendable {
             true
         case .describeTopics, .createTopic, .initProducer, .produce, .consume, .heartbeat, .leaveGroup, .commitOffsets,
             .commitMany, .resetOffsets, .describeGroup, .listGroups, .deleteGroup, .copyGroup, .describeService,
-            .previewRecords, .previewKeys, .checkHealth, .describeUsers:
+            .previewRecords, .previewKeys, .checkHealth, .describeUsers, .transact, .describeTransaction,
+            .listTransactions:
             false
         }
     }
@@ -84,11 +89,11 @@ package enum ServiceOperation: Sendable {
     var rates: Rates {
         switch self {
         case .heartbeat, .leaveGroup, .checkHealth: .exempt
-        case .describeTopics, .commitOffsets, .commitMany, .describeGroup: .requests
+        case .describeTopics, .commitOffsets, .commitMany, .describeGroup, .transact: .requests
         case .createTopic, .deleteTopic, .growTopic, .changeTopic, .trimTopic, .initProducer, .produce, .consume,
             .previewRecords, .resetOffsets, .listGroups, .deleteGroup, .placeReplicas, .checkPlacement,
             .balanceReplicas, .describeNode, .describeMembers, .previewKeys, .copyGroup, .describeService,
-            .describeUsers:
+            .describeUsers, .describeTransaction, .listTransactions:
             .all
         }
     }
@@ -108,7 +113,8 @@ package enum ServiceOperation: Sendable {
         case .copyGroup: ("backup.begin", .cluster)
         case .describeTopics, .initProducer, .produce, .consume, .heartbeat, .leaveGroup, .commitOffsets, .commitMany,
             .describeGroup, .listGroups, .checkPlacement, .describeNode, .describeService, .previewRecords,
-            .describeMembers, .previewKeys, .checkHealth, .describeUsers:
+            .describeMembers, .previewKeys, .checkHealth, .describeUsers, .transact, .describeTransaction,
+            .listTransactions:
             nil
         }
     }
@@ -145,7 +151,11 @@ extension Caller {
         case .resetOffsets(let offsets): try require(.manage, offsets, topicName)
         case .describeGroup(let group): try requireAnyAction(on: .group(group))
         case .deleteGroup(let group): try require(.manage, .group(group))
-        case .listGroups, .describeMembers, .describeService, .checkHealth: try requireAuthenticated()
+        // Transactional ids share their names with groups, whose members need no `write`.
+        case .transact(let id): try require(.write, .group(id))
+        case .describeTransaction(let id): try requireAnyAction(on: .group(id))
+        case .listGroups, .listTransactions, .describeMembers, .describeService, .checkHealth:
+            try requireAuthenticated()
         // A permission for the prefix as a key covers either all keys below it, or this one key.
         case .previewKeys(let prefix): try require(.read, .key(prefix))
         case .placeReplicas, .checkPlacement, .balanceReplicas: try require(.manage, .cluster)

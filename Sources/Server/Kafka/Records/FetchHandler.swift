@@ -88,7 +88,7 @@ struct FetchHandler {
     private func read() async -> FetchedPartitions {
         guard let engine else { return FetchedPartitions(failing: 0, with: .unavailable("no topic may be read")) }
         let result = await context.services.pending.run(.read) { done in
-            engine.broker.fetch(positions, maxBytes: maxBytes) { done(.success($0)) }
+            engine.broker.fetch(positions, maxBytes: maxBytes, isolation: .uncommitted) { done(.success($0)) }
         }
         switch result {
         case .success(let fetched): return fetched

@@ -1,0 +1,113 @@
+// Reads a partition's batches from its base and its log. A read never passes the high watermark, and a read of
+// committed records never passes the first open transaction. All methods block.
+public import Cluster
+import Records
+public import SegmentedLog
+
+extension Partition {
+    /// Reads committed batches from `offset` on. Blocks on the disk.
+    ///
+    /// Compaction and transactions leave gaps between the batches, and a read may find nothing but a gap.
+    /// Calls `damaged` if the read finds log damage.
+    /// - Throws: `offsetOutOfRange`, or `storage` if the log can't be read.
+    public func read(
+        from offset: UInt64, maxBytes: Int, damaged: (SegmentedLogError) -> Void = { _ in }
+    ) throws(RequestError) -> FetchedBatches {
+        try read(from: offset, maxBytes: maxBytes, isolation: .committed, damaged: damaged)
+    }
+
+    /// Reads dense batches without markers. The result's high watermark is the reader's end.
+    func read(
+        from offset: UInt64, maxBytes: Int, isolation: Isolation, damaged: (SegmentedLogError) -> Void
+    ) throws(RequestError) -> FetchedBatches {
+        let manner = ReadManner(maxBytes: maxBytes, mayExceed: true, isolation: isolation, keepsHoles: false)
+        var found = try read(from: offset, manner, damaged: damaged)
+        counters.countConsumed(records: found.recordCount ?? found.nextOffset - offset, bytes: found.bytes.count)
+        found.highWatermark = max(found.end(for: isolation), offset)
+        return found
+    }
+
+    /// What a reader takes.
+    struct ReadManner {
+        let maxBytes: Int
+        /// Whether a first batch of more than `maxBytes` is returned, or none.
+        let mayExceed: Bool
+        let isolation: Isolation
+        /// Whether batches may have holes, and markers and aborted records stay, as Kafka's clients know it.
+        let keepsHoles: Bool
+    }
+
+    /// Reads without counting the batches as consumed.
+    func read(
+        from offset: UInt64, _ manner: ReadManner, window: ReadWindow? = nil, damaged: (SegmentedLogError) -> Void
+    ) throws(RequestError) -> FetchedBatches {
+        var found = try emptyBatches(at: offset, in: readOffsets())
+        let end = found.end(for: manner.isolation)
+        guard offset <= found.highWatermark else { throw outside(offset, found) }
+        guard offset < end else { return found }
+        if let error = lateness(at: offset, end: found.highWatermark) { throw error }
+        do {
+            if base?.exists == true,
+                try readBase(
+                    into: &found, below: end, maxBytes: manner.maxBytes, mayExceed: manner.mayExceed,
+                    keepsHoles: manner.keepsHoles)
+            {
+                return found
+            }
+            let frames = try log.readOffsets(
+                from: found.nextOffset, belowOffset: end, maxBytes: manner.maxBytes, window: window)
+            guard manner.mayExceed || Int(frames.headers.first?.payloadCount ?? 0) <= manner.maxBytes else {
+                if found.nextOffset > offset { found.recordCount = 0 }
+                return found
+            }
+            try append(frames, to: &found, from: offset, manner)
+            return found
+        } catch let error as SegmentedLogError {
+            // Retention may have taken it away a moment ago.
+            if offset < logStartOffset { throw removed(offset) }
+            if error.isDamage { damaged(error) }
+            guard error.code == .outOfRange, base?.exists == true else { throw .storage("\(error)") }
+            // The cleaner may have moved it from the log to the base. Each retry needs another such change.
+            guard error.path == log.path, found.nextOffset < baseEnd else { throw .unavailable("\(error); try again") }
+            return try read(from: offset, manner, damaged: damaged)
+        } catch {
+            throw error as? RequestError ?? .storage("\(error)")
+        }
+    }
+
+    private func append(_ frames: FrameBatch, to found: inout FetchedBatches, from offset: UInt64, _ manner: ReadManner)
+        throws
+    {
+        let aborted = manner.isolation == .committed ? try aborted(in: frames) : []
+        let hidden = HiddenBatches(aborted)
+        var (records, hasGaps): (UInt64, Bool) = (0, found.nextOffset > offset)
+        found.bytes.reserveCapacity(frames.byteCount)
+        for (position, header) in frames.headers.enumerated() {
+            let batch = frames.payload(position)
+            let isHidden = hidden.contains(batch, at: header.baseOffset)
+            if !isHidden || manner.keepsHoles { found.bytes.append(contentsOf: batch) }
+            if isHidden { hasGaps = true } else { records += UInt64(header.recordCount) }
+            found.nextOffset = header.endOffset
+        }
+        if hasGaps { found.recordCount = records }
+        if manner.keepsHoles { found.aborted = aborted }
+    }
+
+    /// The partition's offsets as the result of a read. Throws if `offset` was removed.
+    func emptyBatches(at offset: UInt64, in offsets: PartitionOffsets) throws(RequestError) -> FetchedBatches {
+        guard offset >= offsets.logStartOffset else { throw removed(offset) }
+        return FetchedBatches(at: offset, in: offsets)
+    }
+
+    func outside(_ offset: UInt64, _ found: FetchedBatches) -> RequestError {
+        .invalid(
+            .offsetOutOfRange,
+            "offset \(offset) of \(title) is outside \(found.logStartOffset)...\(found.highWatermark)")
+    }
+
+    private func removed(_ offset: UInt64) -> RequestError {
+        .invalid(
+            .offsetOutOfRange,
+            "offset \(offset) of \(title) was removed; its records begin at \(logStartOffset) now, read from there")
+    }
+}

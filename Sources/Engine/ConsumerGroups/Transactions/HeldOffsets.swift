@@ -1,0 +1,162 @@
+// The offsets that transactions hold at a group's coordinator until their markers come. Of two commits for one
+// partition the later one wins, whichever transaction ends first. Offsets that come after their marker are refused.
+import Base
+
+/// What a group's coordinator knows of one producer's newest transaction.
+package struct HeldTransaction: Hashable, Sendable {
+    struct Offset: Hashable, Sendable {
+        let group: String
+        let offset: CommittedOffset
+        /// Orders the commits of all producers.
+        let serial: UInt64
+    }
+
+    package let transaction: TransactionNumber
+    package let epoch: Int16
+    /// False once its marker has come.
+    let isOpen: Bool
+    let offsets: [Offset]
+    /// Of its last change.
+    let serial: UInt64
+
+    func keeping(_ isKept: (Offset) -> Bool) -> HeldTransaction {
+        HeldTransaction(
+            transaction: transaction, epoch: epoch, isOpen: isOpen, offsets: offsets.filter(isKept), serial: serial)
+    }
+}
+
+struct HeldOffsets: Sendable {
+    static let keyPrefix: UInt8 = UInt8(ascii: "p")
+
+    private var transactions: [Int64: HeldTransaction] = [:]
+    /// The producers that hold offsets of each group.
+    private var producers: [String: Set<Int64>] = [:]
+    private var serial: UInt64 = 0
+
+    /// The transactions that hold offsets, by producer.
+    var holding: [HeldTransaction] { Set(producers.values.joined()).sorted().compactMap { transactions[$0] } }
+
+    func holds(group: String) -> Bool { !producers.isEmpty && producers[group] != nil }
+
+    func offsets(of group: String) -> [OffsetToCommit] {
+        (producers[group] ?? []).sorted().flatMap { id in
+            (transactions[id]?.offsets ?? []).filter { $0.group == group }.map(\.offset.value)
+        }
+    }
+
+    /// Returns false if the record is malformed.
+    mutating func load(_ value: [UInt8]) -> Bool {
+        var reader = ByteReader(value[...])
+        guard let held = HeldTransaction(from: &reader), reader.isAtEnd else { return false }
+        index(held, of: held.transaction.producerID)
+        serial = max(serial, held.serial)
+        return true
+    }
+
+    /// Adds offsets to a transaction. Those of an earlier one, whose marker was lost, are dropped.
+    mutating func hold(
+        _ offsets: [CommittedOffset], of group: String, in transaction: TransactionNumber, epoch: Int16,
+        _ changes: inout [GroupChange]
+    ) -> TransactionRefusal? {
+        let known = transactions[transaction.producerID]
+        let isContinued = known?.transaction == transaction && known?.isOpen == true
+        guard isContinued || transaction.number > known?.transaction.number ?? 0 else {
+            return TransactionRefusal(.invalidState, "the transaction has ended before its offsets came")
+        }
+        let replaced = Set(offsets.map(\.value.partition))
+        let earlier = isContinued ? known?.offsets ?? [] : []
+        let all =
+            earlier.filter { $0.group != group || !replaced.contains($0.offset.value.partition) }
+            + offsets.map { HeldTransaction.Offset(group: group, offset: $0, serial: serial + 1) }
+        let held = HeldTransaction(
+            transaction: transaction, epoch: epoch, isOpen: true, offsets: all, serial: serial + 1)
+        guard held.record.count <= TransactionLimits.offsetBytesMax else {
+            return TransactionRefusal(
+                .policyViolation,
+                "a transaction holds at most \(TransactionLimits.offsetBytesMax) bytes of offsets; commit fewer at once"
+            )
+        }
+        serial += 1
+        store(held, &changes)
+        return nil
+    }
+
+    /// Ends a transaction, and returns its offsets. A repeated or late marker changes nothing.
+    mutating func end(_ transaction: TransactionNumber, _ changes: inout [GroupChange]) -> [HeldTransaction.Offset] {
+        let known = transactions[transaction.producerID]
+        let isOwn = known?.transaction == transaction && known?.isOpen == true
+        guard isOwn || transaction.number > known?.transaction.number ?? 0 else { return [] }
+        serial += 1
+        store(HeldTransaction(transaction: transaction, epoch: 0, isOpen: false, offsets: [], serial: serial), &changes)
+        return isOwn ? known?.offsets ?? [] : []
+    }
+
+    /// Drops a group's offsets that a commit has overtaken.
+    /// - Parameter serials: of that commit, for each of its partitions.
+    mutating func drop(before serials: [TopicPartition: UInt64], of group: String, _ changes: inout [GroupChange]) {
+        keep(in: (producers[group] ?? []).sorted().compactMap { transactions[$0] }, &changes) {
+            $0.group != group || $0.serial >= serials[$0.offset.value.partition] ?? 0
+        }
+    }
+
+    mutating func drop(topics: Set<UInt64>, _ changes: inout [GroupChange]) {
+        keep(in: holding, &changes) { !topics.contains($0.offset.value.partition.topic) }
+    }
+
+    private mutating func keep(
+        in all: [HeldTransaction], _ changes: inout [GroupChange], _ isKept: (HeldTransaction.Offset) -> Bool
+    ) {
+        for held in all where !held.offsets.allSatisfy(isKept) { store(held.keeping(isKept), &changes) }
+    }
+
+    private mutating func store(_ held: HeldTransaction, _ changes: inout [GroupChange]) {
+        let id = held.transaction.producerID
+        if transactions[id] == nil, transactions.count >= TransactionLimits.closedMax,
+            let oldest = transactions.values.lazy.filter(\.offsets.isEmpty).min(by: { $0.serial < $1.serial })
+        {
+            index(nil, of: oldest.transaction.producerID)
+            changes.append(GroupChange(key: Self.key(of: oldest.transaction.producerID), value: nil))
+        }
+        index(held, of: id)
+        changes.append(GroupChange(key: Self.key(of: id), value: held.record))
+    }
+
+    private mutating func index(_ held: HeldTransaction?, of id: Int64) {
+        for group in Set((transactions[id]?.offsets ?? []).lazy.map(\.group)) {
+            producers[group]?.remove(id)
+            if producers[group]?.isEmpty == true { producers[group] = nil }
+        }
+        transactions[id] = held
+        for group in Set((held?.offsets ?? []).lazy.map(\.group)) { producers[group, default: []].insert(id) }
+    }
+
+    private static func key(of producerID: Int64) -> [UInt8] {
+        var writer = ByteWriter()
+        writer.put(keyPrefix, producerID)
+        return writer.bytes
+    }
+}
+
+extension HeldTransaction {
+    fileprivate var record: [UInt8] {
+        var writer = ByteWriter()
+        writer.put(transaction, epoch, isOpen, offsets, serial)
+        return writer.bytes
+    }
+
+    fileprivate init?(from reader: inout ByteReader) {
+        guard let fields = reader.take(TransactionNumber.self, Int16.self, Bool.self, [Offset].self, UInt64.self),
+            fields.4 < 1 << 62
+        else { return nil }
+        (transaction, epoch, isOpen, offsets, serial) = fields
+    }
+}
+
+extension HeldTransaction.Offset: GroupCoded {
+    func write(to writer: inout ByteWriter) { writer.put(group, offset, serial) }
+
+    init?(from reader: inout ByteReader) {
+        guard let fields = reader.take(String.self, CommittedOffset.self, UInt64.self) else { return nil }
+        (group, offset, serial) = fields
+    }
+}

@@ -1,0 +1,290 @@
+// The replicated state of the transactional ids of one coordinator. Nothing here reads a clock or depends on the order
+// of a hash table, and a refused command changes nothing. A decision never changes once it is applied.
+import Base
+
+package struct TransactionCoordinator: Sendable {
+    /// A backup that is running.
+    package struct Cut: Hashable, Sendable {
+        package let number: UInt64
+        /// How often the backup has asked to keep it. Commits are held until the first time.
+        package let renewals: UInt32
+    }
+
+    /// Ids are compared by their bytes.
+    private typealias Name = [UInt8]
+
+    private static let idPrefix: UInt8 = UInt8(ascii: "x")
+    private static let cutsKey: [UInt8] = [UInt8(ascii: "c")]
+
+    private var ids: [Name: TransactionalID] = [:]
+    /// Has each id's producer, and that of its decision.
+    private var names: [Int64: Name] = [:]
+    private var unfinishedNames: Set<Name> = []
+    /// In the order of their numbers.
+    package private(set) var cuts: [Cut] = []
+    private var newestCut: UInt64 = 0
+    private var changes: [GroupChange] = []
+    /// The transactions that commands have aborted for their age.
+    package private(set) var timeoutCount: UInt64 = 0
+
+    package init() {}
+
+    /// Whether a stored record belongs here, and not to the groups.
+    package static func owns(key: [UInt8]) -> Bool { key.first == idPrefix || key == cutsKey }
+
+    /// Adds a stored record.
+    package mutating func load(key: [UInt8], value: [UInt8]) throws(GroupError) {
+        var reader = ByteReader(value[...])
+        if key == Self.cutsKey, let stored = reader.take(UInt64.self, [Cut].self), reader.isAtEnd {
+            (newestCut, cuts) = stored
+        } else if let id = TransactionalID(from: &reader), reader.isAtEnd,
+            key.dropFirst().elementsEqual(id.producer.id.utf8)
+        {
+            index(id, as: Array(key.dropFirst()))
+        } else {
+            throw .corruptRecord("a transactional id")
+        }
+    }
+
+    /// Returns the store changes since the last call.
+    package mutating func drainChanges() -> [GroupChange] { exchange(&changes, with: []) }
+
+    // MARK: Queries
+
+    package subscript(id: String) -> TransactionalID? { ids[Name(id.utf8)] }
+
+    package var idCount: Int { ids.count }
+    /// In no order.
+    package var all: some Collection<TransactionalID> & Sendable { ids.values }
+    /// The ids whose transaction is open or decided, by producer.
+    package var unfinished: [TransactionalID] {
+        unfinishedNames.compactMap { ids[$0] }.sorted { $0.producer.producerID < $1.producer.producerID }
+    }
+
+    /// Whether a tick would abort a transaction.
+    package static func isLate(_ id: TransactionalID, at time: UInt64) -> Bool {
+        id.deadline.map { $0 <= time } ?? false
+    }
+
+    /// Whether a tick would forget an id.
+    /// - Complexity: O(ids).
+    package func hasUnusedID(at time: UInt64) -> Bool { ids.values.contains { Self.isUnused($0, at: time) } }
+
+    private static func isUnused(_ id: TransactionalID, at time: UInt64) -> Bool {
+        !id.isUnfinished && id.usedAt.after(TransactionLimits.idRetentionMs) <= time
+    }
+
+    /// A number is true even if this state is outdated. A refusal holds only if it is current.
+    package func answer(_ question: TransactionQuestion) -> TransactionAnswer {
+        switch question {
+        case .number(let producerID, let epoch, let participant):
+            guard let id = names[producerID].flatMap({ ids[$0] }) else { return Self.unknownID }
+            if let refusal = id.refusal(ofProducer: producerID, epoch: epoch) { return refusal }
+            return id.isOpen && id.has(participant) ? .number(id.number) : Self.notAdded
+        case .awaitsMarker(let producerID, let epoch, let participant):
+            guard let id = names[producerID].flatMap({ ids[$0] }), id.has(participant),
+                id.decision.map({ $0.transaction.producerID == producerID })
+                    ?? (id.refusal(ofProducer: producerID, epoch: epoch) == nil)
+            else { return Self.notAdded }
+            return .number(id.number)
+        case .commitsUnderWay(let number):
+            guard cuts.contains(Cut(number: number, renewals: 0)) else { return Self.lapsed }
+            return .number(UInt64(unfinishedNames.count { ids[$0]?.decision?.commits == true }))
+        case .hasCut(let number): return cuts.first.map { $0.number <= number } == true ? .number(0) : Self.lapsed
+        }
+    }
+
+    private static let unknownID: TransactionAnswer = .refused(
+        .unknownProducer, "the transactional id or its producer is not known, or has expired; initialize it again")
+    private static let notAdded: TransactionAnswer = .refused(
+        .invalidState, "the producer has no open transaction with this partition or group; add it to one first")
+    private static let lapsed: TransactionAnswer = .refused(
+        .invalidState, "the backup's cut has lapsed, or a newer one came first; begin the backup again")
+
+    /// Why an instance can't have this id and timeout; nil if it can.
+    package static func refusal(ofID id: String, timeoutMs: Int32) -> TransactionRefusal? {
+        guard (1...TransactionLimits.idBytesMax).contains(id.utf8.count) else {
+            return TransactionRefusal(
+                .invalidRequest, "a transactional id has 1 to \(TransactionLimits.idBytesMax) bytes")
+        }
+        guard !(1...TransactionLimits.timeoutMsMax).contains(timeoutMs) else { return nil }
+        return TransactionRefusal(
+            .invalidTimeout,
+            "a transaction timeout of \(timeoutMs) ms is refused; use 1 to \(TransactionLimits.timeoutMsMax) ms")
+    }
+
+    // MARK: Commands
+
+    /// Applies a committed command. Those about offsets belong to ``GroupCoordinator``.
+    package mutating func apply(_ command: TransactionCommand) -> TransactionAnswer {
+        switch command {
+        case .initProducer(let caller, let timeoutMs, let spareID, let time):
+            return initialize(caller, timeoutMs: timeoutMs, spareID: spareID, time: time)
+        case .add(let participants, let producer, let marked, let time):
+            let hasRoom = unfinishedNames.count < TransactionLimits.openMax
+            return change(producer) { Self.add(participants, to: &$0, marked: marked, hasRoom: hasRoom, time: time) }
+        case .end(let producer, let number, let commits, _):
+            let cuts = cuts
+            return change(producer) { Self.end(&$0, number: number, commits: commits, cuts: cuts) }
+        case .tick(let time, let marked, let expiresIDs):
+            tick(time, marked: marked, expiresIDs: expiresIDs)
+            return .number(0)
+        case .cut(let step, let number): return cut(step, number: number)
+        case .holdOffsets, .mark: return .number(0)
+        }
+    }
+
+    private mutating func initialize(
+        _ caller: TransactionalProducer, timeoutMs: Int32, spareID: Int64, time: UInt64
+    ) -> TransactionAnswer {
+        if let refusal = Self.refusal(ofID: caller.id, timeoutMs: timeoutMs) { return .refused(refusal) }
+        if var id = self[caller.id] {
+            let answer = id.initialize(by: caller, timeoutMs: timeoutMs, spareID: spareID, time: time)
+            store(id)
+            return answer
+        }
+        guard ids.count < TransactionLimits.idsMax else {
+            return .refused(
+                .policyViolation,
+                "this coordinator has \(TransactionLimits.idsMax) transactional ids; reuse ids, which expire after a week"
+            )
+        }
+        guard spareID >= 0 else { return .refused(.concurrent, "the transactional id has just expired; try again") }
+        store(TransactionalID(caller, producerID: spareID, timeoutMs: timeoutMs, time: time))
+        return .number(0)
+    }
+
+    /// Changes a copy of a producer's id, and keeps it unless the change is refused.
+    private mutating func change(
+        _ producer: TransactionalProducer, _ body: (inout TransactionalID) -> TransactionAnswer
+    ) -> TransactionAnswer {
+        guard var id = self[producer.id] else { return Self.unknownID }
+        let answer = id.refusal(ofProducer: producer.producerID, epoch: producer.epoch) ?? body(&id)
+        if case .number = answer { store(id) }
+        return answer
+    }
+
+    private static func add(
+        _ participants: [TopicPartition], to id: inout TransactionalID, marked: UInt64, hasRoom: Bool, time: UInt64
+    ) -> TransactionAnswer {
+        guard hasRoom || id.isUnfinished else {
+            return .refused(
+                .policyViolation,
+                "this coordinator has \(TransactionLimits.openMax) open transactions; end some, or use fewer producers")
+        }
+        if let decision = id.decision {
+            guard decision.transaction.number == marked else {
+                return .refused(.concurrent, "the producer's last transaction is still ending; try again")
+            }
+            id.finish()
+        }
+        return id.add(participants, time: time)
+    }
+
+    private static func end(_ id: inout TransactionalID, number: UInt64, commits: Bool, cuts: [Cut])
+        -> TransactionAnswer
+    {
+        guard id.number == number, id.isOpen || id.hasEnded(committing: commits) else {
+            return .refused(.invalidState, "the producer has no open transaction to \(commits ? "commit" : "abort")")
+        }
+        guard id.isOpen else { return .number(number) }
+        guard !commits || cuts.allSatisfy({ $0.renewals > 0 }) else {
+            return .refused(.concurrent, "a backup holds commits for a moment; try again")
+        }
+        id.decide(commits: commits, cut: commits ? cuts.last?.number ?? 0 : 0)
+        return .number(number)
+    }
+
+    private mutating func tick(_ time: UInt64, marked: [TransactionNumber], expiresIDs: Bool) {
+        let marked = Set(marked)
+        for var id in unfinished {
+            if let decision = id.decision, marked.contains(decision.transaction) {
+                id.finish()
+            } else if Self.isLate(id, at: time) {
+                id.fence()
+                timeoutCount += 1
+            }
+            store(id)
+        }
+        guard expiresIDs else { return }
+        let unused = ids.filter { Self.isUnused($0.value, at: time) }.keys
+        for name in unused.sorted(by: { $0.lexicographicallyPrecedes($1) }) { remove(name) }
+    }
+
+    private mutating func cut(_ step: CutStep, number: UInt64) -> TransactionAnswer {
+        let position = cuts.firstIndex { $0.number == number }
+        switch (step, position) {
+        case (.hold, nil):
+            guard number > newestCut else { return Self.lapsed }
+            guard cuts.count < TransactionLimits.cutsMax else {
+                return .refused(.policyViolation, "\(cuts.count) backups are running; wait for one to end")
+            }
+            cuts.append(Cut(number: number, renewals: 0))
+            newestCut = number
+        case (.keep, let position?):
+            cuts[position] = Cut(number: number, renewals: max(cuts[position].renewals &+ 1, 1))
+        case (.keep, nil): return Self.lapsed
+        case (.release, let position?): cuts.remove(at: position)
+        case (.hold, .some), (.release, nil): return .number(0)
+        }
+        storeCuts()
+        return .number(0)
+    }
+
+    /// Forgets ids and backups, after a restore or a repair. Commits that lack markers stay, so that they become
+    /// whole. Participants abort all else when they ask. This is no command: the coordinator has no other replica.
+    package mutating func forget() {
+        for name in ids.keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+            guard var id = ids[name], id.decision?.commits == true else {
+                remove(name)
+                continue
+            }
+            id.retire()
+            store(id)
+        }
+        guard !cuts.isEmpty else { return }
+        cuts = []
+        storeCuts()
+    }
+
+    // MARK: Records
+
+    private mutating func storeCuts() {
+        var writer = ByteWriter()
+        writer.put(newestCut, cuts)
+        changes.append(GroupChange(key: Self.cutsKey, value: writer.bytes))
+    }
+
+    private mutating func store(_ id: TransactionalID) {
+        let name = Name(id.producer.id.utf8)
+        guard ids[name] != id else { return }
+        index(id, as: name)
+        var writer = ByteWriter()
+        writer.put(id)
+        changes.append(GroupChange(key: [Self.idPrefix] + name, value: writer.bytes))
+    }
+
+    private mutating func remove(_ name: Name) {
+        index(nil, as: name)
+        changes.append(GroupChange(key: [Self.idPrefix] + name, value: nil))
+    }
+
+    private mutating func index(_ id: TransactionalID?, as name: Name) {
+        for (id, name) in [(ids[name], nil), (id, name)] {
+            guard let id else { continue }
+            names[id.producer.producerID] = name
+            if let decision = id.decision { names[decision.transaction.producerID] = name }
+        }
+        ids[name] = id
+        if id?.isUnfinished == true { unfinishedNames.insert(name) } else { unfinishedNames.remove(name) }
+    }
+}
+
+extension TransactionCoordinator.Cut: GroupCoded {
+    func write(to writer: inout ByteWriter) { writer.put(number, renewals) }
+
+    init?(from reader: inout ByteReader) {
+        guard let fields = reader.take(UInt64.self, UInt32.self) else { return nil }
+        (number, renewals) = fields
+    }
+}

@@ -1,0 +1,97 @@
+// Who runs a transaction, the bounds of transactions, and how a request about one is refused.
+
+/// One instance of a transactional producer.
+package struct TransactionalProducer: Hashable, Sendable {
+    /// The transactional id, which stays the same when the program starts again.
+    package let id: String
+    package let producerID: Int64
+    /// A higher epoch fences the instances before it.
+    package let epoch: Int16
+
+    package init(id: String, producerID: Int64, epoch: Int16) {
+        (self.id, self.producerID, self.epoch) = (id, producerID, epoch)
+    }
+}
+
+/// The bounds of transactions. Commands are checked against them when they are applied.
+package enum TransactionLimits {
+    package static let idBytesMax: Int = 512
+    /// Transactional ids of one coordinator.
+    package static let idsMax: Int = 10_000
+    /// Transactions of one coordinator that are open, or whose markers are under way.
+    package static let openMax: Int = 1024
+    /// Partitions and coordinators of groups in one transaction.
+    package static let participantsMax: Int = 4096
+    package static let timeoutMsMax: Int32 = 900_000
+    /// An id that is not used for so long is forgotten.
+    package static let idRetentionMs: UInt64 = 7 * 24 * 3_600_000
+    /// The offsets that one transaction holds at one coordinator.
+    package static let offsetBytesMax: Int = 4 << 20
+    /// Producers whose last transaction a group's coordinator remembers.
+    package static let closedMax: Int = 16_384
+    /// The longest time for which a backup holds commits, and for which its cut lasts without a sign of life.
+    package static let cutHoldMs: UInt64 = 10_000
+    package static let cutLeaseMs: UInt64 = 60_000
+    /// Backups that run at once.
+    package static let cutsMax: Int = 8
+}
+
+/// Why a command about a transaction has changed nothing.
+package struct TransactionRefusal: Hashable, Sendable {
+    /// The raw values are Kafka's error numbers.
+    package enum Reason: Int16, Sendable {
+        /// The id is empty or too long.
+        case invalidRequest = 42
+        /// A bound of ``TransactionLimits`` is reached, or a topic's settings rule transactions out.
+        case policyViolation = 44
+        /// No such transaction is open, or it has ended in the other way.
+        case invalidState = 48
+        /// The transactional id is unknown, or has another producer id.
+        case unknownProducer = 49
+        case invalidTimeout = 50
+        /// The last transaction is still ending, or a backup holds commits. The caller repeats the request.
+        case concurrent = 51
+        /// Another instance has the id, or the transaction has timed out.
+        case fenced = 90
+        /// A description was asked for an unknown id.
+        case notFound = 105
+    }
+
+    package let reason: Reason
+    package let message: String
+
+    package init(_ reason: Reason, _ message: String) { (self.reason, self.message) = (reason, message) }
+}
+
+/// The answer to a command or a question about transactions.
+package enum TransactionAnswer: Hashable, Sendable {
+    case number(UInt64)
+    case refused(TransactionRefusal)
+    /// A group has refused offsets.
+    case refusedByGroup(GroupError)
+
+    static func refused(_ reason: TransactionRefusal.Reason, _ message: String) -> TransactionAnswer {
+        .refused(TransactionRefusal(reason, message))
+    }
+}
+
+/// What a transactional id is doing. The raw values are Kafka's names.
+package enum TransactionState: String, CaseIterable, Sendable {
+    case empty = "Empty"
+    case open = "Ongoing"
+    case committing = "PrepareCommit"
+    case aborting = "PrepareAbort"
+    case committed = "CompleteCommit"
+    case aborted = "CompleteAbort"
+}
+
+/// A step of a backup's cut. The backup holds the transactions that were committed before its cut, and no others.
+package enum CutStep: UInt8, Sendable {
+    /// Holds new commits for at most 10 seconds, and waits for the markers of earlier ones. The backup then copies the
+    /// coordinators. Fails unless the cut's number is above those of all earlier cuts.
+    case hold
+    /// Lets commits go on, and keeps the cut for another minute. Fails if the hold or the cut has lapsed.
+    case keep
+    /// Ends the cut, after the partitions were copied. It succeeds also if the cut has lapsed.
+    case release
+}

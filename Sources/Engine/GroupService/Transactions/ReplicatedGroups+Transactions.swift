@@ -1,0 +1,293 @@
+// Turns requests about transactions into commands of their coordinators, and sends the markers. A command is judged when
+// it is applied, so a deposed leader refuses nothing for good. Requests about ids use no blocking thread.
+package import Cluster
+package import ConsumerGroups
+import Synchronization
+
+extension ReplicatedGroups: TransactionService {
+    /// A coordinator that this node leads, and whose desk is current.
+    struct Led: Sendable {
+        let coordinator: Coordinator
+        let term: UInt64
+
+        /// Uses the desk, with the time for a command.
+        func atDesk<Value: Sendable>(_ body: (inout TransactionDesk, _ time: UInt64) -> Value) -> Value {
+            coordinator.desk.withLock { desk in
+                let time = desk.lead(term: term)
+                return body(&desk, time)
+            }
+        }
+    }
+
+    private static let stillEnding: RequestError = RequestError(
+        TransactionRefusal(.concurrent, "the producer's last transaction is still ending; try again"))
+
+    // MARK: Producers
+
+    package func initProducer(
+        _ id: String, timeoutMs: Int32, former: TransactionalProducer?,
+        completion: @escaping @Sendable (Result<TransactionalProducer, RequestError>) -> Void
+    ) {
+        if let refusal = TransactionCoordinator.refusal(ofID: id, timeoutMs: timeoutMs) {
+            return completion(.failure(RequestError(refusal)))
+        }
+        let caller = TransactionalProducer(id: id, producerID: former?.producerID ?? -1, epoch: former?.epoch ?? -1)
+        leadTransactions(of: id, completion) { [self] led, participants in
+            let known = led.atDesk { desk, _ in desk.transactions[id] }
+            if known?.isExhausted == false { return initialize(caller, timeoutMs, spareID: -1, led, completion) }
+            if known == nil, inbox.diskRoom == .full { return completion(.failure(Self.diskIsFull)) }
+            participants.reserveProducerID(for: led.coordinator.number) { [self] result in
+                result.proceed(orFail: completion) { initialize(caller, timeoutMs, spareID: $0, led, completion) }
+            }
+        }
+    }
+
+    private func initialize(
+        _ caller: TransactionalProducer, _ timeoutMs: Int32, spareID: Int64, _ led: Led,
+        _ completion: @escaping @Sendable (Result<TransactionalProducer, RequestError>) -> Void
+    ) {
+        let time = led.atDesk { $1 }
+        propose(.initProducer(caller: caller, timeoutMs: timeoutMs, spareID: spareID, time: time), to: led.coordinator)
+        {
+            [self] result in
+            result.proceed(orFail: completion) { epoch in
+                // If another instance came meanwhile, this identity is fenced.
+                let producerID = led.atDesk { desk, _ in desk.transactions[caller.id]?.producer.producerID } ?? spareID
+                let producer = TransactionalProducer(
+                    id: caller.id, producerID: producerID, epoch: Int16(clamping: epoch))
+                awaitMarkers(of: caller.id, led) { completion($0 ? .success(producer) : .failure(Self.stillEnding)) }
+            }
+        }
+    }
+
+    // MARK: Participants
+
+    package func check(
+        _ partitions: [NamedPartition],
+        completion: @escaping @Sendable (Result<[RequestError?], RequestError>) -> Void
+    ) {
+        find(partitions, completion) { found in
+            completion(.success(found.map { if case .failure(let error) = $0 { error } else { nil } }))
+        }
+    }
+
+    /// Catches up with the controller if a partition is refused, because its topic may be new or changed.
+    private func find<Value: Sendable>(
+        _ partitions: [NamedPartition], _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
+        _ found: @escaping @Sendable ([Result<TopicPartition, RequestError>]) -> Void
+    ) {
+        guard let participants else { return completion(.failure(Self.withoutParticipants)) }
+        let look: @Sendable () -> [Result<TopicPartition, RequestError>] = {
+            partitions.map { partition in Result { () throws(RequestError) in try participants.participant(partition) }
+            }
+        }
+        let known = look()
+        if known.allSatisfy({ (try? $0.get()) != nil }) { return found(known) }
+        directory.catchUp { $0.proceed(orFail: completion) { found(look()) } }
+    }
+
+    package func add(
+        _ partitions: [NamedPartition], groups: [String], to producer: TransactionalProducer,
+        completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+    ) {
+        find(partitions, completion) { [self] found in
+            Result { () throws(RequestError) in try found.map { (one) throws(RequestError) in try one.get() } }
+                .proceed(orFail: completion) { add($0, groups: groups, to: producer, completion) }
+        }
+    }
+
+    private func add(
+        _ partitions: [TopicPartition], groups: [String], to producer: TransactionalProducer,
+        _ completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+    ) {
+        leadTransactions(of: producer.id, completion) { [self] led, participants in
+            let numbers = groups.map { UInt32(Coordinator.number(for: $0, among: Int(Coordinator.count))) }
+            // One more than the limit is enough for the refusal, and keeps the entry small.
+            let all = Set(partitions + numbers.compactMap(participants.participant(coordinator:))).sorted()
+                .prefix(TransactionLimits.participantsMax + 1)
+            awaitMarkers(of: producer.id, led) { [self] _ in
+                let command = led.atDesk { desk, time in
+                    let marked = desk.transactions[producer.id].flatMap { desk.isMarked($0) ? $0.decision : nil }
+                    return TransactionCommand.add(
+                        Array(all), to: producer, marked: marked?.transaction.number ?? 0, time: time)
+                }
+                propose(command, to: led.coordinator, completion: completion)
+            }
+        }
+    }
+
+    // MARK: Ending
+
+    package func end(
+        _ producer: TransactionalProducer, commits: Bool, proof: TransactionProof,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) {
+        leadTransactions(of: producer.id, completion) { [self] led, _ in
+            let (id, time) = led.atDesk { desk, time in (desk.transactions[producer.id], time) }
+            if let id, id.producer == producer, !proof.covers(id, time: time, now: clock()) {
+                let why = "this request to end a transaction may be meant for an earlier one; nothing was changed"
+                return completion(.failure(.invalid(.lateEnd, why)))
+            }
+            propose(.end(producer, number: id?.number ?? 0, commits: commits, time: time), to: led.coordinator) {
+                [self] result in
+                result.proceed(orFail: completion) { _ in
+                    awaitMarkers(of: producer.id, led) { _ in completion(.success(())) }
+                }
+            }
+        }
+    }
+
+    private func awaitMarkers(of id: String, _ led: Led, _ waiter: @escaping TransactionDesk.Waiter) {
+        let now = clock() / 1_000_000
+        carryOut(led.atDesk { desk, _ in desk.awaitMarkers(of: id, now: now, waiter) }, for: led.coordinator)
+    }
+
+    /// Sends what is missing, and ends what has timed out.
+    func advanceTransactions(of coordinator: Coordinator, term: UInt64) {
+        guard coordinator.isCurrent(in: term) else { return }
+        let now = clock() / 1_000_000
+        carryOut(coordinator.desk.withLock { $0.advance(term: term, now: now) }, for: coordinator)
+    }
+
+    private func carryOut(_ work: TransactionDesk.Work, for coordinator: Coordinator) {
+        for (decision, participant) in work.markers {
+            participants?.mark(participant, with: decision) { [self] result in
+                let hasMarker = (try? result.get()) != nil
+                let work = coordinator.desk.withLock {
+                    $0.note(participant, hasMarker: hasMarker, of: decision.transaction)
+                }
+                carryOut(work, for: coordinator)
+            }
+        }
+        for (position, command) in work.commands.enumerated() {
+            // What fails is due again at the next poll.
+            propose(command, to: coordinator) { _ in if position == 0 { coordinator.desk.withLock { $0.tickEnded() } } }
+        }
+        for (waiter, isMarked) in work.answers { waiter(isMarked) }
+    }
+
+    // MARK: Descriptions
+
+    package func describeTransaction(
+        _ id: String, completion: @escaping @Sendable (Result<TransactionDescription, RequestError>) -> Void
+    ) {
+        let unknown = RequestError(TransactionRefusal(.notFound, "there is no transactional id \(id.excerpt)"))
+        locate(id, makes: false, completion) { [self] group in
+            guard group != nil else { return completion(.failure(unknown)) }
+            leadTransactions(of: id, completion) { [self] led, _ in
+                confirm(led.coordinator, term: led.term) { [directory] result in
+                    let found = led.atDesk { desk, time in
+                        desk.transactions[id].map { desk.describe($0, time: time, topicName: directory.name(of:)) }
+                    }
+                    completion(result.flatMap { found.map { .success($0) } ?? .failure(unknown) })
+                }
+            }
+        }
+    }
+
+    package func listTransactions(completion: @escaping @Sendable (Result<TransactionListing, RequestError>) -> Void) {
+        let serving = all.filter { statuses.outage(of: $0.group) == nil }
+        let led = serving.compactMap { coordinator in
+            ledTerm(of: coordinator.group).map { Led(coordinator: coordinator, term: $0) }
+        }
+        guard serving.allSatisfy({ statuses.leader(of: $0.group) != nil }),
+            led.allSatisfy({ $0.coordinator.isCurrent(in: $0.term) })
+        else { return completion(.failure(Self.electing)) }
+        gather(led.count) { [self] position, done in
+            confirm(led[position].coordinator, term: led[position].term) { done($0.mapError { _ in Self.electing }) }
+        } completion: { [self] result in
+            blocking.run { [self] in
+                let described = led.flatMap { led in
+                    // The copy keeps the lock free for the host's thread.
+                    let (desk, time) = led.atDesk { ($0, $1) }
+                    return desk.transactions.all.map { desk.describe($0, time: time) { _ in nil } }
+                }
+                let listing = TransactionListing(
+                    transactions: described.sorted {
+                        $0.producer.id.utf8.lexicographicallyPrecedes($1.producer.id.utf8)
+                    },
+                    coordinators: led.map(\.coordinator.number), coordinatorCount: UInt32(directory.coordinators.count))
+                completion(result.map { listing })
+            }
+        }
+    }
+
+    package var transactionStatistics: TransactionStatistics {
+        all.reduce(into: retiredStatistics.withLock { $0 }) { $0.add($1.desk.withLock { $0.statistics }) }
+    }
+
+    // MARK: Shared steps
+
+    static let withoutParticipants: RequestError = .invalid(.unsupported, "this service has no transactions")
+
+    private func leadTransactions<Value: Sendable>(
+        of id: String, _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
+        _ body: @escaping @Sendable (Led, any TransactionParticipants) -> Void
+    ) {
+        guard let participants else { return completion(.failure(Self.withoutParticipants)) }
+        whenLeading(id, completion) { coordinator, term, postpone in
+            coordinator.isCurrent(in: term) ? body(Led(coordinator: coordinator, term: term), participants) : postpone()
+        }
+    }
+
+    func propose(
+        _ command: TransactionCommand, to coordinator: Coordinator,
+        completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+    ) {
+        var proposal = Proposal(
+            payload: command.encoded, mayForward: false, requiredLevel: FeatureLevel.transactions,
+            completion: completion)
+        (proposal.isChecked, proposal.waitsForLevel) = (true, false)
+        inbox.post(.propose(coordinator.group, proposal))
+    }
+
+    /// Starts `count` steps together. Completes once all have ended, with the first failure if there is one.
+    func gather(
+        _ count: Int, step: (Int, @escaping @Sendable (Result<Void, RequestError>) -> Void) -> Void,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) {
+        guard count > 0 else { return completion(.success(())) }
+        let answers = CommitAnswers(count: count) { results in
+            completion(results.first { (try? $0.get()) == nil } ?? .success(()))
+        }
+        for position in 0..<count { step(position) { answers.set(position, $0) } }
+    }
+}
+
+extension TransactionProof {
+    /// Whether the request can only be meant for the id's newest transaction.
+    /// - Parameters:
+    ///   - time: of the coordinator, in milliseconds.
+    ///   - now: of the node, in nanoseconds.
+    fileprivate func covers(_ id: TransactionalID, time: UInt64, now: UInt64) -> Bool {
+        if number == id.number { return true }
+        guard let connectedAt else { return number == nil }
+        // The coordinator's clock stands still during elections, so the transaction is at least this old.
+        return !id.isOpen || (now - min(connectedAt, now)) / 1_000_000 <= time - min(id.openedAt, time)
+    }
+}
+
+extension TransactionDesk {
+    /// - Parameter topicName: nil leaves a topic's partitions out.
+    fileprivate func describe(_ id: TransactionalID, time: UInt64, topicName: (UInt64) -> String?)
+        -> TransactionDescription
+    {
+        let isUnfinished = id.isOpen || !isMarked(id)
+        let partitions = (isUnfinished ? id.participants : []).compactMap { participant in
+            topicName(participant.topic).map { NamedPartition(topic: $0, partition: participant.partition) }
+        }
+        return TransactionDescription(
+            producer: id.producer, state: id.state(isMarked: isMarked(id)), timeoutMs: id.timeoutMs,
+            ageMs: isUnfinished ? time - min(id.openedAt, time) : nil,
+            partitions: partitions.sorted { ($0.topic, $0.partition) < ($1.topic, $1.partition) })
+    }
+}
+
+extension TransactionStatistics {
+    mutating func add(_ other: TransactionStatistics) {
+        (idCount, openCount) = (idCount + other.idCount, openCount + other.openCount)
+        oldestAgeMs = max(oldestAgeMs, other.oldestAgeMs)
+        (commitCount, abortCount) = (commitCount + other.commitCount, abortCount + other.abortCount)
+        timeoutCount += other.timeoutCount
+    }
+}
