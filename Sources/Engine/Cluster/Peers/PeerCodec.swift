@@ -412,7 +412,8 @@ extension RequestError {
         case 2: self = .unavailable(text)
         case 3: self = .unknown(text)
         case 4: self = .storage(text)
-        case 16...Self.invalidMax: self = .invalid(Invalid(rawValue: code), text)
+        // The others are a coordinator's refusals of requests about transactions.
+        case 16...Self.invalidMax, 170...179, 218: self = .invalid(Invalid(rawValue: code), text)
         default: self = .unknown(text)
         }
     }
