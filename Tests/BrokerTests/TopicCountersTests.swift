@@ -65,13 +65,14 @@ import Testing
         table.insert(partition)
         let woken = Atomic<Int>(0)
         for deadline in [10, 20, 20] as [UInt64] {
-            #expect(partition.wait(past: 0, deadline: deadline) { woken.add(1, ordering: .relaxed) })
+            #expect(
+                partition.wait(past: 0, isolation: .committed, deadline: deadline) { woken.add(1, ordering: .relaxed) })
         }
         for (now, count) in [(9, 0), (10, 1), (19, 1), (20, 3), (30, 3)] as [(UInt64, Int)] {
             table.expireWaiting(now: now)
             #expect(woken.load(ordering: .relaxed) == count, "at \(now)")
         }
-        #expect(partition.wait(past: 0, deadline: 40) { woken.add(1, ordering: .relaxed) })
+        #expect(partition.wait(past: 0, isolation: .committed, deadline: 40) { woken.add(1, ordering: .relaxed) })
         table.expireWaiting(now: 40)
         #expect(woken.load(ordering: .relaxed) == 4)
     }

@@ -166,7 +166,7 @@ import Testing
 
     /// An unknown result code must not cause the rest of the batch to be dropped.
     @Test func anAnswerOfANewerVersionIsUnknown() throws {
-        for code: UInt8 in [5, 15, 200, 255] {
+        for code: UInt8 in [5, 15, 169, 180, 200, 255] {
             var writer = ByteWriter()
             let start = writer.reserveLength()
             writer.write(UInt8(3))
