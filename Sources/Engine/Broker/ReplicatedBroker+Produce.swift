@@ -48,6 +48,9 @@ extension ReplicatedBroker {
         do {
             let admitted = try BrokerLimits.admit(batch, needsKeys: settings.compacts)
             // A transaction must not commit a record that a new leader may lack, so its batches wait for a majority.
+            if admitted.isTransactional, acks == .none {
+                throw RequestError.invalid(.invalidRecord, "a transaction's batch needs an answer; set acks to all")
+            }
             // The slice is a whole array, so this copies nothing unless the topic changes the batch.
             return CheckedBatch(
                 bytes: try admitted.rewritten(codec: settings.codec, appendTime: time), records: UInt32(admitted.count),

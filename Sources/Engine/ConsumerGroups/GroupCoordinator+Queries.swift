@@ -176,7 +176,12 @@ extension GroupCoordinator {
     /// When the leader proposes the next ``GroupCommand/tick(_:)``, apart from silent members.
     ///
     /// - Complexity: linear in groups and members; ask about once in 100 ms.
-    public var nextDeadline: UInt64? { groups.values.compactMap { $0.deadline(limits: limits) }.min() }
+    public var nextDeadline: UInt64? {
+        // A group does not expire while a transaction holds offsets of it.
+        groups.values.compactMap {
+            $0.memberCount == 0 && held.holds(group: $0.name) ? nil : $0.deadline(limits: limits)
+        }.min()
+    }
 
     /// Names of all topics that groups with server-side assignment subscribe to, sorted.
     public var subscribedTopics: [String] {

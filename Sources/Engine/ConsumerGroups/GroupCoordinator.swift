@@ -62,7 +62,7 @@ public struct GroupCoordinator: Sendable {
     /// Returns the store changes since the last call. If a key appears twice, the later change wins.
     public mutating func drainChanges() -> [GroupChange] {
         defer { changes = [] }
-        return changes
+        return changes + held.drainChanges()
     }
 
     /// Applies one committed command.
@@ -168,7 +168,7 @@ public struct GroupCoordinator: Sendable {
 
     private mutating func apply(_ change: TopicsChange) {
         let deleted = Set(change.deleted)
-        held.drop(topics: deleted, &changes)
+        held.drop(topics: deleted)
         for name in groups.keys.sorted() {
             guard var group = groups[name] else { continue }
             if group.topicsChanged(change, limits: limits) { store(group) }
@@ -215,7 +215,7 @@ public struct GroupCoordinator: Sendable {
     }
 
     private mutating func overtakeHeldOffsets(_ partitions: [TopicPartition], of group: String) {
-        held.drop(before: Dictionary(partitions.map { ($0, .max) }) { $1 }, of: group, &changes)
+        held.drop(before: Dictionary(partitions.map { ($0, .max) }) { $1 }, of: group)
     }
 
     // MARK: Offsets in transactions
@@ -235,7 +235,7 @@ public struct GroupCoordinator: Sendable {
         }
         let end = commit.time.after(limits.retentionMs)
         let offsets = commit.offsets.map { CommittedOffset(value: $0, commitTime: commit.time, expiresAt: end) }
-        if let refusal = held.hold(offsets, of: group.name, in: transaction, epoch: epoch, &changes) {
+        if let refusal = held.hold(offsets, of: group.name, in: transaction, epoch: epoch) {
             return .refused(refusal)
         }
         if groups[commit.group] == nil { store(group) }
@@ -244,7 +244,7 @@ public struct GroupCoordinator: Sendable {
 
     /// Applies a transaction's marker.
     package mutating func mark(_ transaction: TransactionNumber, commits: Bool) {
-        let offsets = held.end(transaction, &changes)
+        let offsets = held.end(transaction)
         guard commits else { return }
         var serials: [String: [TopicPartition: UInt64]] = [:]
         for one in offsets {
@@ -256,7 +256,7 @@ public struct GroupCoordinator: Sendable {
             }
         }
         for (group, serials) in serials.sorted(by: { $0.key < $1.key }) {
-            held.drop(before: serials, of: group, &changes)
+            held.drop(before: serials, of: group)
         }
     }
 

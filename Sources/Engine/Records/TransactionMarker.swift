@@ -32,7 +32,7 @@ package struct TransactionMarker: Hashable, Sendable {
         (self.producerID, self.epoch, self.commits, self.scope, self.cut) = (producerID, epoch, commits, scope, cut)
     }
 
-    /// Reads the fields of a control batch; nil if it is too short.
+    /// Reads the fields of a control batch; nil if it can't be a marker.
     fileprivate init?(head: UnsafeRawBufferPointer) {
         guard head.count >= Self.byteCount else { return nil }
         let value: UInt64 = head.bigEndian(Self.scopeField + 1)
@@ -41,13 +41,14 @@ package struct TransactionMarker: Hashable, Sendable {
             commits: head[Self.typeField] == 1,
             scope: head[Self.scopeField] == 0 ? .number(value) : .orphan(firstOffset: value),
             cut: head.bigEndian(Self.scopeField + 9))
+        // The first release stored any attributes that a client sent.
+        guard producerID >= 0, epoch >= 0 else { return nil }
     }
 
     /// Nil unless the batch is exactly what ``batch(time:)`` makes.
     package init?(validating batch: [UInt8]) {
         // Unsafe: the buffers are used only during the calls.
-        guard let marker = batch.withUnsafeBytes({ TransactionMarker(head: $0) }), marker.producerID >= 0,
-            marker.epoch >= 0,
+        guard let marker = batch.withUnsafeBytes({ TransactionMarker(head: $0) }),
             marker.batch(time: batch.withUnsafeBytes { RecordBatchView.maxTimestamp(ofHead: $0) }) == batch
         else { return nil }
         self = marker

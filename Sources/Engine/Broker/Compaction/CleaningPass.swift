@@ -59,7 +59,10 @@ struct CleaningPass {
     var endsRound: Bool { mapped.upperBound >= round.goal.end }
 
     /// Whether the log or the base has changed under the pass, so that a failure says nothing about the files.
-    var isOvertaken: Bool { base.view.generation != view.generation || partition.logStartOffset > start }
+    var isOvertaken: Bool {
+        base.view.generation != view.generation || partition.logStartOffset > start
+            || partition.knownOffsets?.stableOffset ?? .max < round.goal.end
+    }
 
     /// Reads about ``LogCleaner/Limits/stepBytes``, and stores at most one file. Blocks.
     /// - Returns: whether the base has changed.

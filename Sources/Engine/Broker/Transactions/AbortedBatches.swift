@@ -44,7 +44,7 @@ extension SegmentedLog {
     /// Reads the heads of batches, until each transaction with a batch in `offsets` has ended or `end` is reached.
     fileprivate func aborted(
         in offsets: Range<UInt64>, endingBefore end: UInt64
-    ) throws(SegmentedLogError) -> [AbortedTransaction] {
+    ) throws -> [AbortedTransaction] {
         var aborted: [AbortedTransaction] = []
         var open: [Int64: UInt64] = [:]
         var (next, bound) = (offsets.lowerBound, min(offsets.upperBound, end))
@@ -63,7 +63,8 @@ extension SegmentedLog {
             }
             if open.isEmpty || bound == end && next == end { return aborted }
             guard bound < end else {
-                throw SegmentedLogError(.outOfRange, "the markers before offset \(end) have not arrived", path: path)
+                throw RequestError.unavailable(
+                    "this replica has not received the markers before offset \(end); try again")
             }
             bound = min(bound + (bound - offsets.lowerBound), end)
         }

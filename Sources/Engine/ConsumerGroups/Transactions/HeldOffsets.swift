@@ -19,6 +19,13 @@ package struct HeldTransaction: Hashable, Sendable {
     /// Of its last change.
     let serial: UInt64
 
+    /// About the size of its record.
+    var byteCount: Int {
+        offsets.reduce(0) {
+            $0 + 64 + $1.group.utf8.count + $1.offset.value.topicName.utf8.count + $1.offset.value.metadata.utf8.count
+        }
+    }
+
     func keeping(_ isKept: (Offset) -> Bool) -> HeldTransaction {
         HeldTransaction(
             transaction: transaction, epoch: epoch, isOpen: isOpen, offsets: offsets.filter(isKept), serial: serial)
@@ -32,6 +39,18 @@ struct HeldOffsets: Sendable {
     /// The producers that hold offsets of each group.
     private var producers: [String: Set<Int64>] = [:]
     private var serial: UInt64 = 0
+    /// Of all held offsets.
+    private var byteCount: Int = 0
+    /// Each is encoded once for an entry, however many of its commands have changed it.
+    private var changed: Set<Int64> = []
+
+    /// Returns the store changes since the last call.
+    mutating func drainChanges() -> [GroupChange] {
+        guard !changed.isEmpty else { return [] }
+        return exchange(&changed, with: []).sorted().map {
+            GroupChange(key: Self.key(of: $0), value: transactions[$0]?.record)
+        }
+    }
 
     /// The transactions that hold offsets, by producer.
     var holding: [HeldTransaction] { Set(producers.values.joined()).sorted().compactMap { transactions[$0] } }
@@ -55,8 +74,7 @@ struct HeldOffsets: Sendable {
 
     /// Adds offsets to a transaction. Those of an earlier one, whose marker was lost, are dropped.
     mutating func hold(
-        _ offsets: [CommittedOffset], of group: String, in transaction: TransactionNumber, epoch: Int16,
-        _ changes: inout [GroupChange]
+        _ offsets: [CommittedOffset], of group: String, in transaction: TransactionNumber, epoch: Int16
     ) -> TransactionRefusal? {
         let known = transactions[transaction.producerID]
         let isContinued = known?.transaction == transaction && known?.isOpen == true
@@ -70,55 +88,61 @@ struct HeldOffsets: Sendable {
             + offsets.map { HeldTransaction.Offset(group: group, offset: $0, serial: serial + 1) }
         let held = HeldTransaction(
             transaction: transaction, epoch: epoch, isOpen: true, offsets: all, serial: serial + 1)
-        guard held.record.count <= TransactionLimits.offsetBytesMax else {
+        guard held.byteCount <= TransactionLimits.offsetBytesMax else {
             return TransactionRefusal(
                 .policyViolation,
                 "a transaction holds at most \(TransactionLimits.offsetBytesMax) bytes of offsets; commit fewer at once"
             )
         }
+        guard byteCount - (known?.byteCount ?? 0) + held.byteCount <= TransactionLimits.heldBytesMax else {
+            return TransactionRefusal(
+                .policyViolation,
+                "open transactions hold \(byteCount) bytes of offsets at this coordinator; end some, or send less metadata"
+            )
+        }
         serial += 1
-        store(held, &changes)
+        store(held)
         return nil
     }
 
     /// Ends a transaction, and returns its offsets. A repeated or late marker changes nothing.
-    mutating func end(_ transaction: TransactionNumber, _ changes: inout [GroupChange]) -> [HeldTransaction.Offset] {
+    mutating func end(_ transaction: TransactionNumber) -> [HeldTransaction.Offset] {
         let known = transactions[transaction.producerID]
         let isOwn = known?.transaction == transaction && known?.isOpen == true
         guard isOwn || transaction.number > known?.transaction.number ?? 0 else { return [] }
         serial += 1
-        store(HeldTransaction(transaction: transaction, epoch: 0, isOpen: false, offsets: [], serial: serial), &changes)
+        store(HeldTransaction(transaction: transaction, epoch: 0, isOpen: false, offsets: [], serial: serial))
         return isOwn ? known?.offsets ?? [] : []
     }
 
     /// Drops a group's offsets that a commit has overtaken.
     /// - Parameter serials: of that commit, for each of its partitions.
-    mutating func drop(before serials: [TopicPartition: UInt64], of group: String, _ changes: inout [GroupChange]) {
-        keep(in: (producers[group] ?? []).sorted().compactMap { transactions[$0] }, &changes) {
+    mutating func drop(before serials: [TopicPartition: UInt64], of group: String) {
+        keep(in: (producers[group] ?? []).sorted().compactMap { transactions[$0] }) {
             $0.group != group || $0.serial >= serials[$0.offset.value.partition] ?? 0
         }
     }
 
-    mutating func drop(topics: Set<UInt64>, _ changes: inout [GroupChange]) {
-        keep(in: holding, &changes) { !topics.contains($0.offset.value.partition.topic) }
+    mutating func drop(topics: Set<UInt64>) {
+        keep(in: holding) { !topics.contains($0.offset.value.partition.topic) }
     }
 
     private mutating func keep(
-        in all: [HeldTransaction], _ changes: inout [GroupChange], _ isKept: (HeldTransaction.Offset) -> Bool
+        in all: [HeldTransaction], _ isKept: (HeldTransaction.Offset) -> Bool
     ) {
-        for held in all where !held.offsets.allSatisfy(isKept) { store(held.keeping(isKept), &changes) }
+        for held in all where !held.offsets.allSatisfy(isKept) { store(held.keeping(isKept)) }
     }
 
-    private mutating func store(_ held: HeldTransaction, _ changes: inout [GroupChange]) {
+    private mutating func store(_ held: HeldTransaction) {
         let id = held.transaction.producerID
         if transactions[id] == nil, transactions.count >= TransactionLimits.closedMax,
             let oldest = transactions.values.lazy.filter(\.offsets.isEmpty).min(by: { $0.serial < $1.serial })
         {
             index(nil, of: oldest.transaction.producerID)
-            changes.append(GroupChange(key: Self.key(of: oldest.transaction.producerID), value: nil))
+            changed.insert(oldest.transaction.producerID)
         }
         index(held, of: id)
-        changes.append(GroupChange(key: Self.key(of: id), value: held.record))
+        changed.insert(id)
     }
 
     private mutating func index(_ held: HeldTransaction?, of id: Int64) {
@@ -126,6 +150,7 @@ struct HeldOffsets: Sendable {
             producers[group]?.remove(id)
             if producers[group]?.isEmpty == true { producers[group] = nil }
         }
+        byteCount += (held?.byteCount ?? 0) - (transactions[id]?.byteCount ?? 0)
         transactions[id] = held
         for group in Set((held?.offsets ?? []).lazy.map(\.group)) { producers[group, default: []].insert(id) }
     }

@@ -27,6 +27,8 @@ package enum TransactionLimits {
     package static let idRetentionMs: UInt64 = 7 * 24 * 3_600_000
     /// The offsets that one transaction holds at one coordinator.
     package static let offsetBytesMax: Int = 4 << 20
+    /// The offsets that all transactions hold at one coordinator.
+    package static let heldBytesMax: Int = 32 << 20
     /// Producers whose last transaction a group's coordinator remembers.
     package static let closedMax: Int = 16_384
     /// The longest time for which a backup holds commits, and for which its cut lasts without a sign of life.
