@@ -54,8 +54,13 @@ package struct KafkaErrorCode: RawRepresentable, Hashable, Sendable {
     package static var outOfOrderSequenceNumber: Self { Self(rawValue: 45) }
     package static var duplicateSequenceNumber: Self { Self(rawValue: 46) }
     package static var invalidProducerEpoch: Self { Self(rawValue: 47) }
+    package static var invalidTxnState: Self { Self(rawValue: 48) }
+    package static var invalidProducerIDMapping: Self { Self(rawValue: 49) }
+    package static var invalidTransactionTimeout: Self { Self(rawValue: 50) }
+    package static var concurrentTransactions: Self { Self(rawValue: 51) }
     package static var transactionalIDAuthorizationFailed: Self { Self(rawValue: 53) }
     package static var securityDisabled: Self { Self(rawValue: 54) }
+    package static var operationNotAttempted: Self { Self(rawValue: 55) }
     package static var kafkaStorageError: Self { Self(rawValue: 56) }
     package static var saslAuthenticationFailed: Self { Self(rawValue: 58) }
     package static var unknownProducerID: Self { Self(rawValue: 59) }
@@ -72,8 +77,11 @@ package struct KafkaErrorCode: RawRepresentable, Hashable, Sendable {
     package static var fencedInstanceID: Self { Self(rawValue: 82) }
     package static var groupSubscribedToTopic: Self { Self(rawValue: 86) }
     package static var invalidRecord: Self { Self(rawValue: 87) }
+    package static var unstableOffsetCommit: Self { Self(rawValue: 88) }
     package static var throttlingQuotaExceeded: Self { Self(rawValue: 89) }
+    package static var producerFenced: Self { Self(rawValue: 90) }
     package static var unknownTopicID: Self { Self(rawValue: 100) }
+    package static var transactionalIDNotFound: Self { Self(rawValue: 105) }
     package static var mismatchedEndpointType: Self { Self(rawValue: 114) }
     package static var unsupportedEndpointType: Self { Self(rawValue: 115) }
 }

@@ -31,9 +31,11 @@ package enum KafkaAPIKey: Int16, CaseIterable, Sendable {
     case offsetCommit = 8, offsetFetch = 9, findCoordinator = 10, joinGroup = 11, heartbeat = 12, leaveGroup = 13
     case syncGroup = 14, describeGroups = 15, listGroups = 16, saslHandshake = 17, apiVersions = 18
     case createTopics = 19, deleteTopics = 20, deleteRecords = 21, initProducerID = 22, offsetForLeaderEpoch = 23
+    case addPartitionsToTxn = 24, addOffsetsToTxn = 25, endTxn = 26, txnOffsetCommit = 28
     case describeAcls = 29, createAcls = 30, deleteAcls = 31, describeConfigs = 32, alterConfigs = 33
     case describeLogDirs = 35, saslAuthenticate = 36, createPartitions = 37, deleteGroups = 42
     case incrementalAlterConfigs = 44, offsetDelete = 47, describeCluster = 60, describeProducers = 61
+    case describeTransactions = 65, listTransactions = 66
 
     /// The API's request.
     package var request: any KafkaRequest.Type {
@@ -58,6 +60,10 @@ package enum KafkaAPIKey: Int16, CaseIterable, Sendable {
         case .deleteRecords: DeleteRecordsRequest.self
         case .initProducerID: InitProducerIDRequest.self
         case .offsetForLeaderEpoch: OffsetForLeaderEpochRequest.self
+        case .addPartitionsToTxn: AddPartitionsToTxnRequest.self
+        case .addOffsetsToTxn: AddOffsetsToTxnRequest.self
+        case .endTxn: EndTxnRequest.self
+        case .txnOffsetCommit: TxnOffsetCommitRequest.self
         case .describeAcls: DescribeAclsRequest.self
         case .createAcls: CreateAclsRequest.self
         case .deleteAcls: DeleteAclsRequest.self
@@ -71,6 +77,8 @@ package enum KafkaAPIKey: Int16, CaseIterable, Sendable {
         case .offsetDelete: OffsetDeleteRequest.self
         case .describeCluster: DescribeClusterRequest.self
         case .describeProducers: DescribeProducersRequest.self
+        case .describeTransactions: DescribeTransactionsRequest.self
+        case .listTransactions: ListTransactionsRequest.self
         }
     }
 

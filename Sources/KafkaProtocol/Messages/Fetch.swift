@@ -86,6 +86,10 @@ package struct FetchResponse: KafkaResponse {
 
         package init() {}
 
+        package init(producerID: Int64, firstOffset: Int64) {
+            (self.producerID, self.firstOffset) = (producerID, firstOffset)
+        }
+
         package mutating func code(_ coder: inout KafkaCoder) {
             coder.field(&producerID)
             coder.field(&firstOffset)

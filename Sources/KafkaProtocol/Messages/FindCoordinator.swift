@@ -1,4 +1,4 @@
-// FindCoordinator: the broker that coordinates a group.
+// FindCoordinator: the broker that coordinates a group or a transactional id.
 
 package struct FindCoordinatorRequest: KafkaRequest {
     package typealias Response = FindCoordinatorResponse
