@@ -11,7 +11,7 @@ package enum KafkaAcl {
     package static let clusterName: String = "kafka-cluster"
 
     package enum ResourceType: Int8, Sendable {
-        case topic = 2, group, cluster
+        case topic = 2, group, cluster, transactionalID
     }
 
     package enum PatternType: Int8, Sendable {

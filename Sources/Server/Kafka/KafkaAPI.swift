@@ -6,7 +6,7 @@ import NIOCore
 
 /// One API.
 struct KafkaAPI: Sendable {
-    static let all: [KafkaAPI] = (session + cluster + records + groups + administration + tools).sorted {
+    static let all: [KafkaAPI] = (session + cluster + records + groups + transactions + administration + tools).sorted {
         $0.key.rawValue < $1.key.rawValue
     }
 

@@ -15,21 +15,27 @@ package struct TimestampSearch: Sendable {
     }
 
     private static let fetchBytes: Int = 1024 * 1024
+    /// How far before the index's newest time a search for the newest record begins, one attempt after the other. That
+    /// time may be a marker's or an aborted record's.
+    private static let marginsMilliseconds: [Int64] = [0, 1000, 60_000, 3_600_000]
 
     private let broker: any BrokerService
     private let pending: PendingRequests
     private let topic: String
     private let partition: UInt32
     private let replica: ReadReplica
+    private let isolation: Isolation
     private let end: StreamEnd
 
-    /// - Parameter end: stops the search.
+    /// - Parameters:
+    ///   - isolation: `uncommitted` needs a broker that is an `IsolatingService`.
+    ///   - end: stops the search.
     package init(
         broker: any BrokerService, pending: PendingRequests, topic: String, partition: UInt32,
-        from replica: ReadReplica, until end: StreamEnd
+        from replica: ReadReplica, isolation: Isolation = .committed, until end: StreamEnd
     ) {
         (self.broker, self.pending, self.topic, self.partition) = (broker, pending, topic, partition)
-        (self.replica, self.end) = (replica, end)
+        (self.replica, self.isolation, self.end) = (replica, isolation, end)
     }
 
     /// Returns the first record at or after a time.
@@ -39,11 +45,20 @@ package struct TimestampSearch: Sendable {
 
     /// Returns the first of the records with the newest time.
     package func newest(in offsets: PartitionOffsets) async throws -> Match? {
+        let limit = limit(of: offsets)
         // With the index complete, the scan can begin at a time that few records reach.
-        _ = try await skip(olderThan: .max, from: offsets.logStartOffset, below: offsets.highWatermark)
-        let range = min(offsets.logStartOffset, offsets.highWatermark)..<offsets.highWatermark
-        let known = index?.newestIndexedTime(topic: topic, partition: partition, in: range)
-        return try await scan(offsets, from: known ?? .min, findsNewest: true)
+        _ = try await skip(olderThan: .max, from: offsets.logStartOffset, below: limit)
+        let range = min(offsets.logStartOffset, limit)..<limit
+        if let known = index?.newestIndexedTime(topic: topic, partition: partition, in: range) {
+            for margin in Self.marginsMilliseconds where known >= .min + margin {
+                if let found = try await scan(offsets, from: known - margin, findsNewest: true) { return found }
+            }
+        }
+        return try await scan(offsets, from: .min, findsNewest: true)
+    }
+
+    private func limit(of offsets: PartitionOffsets) -> UInt64 {
+        isolation == .committed ? offsets.stableOffset : offsets.highWatermark
     }
 
     private var index: (any TimeIndexService)? { broker as? any TimeIndexService }
@@ -51,13 +66,15 @@ package struct TimestampSearch: Sendable {
     /// - Parameter findsNewest: goes on after a match, and then looks only for newer records.
     private func scan(_ offsets: PartitionOffsets, from earliest: Int64, findsNewest: Bool) async throws -> Match? {
         var (next, time): (UInt64, Int64) = (offsets.logStartOffset, earliest)
+        let limit = limit(of: offsets)
         var found: Match?
         while true {
-            next = try await skip(olderThan: time, from: next, below: offsets.highWatermark)
-            guard next < offsets.highWatermark else { return found }
+            next = try await skip(olderThan: time, from: next, below: limit)
+            guard next < limit else { return found }
             let (batches, end) = try await batches(at: next)
             defer { next = max(next, end) }
-            for batch in batches where next < offsets.highWatermark {
+            for batch in batches {
+                guard batch.baseOffset < limit else { return found }
                 if let match = Self.match(in: batch, from: next, at: time, findsNewest: findsNewest) {
                     guard findsNewest, match.timestamp < .max else { return match }
                     (found, time) = (match, match.timestamp + 1)
@@ -81,14 +98,22 @@ package struct TimestampSearch: Sendable {
         return next
     }
 
-    /// Returns at least one batch, or none and the offset after the holes that a compacted partition has there.
+    /// Returns at least one batch, or none and the offset after the holes that compaction and transactions leave.
     private func batches(at offset: UInt64) async throws -> (batches: [RecordBatchView], holesEnd: UInt64) {
-        let fetched = try await pending.run(.read, until: end) {
+        let fetched: FetchedBatches = try await pending.run(.read, until: end) {
+            if isolation == .uncommitted, let broker = broker as? any IsolatingService {
+                let position = FetchPosition(
+                    topic: topic, partition: partition, offset: offset, maxBytes: Self.fetchBytes)
+                return broker.fetch(position, waitMilliseconds: 0, from: replica, isolation: isolation, completion: $0)
+            }
             broker.fetch(
                 topic: topic, partition: partition, offset: offset, maxBytes: Self.fetchBytes, waitMilliseconds: 0,
                 from: replica, completion: $0)
         }.get()
         if fetched.bytes.isEmpty, fetched.nextOffset > offset { return ([], fetched.nextOffset) }
+        if fetched.bytes.isEmpty, fetched.highWatermark <= offset {
+            throw RequestError.unavailable("offset \(offset) of \(topic)-\(partition) can't be read yet; try again")
+        }
         let batches = RecordBatchView.split(fetched.bytes).batches
         guard !batches.isEmpty else {
             throw RequestError.storage("the record batch at offset \(offset) of \(topic)-\(partition) can't be read")
@@ -96,14 +121,16 @@ package struct TimestampSearch: Sendable {
         return (batches, offset)
     }
 
-    /// Looks at a batch's records from `start` on. The match is at `start` if only the batch's header can be read.
+    /// Looks at a batch's records from `start` on. The match is the first of them if only the batch's header can be read.
     private static func match(
         in batch: RecordBatchView, from start: UInt64, at time: Int64, findsNewest: Bool
     ) -> Match? {
         let newest = batch.newestTimestamp
         guard newest >= time else { return nil }
         guard var reader = try? batch.readerWithoutHeaders() else {
-            return Match(offset: start, timestamp: newest, leaderEpoch: batch.leaderEpoch)
+            return Match(
+                offset: max(start, UInt64(clamping: batch.baseOffset)), timestamp: newest,
+                leaderEpoch: batch.leaderEpoch)
         }
         var found: Match?
         while let record = try? reader.next() {

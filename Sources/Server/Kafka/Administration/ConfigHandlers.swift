@@ -2,6 +2,7 @@
 // client what a new topic gets.
 import Broker
 import Cluster
+import ConsumerGroups
 import FrontEndKit
 import KafkaProtocol
 import ServerConfig
@@ -81,6 +82,9 @@ enum ConfigHandlers {
             Config("delete.topic.enable", "true", .boolean, from: .builtIn),
             Config("log.cleaner.enable", "true", .boolean, from: .builtIn),
             Config("num.partitions", "\(settings.defaultPartitions)", .int, from: .brokerFile),
+            Config("transaction.max.timeout.ms", "\(TransactionLimits.timeoutMsMax)", .int, from: .builtIn),
+            Config("transaction.partition.verification.enable", "true", .boolean, from: .builtIn),
+            Config("transactional.id.expiration.ms", "\(TransactionLimits.idRetentionMs)", .int, from: .builtIn),
         ]
         let defaults = TopicConfigs.described(TopicSettings(), replicas: factor).compactMap { (config) -> Config? in
             guard let name = namesOfDefaults[config.name] else { return nil }

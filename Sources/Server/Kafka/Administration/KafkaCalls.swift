@@ -20,6 +20,10 @@ struct KafkaCalls: Sendable {
         let storage: KafkaErrorCode
         /// Whether the node repeats a call that did nothing, because clients repeat the API after no code.
         var retries: Bool = false
+        /// Not all members of the cluster can do it yet.
+        var unsupported: KafkaErrorCode = .invalidConfig
+        /// For the codes from 110 on, which belong to the newer consumer protocol. A classic client must join again.
+        var staleMember: KafkaErrorCode = .unknownMemberID
     }
 
     /// The most calls of one request that are under way together.
@@ -174,21 +178,20 @@ struct KafkaCalls: Sendable {
         return result
     }
 
-    private func failure(_ error: RequestError) -> KafkaFailure {
+    func failure(_ error: RequestError) -> KafkaFailure {
         let code: KafkaErrorCode =
             switch error {
             case .notLeader, .unavailable: codes.unavailable
             case .unknown: codes.unknown
             case .storage: codes.storage
-            case .invalid(let kind, _): Self.code(of: kind)
+            case .invalid(let kind, _): self.code(of: kind)
             }
         return KafkaFailure(code, "\(error)")
     }
 
-    private static func code(of kind: RequestError.Invalid) -> KafkaErrorCode {
-        // Codes from 110 on belong to the newer consumer protocol. A classic client that causes one must join again.
+    private func code(of kind: RequestError.Invalid) -> KafkaErrorCode {
         if let code = kind.groupErrorCode {
-            return code < 110 ? KafkaErrorCode(rawValue: code) : .unknownMemberID
+            return code < 110 ? KafkaErrorCode(rawValue: code) : codes.staleMember
         }
         return switch kind {
         case .unknownTopic: .unknownTopicOrPartition
@@ -197,7 +200,8 @@ struct KafkaCalls: Sendable {
         case .invalidPartitions: .invalidPartitions
         case .tooManyPartitions, .compactedTopic: .policyViolation
         case .invalidReplicationFactor: .invalidReplicationFactor
-        case .invalidSetting, .unsupported: .invalidConfig
+        case .invalidSetting: .invalidConfig
+        case .unsupported: codes.unsupported
         case .offsetOutOfRange: .offsetOutOfRange
         case .valueTooLong: .messageTooLarge
         default: .invalidRequest

@@ -1,7 +1,9 @@
 // Who a Kafka connection belongs to. A client signs in by SASL, or else by its certificate. Its permissions are looked
 // up for each request, so a connection ends with the first request after its credentials were revoked.
 import AccessControl
+import Base
 import FrontEndKit
+import GroupService
 import NIOCore
 import ServerConfig
 import Synchronization
@@ -40,6 +42,7 @@ final class KafkaSession: Sendable {
     let produceQueue: NIOLoopBound<ProduceQueue>
     private let origin: RequestOrigin
     private let state: Mutex<State> = Mutex(State())
+    private let proofs: Mutex<TransactionProofs> = Mutex(TransactionProofs(connectedAt: MonotonicClock.now()))
 
     init(_ server: KafkaServer, _ connection: AcceptedConnection, localAddress: SocketAddress?, on loop: any EventLoop)
     {
@@ -53,6 +56,11 @@ final class KafkaSession: Sendable {
     }
 
     var exchange: Exchange { state.withLock { $0.exchange } }
+
+    /// Notes that this connection has added to a producer's transaction with this number.
+    func remember(_ number: UInt64, of producerID: Int64) { proofs.withLock { $0.remember(number, of: producerID) } }
+
+    func proof(for producerID: Int64) -> TransactionProof { proofs.withLock { $0.proof(for: producerID) } }
 
     /// Begins a sign-in. A client that has signed in before stays that user until the new sign-in succeeds.
     func expectCredentials(of mechanism: SaslMechanism, _ exchange: Exchange) {

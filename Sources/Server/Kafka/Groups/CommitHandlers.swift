@@ -1,4 +1,5 @@
-// OffsetCommit, OffsetFetch and OffsetDelete. A partition that is unknown or forbidden fails alone, as in Kafka.
+// OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete. A partition that is unknown or forbidden fails alone, as
+// in Kafka.
 import AccessControl
 import Broker
 import Cluster
@@ -31,7 +32,7 @@ enum CommitHandlers {
         of group: String, _ topics: [(name: String, partitions: [Int32])], _ calls: KafkaCalls,
         as operation: (ServiceOperation.Offsets) -> ServiceOperation
     ) -> [Entry] {
-        let general = calls.refusal(of: operation(.init(group: group, topics: [])))
+        let general = calls.refusal(of: operation(.init(group: group, topics: [])), .groups)
         return topics.enumerated().flatMap { (place, topic) -> [Entry] in
             let named: [(name: String, id: UInt64)] = [(topic.name, 0)]
             let own = operation(ServiceOperation.Offsets(group: group, topics: named))
@@ -76,24 +77,91 @@ enum CommitHandlers {
         return topics
     }
 
-    // MARK: OffsetCommit
+    // MARK: OffsetCommit and TxnOffsetCommit
 
     static func commit(_ request: OffsetCommitRequest, _ context: KafkaContext) async -> OffsetCommitResponse {
         let calls = KafkaCalls(context, .groups)
-        var entries = Self.entries(
-            of: request.groupID, request.topics.map { ($0.name, $0.partitions.map(\.index)) }, calls
-        ) { .commitOffsets($0) }
-        let offsets = request.topics.flatMap(\.partitions)
+        var response = OffsetCommitResponse()
+        response.topics = await commit(request.topics, of: request.groupID, calls) { offsets in
+            // A consumer that has left its group may still send its old id.
+            let isMember = request.generationID >= 0
+            var commit = NamedCommit(
+                group: request.groupID, member: isMember ? request.memberID : nil,
+                epoch: isMember ? request.generationID : -1, offsets: offsets)
+            commit.instanceID = request.instanceID.unlessEmpty
+            commit.retentionMs = request.retentionTimeMs > 0 ? UInt64(request.retentionTimeMs) : nil
+            let operation: ServiceOperation = .commitOffsets(.init(group: request.groupID, topics: []))
+            let result = await calls.change(operation) { engine, completion in
+                engine.groups.commit([commit]) { completion($0[0]) }
+            }
+            return result.errorCode == .nonEmptyGroup ? .unknownMemberID : result.errorCode
+        }
+        return response
+    }
+
+    static func commitInTransaction(
+        _ request: TxnOffsetCommitRequest, _ context: KafkaContext
+    ) async -> TxnOffsetCommitResponse {
+        let calls = KafkaCalls(context, .transactions)
+        let producer = TransactionalProducer(
+            id: request.transactionalID, producerID: request.producerID, epoch: request.producerEpoch)
+        var response = TxnOffsetCommitResponse()
+        if let refusal = calls.refusal(of: .transact(producer.id)) ?? KafkaFailure(transactionalID: producer.id) {
+            response.topics = request.topics.map { topic in
+                .init(
+                    name: topic.name,
+                    partitions: topic.partitions.map { .init(index: $0.index, errorCode: refusal.code) })
+            }
+            return response
+        }
+        response.topics = await commit(request.topics.map { .init($0) }, of: request.groupID, calls) { offsets in
+            var commit = NamedCommit(group: request.groupID, offsets: offsets)
+            switch await isFromMember(request, context) {
+            case .failure(let failure): return failure.code
+            case .success(false): break
+            case .success(true):
+                (commit.member, commit.epoch) = (request.memberID, request.generationID)
+                commit.instanceID = request.instanceID.unlessEmpty
+            }
+            let result = await calls.change(.transact(producer.id)) {
+                $0.groups.commit(commit, in: producer, completion: $1)
+            }
+            return result.errorCode.forTransactionalCommit
+        }
+        return response
+    }
+
+    /// As in Kafka, a consumer that has lost its generation is checked unless its group is empty: it may be a zombie.
+    private static func isFromMember(
+        _ request: TxnOffsetCommitRequest, _ context: KafkaContext
+    ) async -> Result<Bool, KafkaFailure> {
+        if request.generationID >= 0 { return .success(true) }
+        if request.memberID.isEmpty, request.instanceID.unlessEmpty == nil { return .success(false) }
+        let found = await KafkaCalls(context, .groups).read(.describeGroup(request.groupID)) {
+            $0.groups.describe(request.groupID, completion: $1)
+        }
+        return found.errorCode == .groupIDNotFound ? .success(false) : found.map { !$0.members.isEmpty }
+    }
+
+    /// Stores the offsets that are allowed and valid, and answers for each partition.
+    private static func commit(
+        _ topics: [OffsetCommitRequest.Topic], of group: String, _ calls: KafkaCalls,
+        by store: ([NamedOffset]) async -> KafkaErrorCode
+    ) async -> [OffsetCommitResponse.Topic] {
+        var entries = Self.entries(of: group, topics.map { ($0.name, $0.partitions.map(\.index)) }, calls) {
+            .commitOffsets($0)
+        }
+        let offsets = topics.flatMap(\.partitions)
         for place in entries.indices where entries[place].code == nil { entries[place].code = problem(offsets[place]) }
-        var code = await store(offsets, entries, of: request, calls)
+        var named = undecided(offsets, entries)
+        var code = named.isEmpty ? KafkaErrorCode.none : await store(named)
         if code == .unknownTopicOrPartition {
             // The engine stores all offsets of a commit or none.
             code = await resolve(&entries, calls).errorCode
-            if code == .none { code = await store(offsets, entries, of: request, calls) }
+            named = undecided(offsets, entries)
+            if code == .none, !named.isEmpty { code = await store(named) }
         }
-        var response = OffsetCommitResponse()
-        response.topics = answers(entries, topics: request.topics.map(\.name), otherwise: code)
-        return response
+        return answers(entries, topics: topics.map(\.name), otherwise: code)
     }
 
     private static func problem(_ offset: OffsetCommitRequest.Partition) -> KafkaErrorCode? {
@@ -102,11 +170,8 @@ enum CommitHandlers {
         return bytes > GroupLimits().offsetMetadataBytesMax ? .offsetMetadataTooLarge : nil
     }
 
-    /// Commits the offsets whose entries are undecided.
-    private static func store(
-        _ offsets: [OffsetCommitRequest.Partition], _ entries: [Entry], of request: OffsetCommitRequest,
-        _ calls: KafkaCalls
-    ) async -> KafkaErrorCode {
+    /// The offsets whose entries are undecided.
+    private static func undecided(_ offsets: [OffsetCommitRequest.Partition], _ entries: [Entry]) -> [NamedOffset] {
         var named: [NamedOffset] = []
         for (entry, offset) in zip(entries, offsets) where entry.code == nil {
             // Terms begin at 1. Some clients send 0 for an unknown epoch, which others would take for a truncation.
@@ -116,19 +181,7 @@ enum CommitHandlers {
             next.clears = offset.offset < 0
             named.append(next)
         }
-        guard !named.isEmpty else { return .none }
-        // A consumer that has left its group may still send its old id.
-        let isMember = request.generationID >= 0
-        var commit = NamedCommit(
-            group: request.groupID, member: isMember ? request.memberID : nil,
-            epoch: isMember ? request.generationID : -1, offsets: named)
-        commit.instanceID = request.instanceID.unlessEmpty
-        commit.retentionMs = request.retentionTimeMs > 0 ? UInt64(request.retentionTimeMs) : nil
-        let operation: ServiceOperation = .commitOffsets(.init(group: request.groupID, topics: []))
-        let result = await calls.change(operation) { engine, completion in
-            engine.groups.commit([commit]) { completion($0[0]) }
-        }
-        return result.errorCode == .nonEmptyGroup ? .unknownMemberID : result.errorCode
+        return named
     }
 
     // MARK: OffsetFetch
@@ -138,31 +191,30 @@ enum CommitHandlers {
         var response = OffsetFetchResponse()
         guard context.version < 8 else {
             response.groups = await calls.each(request.groups.withoutRepeats(of: \.groupID)) {
-                await offsets(of: $0.groupID, in: $0.topics, calls)
+                await offsets(of: $0.groupID, in: $0.topics, areStable: request.requireStable, calls)
             }
             return response
         }
-        let group = await offsets(of: request.groupID, in: request.topics, calls)
+        let group = await offsets(of: request.groupID, in: request.topics, areStable: request.requireStable, calls)
         (response.topics, response.errorCode) = (group.topics, group.errorCode)
         return response
     }
 
-    /// - Parameter topics: nil for all that the caller may see.
+    /// - Parameters:
+    ///   - topics: nil for all that the caller may see.
+    ///   - areStable: refuses a partition for which an unfinished transaction holds an offset (KIP-447).
     private static func offsets(
-        of group: String, in topics: [OffsetFetchRequest.Topic]?, _ calls: KafkaCalls
+        of group: String, in topics: [OffsetFetchRequest.Topic]?, areStable: Bool, _ calls: KafkaCalls
     ) async -> OffsetFetchResponse.Group {
-        let result = await calls.read(.describeGroup(group)) {
-            $0.groups.offsets(of: group, completion: $1)
+        let result: Result<StableOffsets, KafkaFailure> = await calls.read(.describeGroup(group)) { engine, done in
+            if areStable { return engine.groups.stableOffsets(of: group, completion: done) }
+            engine.groups.offsets(of: group) { done($0.map { StableOffsets(offsets: $0, unstable: []) }) }
         }
         // Versions 0 and 1 have codes only for partitions.
         if let refusal = result.refusal, calls.context.version >= 2 {
             return OffsetFetchResponse.Group(groupID: group, topics: [], errorCode: refusal.code)
         }
-        var committed: [[UInt8]: [Int32: OffsetToCommit]] = [:]
-        for offset in (try? result.get()) ?? [] {
-            let index = Int32(clamping: offset.value.partition.partition)
-            committed[Array(offset.value.topicName.utf8), default: [:]][index] = offset.value
-        }
+        let committed = (try? result.get()).map(partitions) ?? [:]
         let grants = calls.context.caller.grants
         let wanted =
             topics
@@ -181,21 +233,30 @@ enum CommitHandlers {
             let indexes = topic.partitions.filter { answered.insert($0).inserted }
             seen[name] = answered
             return OffsetFetchResponse.Topic(
-                name: topic.name, partitions: indexes.map { partition($0, known[$0], refusal) })
+                name: topic.name, partitions: indexes.map { known[$0] ?? partition($0, code: refusal?.code ?? .none) })
         }
         return OffsetFetchResponse.Group(groupID: group, topics: answers, errorCode: .none)
     }
 
-    private static func partition(
-        _ index: Int32, _ committed: OffsetToCommit?, _ refusal: KafkaFailure?
-    ) -> OffsetFetchResponse.Partition {
+    /// The answers for the partitions that have an offset, by the bytes of their topics' names.
+    private static func partitions(_ stored: StableOffsets) -> [[UInt8]: [Int32: OffsetFetchResponse.Partition]] {
+        var answers: [[UInt8]: [Int32: OffsetFetchResponse.Partition]] = [:]
+        for committed in stored.offsets.lazy.map(\.value) {
+            var answer = partition(Int32(clamping: committed.partition.partition), code: .none)
+            answer.offset = Int64(clamping: committed.offset)
+            (answer.leaderEpoch, answer.metadata) = (committed.leaderEpoch, committed.metadata)
+            answers[Array(committed.topicName.utf8), default: [:]][answer.index] = answer
+        }
+        for unstable in stored.unstable {
+            let answer = partition(Int32(clamping: unstable.partition), code: .unstableOffsetCommit)
+            answers[Array(unstable.topic.utf8), default: [:]][answer.index] = answer
+        }
+        return answers
+    }
+
+    private static func partition(_ index: Int32, code: KafkaErrorCode) -> OffsetFetchResponse.Partition {
         var answer = OffsetFetchResponse.Partition()
-        answer.index = index
-        if let refusal { answer.errorCode = refusal.code }
-        guard let committed else { return answer }
-        answer.offset = Int64(clamping: committed.offset)
-        answer.leaderEpoch = committed.leaderEpoch
-        answer.metadata = committed.metadata
+        (answer.index, answer.errorCode) = (index, code)
         return answer
     }
 
@@ -232,5 +293,17 @@ enum CommitHandlers {
             response.errorCode = code
         }
         return response
+    }
+}
+
+extension OffsetCommitRequest.Topic {
+    fileprivate init(_ topic: TxnOffsetCommitRequest.Topic) {
+        let partitions = topic.partitions.map { given in
+            var partition = OffsetCommitRequest.Partition()
+            (partition.index, partition.offset) = (given.index, given.offset)
+            (partition.leaderEpoch, partition.metadata) = (given.leaderEpoch, given.metadata)
+            return partition
+        }
+        self.init(name: topic.name, partitions: partitions)
     }
 }

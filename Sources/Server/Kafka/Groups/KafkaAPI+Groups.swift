@@ -2,8 +2,8 @@
 package import GroupService
 import KafkaProtocol
 
-/// What the handlers of groups need from a node.
-package typealias KafkaGroupService = ClassicGroupService
+/// What the handlers of groups and of transactions need from a node.
+package typealias KafkaGroupService = ClassicGroupService & TransactionService
 
 extension KafkaAPI {
     static let groups: [KafkaAPI] = [

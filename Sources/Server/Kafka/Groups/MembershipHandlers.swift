@@ -13,7 +13,7 @@ enum MembershipHandlers {
     static func findCoordinator(
         _ request: FindCoordinatorRequest, _ context: KafkaContext
     ) async -> FindCoordinatorResponse {
-        let calls = KafkaCalls(context, .coordinators)
+        let calls = KafkaCalls(context, request.keyType == 1 ? .transactionCoordinators : .coordinators)
         let keys = context.version >= 4 ? request.keys : [request.key]
         var response = FindCoordinatorResponse()
         response.coordinators = await calls.each(keys) { await coordinator(of: $0, type: request.keyType, calls) }
@@ -34,11 +34,15 @@ enum MembershipHandlers {
             found = await calls.read(.describeGroup(key)) {
                 $0.groups.findCoordinator(of: key, completion: $1)
             }
-        // After any other code, some clients keep asking until their time is over.
         case 1:
-            found = .failure(
-                KafkaFailure(.transactionalIDAuthorizationFailed, "Strata has no transactions; unset transactional.id"))
-        default: found = .failure(KafkaFailure(.invalidRequest, "Strata has coordinators for consumer groups only"))
+            if let problem = KafkaFailure(transactionalID: key) {
+                found = .failure(calls.refusal(of: .describeTransaction(key)) ?? problem)
+                break
+            }
+            // A transactional id has the coordinator that a group of this name would have.
+            found = await calls.read(.describeTransaction(key)) { $0.groups.findCoordinator(of: key, completion: $1) }
+        default:
+            found = .failure(KafkaFailure(.invalidRequest, "only consumer groups and transactions have coordinators"))
         }
         var answer = FindCoordinatorResponse.Coordinator()
         answer.key = key

@@ -68,6 +68,8 @@ struct FetchHandler {
         }
     }
 
+    private var isolation: Isolation { Isolation(level: request.isolationLevel) }
+
     private var maxBytes: Int { min(max(Int(request.maxBytes), 0), context.answerBytesMax) }
 
     private func answer() async -> FetchResponse {
@@ -88,7 +90,7 @@ struct FetchHandler {
     private func read() async -> FetchedPartitions {
         guard let engine else { return FetchedPartitions(failing: 0, with: .unavailable("no topic may be read")) }
         let result = await context.services.pending.run(.read) { done in
-            engine.broker.fetch(positions, maxBytes: maxBytes, isolation: .uncommitted) { done(.success($0)) }
+            engine.broker.fetch(positions, maxBytes: maxBytes, isolation: isolation) { done(.success($0)) }
         }
         switch result {
         case .success(let fetched): return fetched
@@ -171,10 +173,13 @@ struct FetchHandler {
         case .failure(let failure): partition.errorCode = failure.code
         case .success(let batches):
             partition.highWatermark = Int64(clamping: batches.highWatermark)
-            // Without transactions every committed record is stable.
-            partition.lastStableOffset = partition.highWatermark
+            partition.lastStableOffset = Int64(clamping: batches.stableOffset)
             partition.logStartOffset = Int64(clamping: batches.logStartOffset)
-            if request.isolationLevel == 1 { partition.abortedTransactions = [] }
+            if isolation == .committed {
+                partition.abortedTransactions = batches.aborted.map {
+                    .init(producerID: $0.producerID, firstOffset: Int64(clamping: $0.firstOffset))
+                }
+            }
             let isEmptyBatch = batches.bytes.count == RecordBatchView.headerBytes
             partition.records =
                 isEmptyBatch && context.version >= Self.markerVersionMin

@@ -4,6 +4,7 @@ import KafkaProtocol
 
 /// What these APIs ask of the broker.
 package typealias KafkaRecordService = BrokerService & TimeIndexService & LeaderService & ReplicaInspection
+    & IsolatingService
 
 extension KafkaAPI {
     static let records: [KafkaAPI] = [

@@ -56,7 +56,14 @@ extension KafkaFailure {
         case .outOfOrderSequence: .outOfOrderSequenceNumber
         case .duplicateSequence: .duplicateSequenceNumber
         case .staleProducerEpoch: .invalidProducerEpoch
+        case .outsideTransaction: .invalidTxnState
+        case .tooManyTransactions: .policyViolation
         default: .invalidRecord
         }
     }
+}
+
+extension Isolation {
+    /// - Parameter level: 1 is `read_committed`.
+    init(level: Int8) { self = level == 1 ? .committed : .uncommitted }
 }

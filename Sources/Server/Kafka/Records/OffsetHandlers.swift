@@ -38,7 +38,7 @@ enum OffsetHandlers {
             questions, atOnce: searches ? 1 : concurrentMax, context
         ) { question, engine in
             if let failure = KafkaFailure(isolationLevel: request.isolationLevel) { throw failure }
-            return try await position(for: question, engine, context)
+            return try await position(for: question, Isolation(level: request.isolationLevel), engine, context)
         }
         var response = ListOffsetsResponse()
         for asked in request.topics {
@@ -60,9 +60,9 @@ enum OffsetHandlers {
     }
 
     /// Returns nil if no record has such a time.
-    private static func position(for question: Question<Int64>, _ engine: KafkaEngine, _ context: KafkaContext)
-        async throws -> Position?
-    {
+    private static func position(
+        for question: Question<Int64>, _ isolation: Isolation, _ engine: KafkaEngine, _ context: KafkaContext
+    ) async throws -> Position? {
         let (services, time): (KafkaServices, Int64) = (context.services, question.value)
         guard time >= (context.version >= 7 ? ListOffsetsRequest.maxTimestamp : ListOffsetsRequest.earliest) else {
             throw KafkaFailure(.unsupportedVersion, "this version of ListOffsets has no timestamp \(time)")
@@ -72,13 +72,14 @@ enum OffsetHandlers {
         }.get()
         let term = try term(for: question, context)
         if time == ListOffsetsRequest.latest {
-            return (Int64(clamping: offsets.highWatermark), -1, Int32(clamping: term))
+            let end = isolation == .committed ? offsets.stableOffset : offsets.highWatermark
+            return (Int64(clamping: end), -1, Int32(clamping: term))
         }
         // The first record's epoch would cost a read, and clients do without it.
         if time == ListOffsetsRequest.earliest { return (Int64(clamping: offsets.logStartOffset), -1, -1) }
         let search = TimestampSearch(
             broker: engine.broker, pending: services.pending, topic: question.topic, partition: question.partition,
-            from: .leader, until: context.end)
+            from: .leader, isolation: isolation, until: context.end)
         do {
             let found = try await besideEventLoops {
                 if time == ListOffsetsRequest.maxTimestamp { return try await search.newest(in: offsets) }

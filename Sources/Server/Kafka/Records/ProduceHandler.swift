@@ -9,19 +9,26 @@ import NIOCore
 enum ProduceHandler {
     /// Where Kafka's record formats all have their version.
     private static let formatPosition: Int = 16
+    /// The low byte of a batch's attributes.
+    private static let attributesPosition: Int = 22
     private static let codes: KafkaCalls.Codes = KafkaCalls.Codes(
         denied: .topicAuthorizationFailed, otherwise: .notEnoughReplicas)
+    private static let transactionCodes: KafkaCalls.Codes = KafkaCalls.Codes(
+        denied: .transactionalIDAuthorizationFailed, otherwise: codes.unavailable)
 
     static func start(_ request: consuming ProduceRequest, _ context: KafkaContext, _ reply: KafkaReply<ProduceRequest>)
     {
         let request = request
         let queue = context.session.produceQueue.value
         guard let number = queue.begin(ProduceAnswer(request, reply, version: context.version)) else { return }
-        let acks = request.acks == 0 ? Acks.none : request.acks == 1 ? Acks.leader : Acks.quorum
+        let isTransactional = request.topics.contains { $0.partitions.contains(where: Self.isTransactional) }
+        let general = refusal(of: request, isTransactional: isTransactional, context)
+        // A batch that is lost after its answer would tear its transaction.
+        let acks = isTransactional || request.acks < 0 ? Acks.quorum : request.acks == 1 ? Acks.leader : Acks.none
         for (topicPlace, topic) in request.topics.enumerated() {
             let name = topic.name
             let admitted =
-                refusal(of: request, to: name, context).map { .failure($0) } ?? context.admit(.produce(name), codes)
+                (general ?? refusal(ofTopic: name)).map { .failure($0) } ?? context.admit(.produce(name), codes)
             let lasting = admitted.refusal.flatMap { $0.code == codes.unavailable ? nil : $0 }
             for (partitionPlace, partition) in topic.partitions.enumerated() {
                 let place = ProduceQueue.Place(request: number, topic: topicPlace, partition: partitionPlace)
@@ -39,18 +46,30 @@ enum ProduceHandler {
         }
     }
 
-    private static func refusal(of request: ProduceRequest, to topic: String, _ context: KafkaContext) -> KafkaFailure?
-    {
+    private static func isTransactional(_ partition: ProduceRequest.Partition) -> Bool {
+        let bytes = partition.records
+        return bytes.count > attributesPosition && bytes[formatPosition] == 2 && bytes[attributesPosition] & 0x10 != 0
+    }
+
+    /// As in Kafka, the transactional id counts only if a batch is transactional, and then for the whole request.
+    private static func refusal(
+        of request: ProduceRequest, isTransactional: Bool, _ context: KafkaContext
+    ) -> KafkaFailure? {
         guard context.version >= 3 else {
             return KafkaFailure(.unsupportedVersion, "Produce needs version 3 or later; set the client to Kafka 0.11")
         }
         guard (-1...1).contains(request.acks) else {
             return KafkaFailure(.invalidRequiredAcks, "acks \(request.acks) is not known; use 0, 1 or all")
         }
-        guard request.transactionalID.unlessEmpty == nil else {
+        guard isTransactional else { return nil }
+        guard let id = request.transactionalID.unlessEmpty else {
             return KafkaFailure(
-                .transactionalIDAuthorizationFailed, "Strata has no transactions; unset transactional.id")
+                .transactionalIDAuthorizationFailed, "a transactional batch needs a transactional id in its request")
         }
+        return context.admit(.transact(id), transactionCodes).refusal
+    }
+
+    private static func refusal(ofTopic topic: String) -> KafkaFailure? {
         // No topic has such a name, and the connection's queue must not keep it.
         guard topic.utf8.count <= BrokerLimits.topicNameBytesMax else {
             return KafkaFailure(

@@ -48,7 +48,7 @@ struct ProduceOrder<Batch> {
     private enum Mode {
         /// One batch is on its way, and the others are held.
         case probing
-        /// The partition knows the producer, and refuses gaps itself.
+        /// The partition knows the producer in its epoch, and refuses gaps itself.
         case open
         /// A batch has failed. Later ones are refused until the client goes back to an earlier sequence.
         case failed
@@ -99,6 +99,8 @@ struct ProduceOrder<Batch> {
             return .hold
         case .failed where lane.isContinued(by: producer): return .refuse
         case .failed: lane.mode = .probing
+        // Sequences begin again, and the first batch may be refused while its transaction can't be confirmed.
+        case .open where key.producer >= 0 && lane.newest?.epoch != producer.epoch: lane.mode = .probing
         case .open: break
         }
         lane.unanswered += 1

@@ -62,10 +62,14 @@ enum AclBindings {
         var seen: [Pattern: Set<KafkaAcl.Operation>] = [:]
         // An administrator's other roles add nothing.
         let permissions = grants.isAdministrator ? Role.admin.permissions : grants.permissions
-        return permissions.compactMap { permission in
-            guard let pattern = pattern(of: permission) else { return nil }
-            let allowed = grants.isAdministrator ? [.all] : operations(permission.action, on: pattern.type)
-            return (pattern, allowed.filter { seen[pattern, default: []].insert($0).inserted })
+        return permissions.flatMap { (permission) -> [(Pattern, [KafkaAcl.Operation])] in
+            guard let own = pattern(of: permission) else { return [] }
+            // Transactional ids share their names with groups.
+            let ids = Pattern(type: .transactionalID, name: own.name, kind: own.kind)
+            return (own.type == .group && permission.action == .write ? [own, ids] : [own]).map { pattern in
+                let allowed = grants.isAdministrator ? [.all] : operations(permission.action, on: pattern.type)
+                return (pattern, allowed.filter { seen[pattern, default: []].insert($0).inserted })
+            }
         }
     }
 
@@ -96,6 +100,7 @@ enum AclBindings {
         case (.group, .read): [.read, .describe]
         case (.group, .write): [.describe]
         case (.group, .manage): [.delete, .describe]
+        case (.transactionalID, _): [.write, .describe]
         case (.cluster, .read): [.describe, .describeConfigs]
         case (.cluster, .write): []
         case (.cluster, .manage): [.alter]
