@@ -4,8 +4,8 @@ import KafkaProtocol
 
 extension KafkaAPI {
     static let transactions: [KafkaAPI] = [
-        KafkaAPI(TransactionHandlers.addPartitions, countsAs: "AddToTransaction"),
-        KafkaAPI(TransactionHandlers.addOffsets, countsAs: "AddToTransaction"),
+        KafkaAPI(TransactionHandlers.addPartitions, countsAs: "AddParticipants"),
+        KafkaAPI(TransactionHandlers.addOffsets, countsAs: "AddParticipants"),
         KafkaAPI(TransactionHandlers.end, countsAs: "EndTransaction"),
         KafkaAPI(CommitHandlers.commitInTransaction, countsAs: "CommitOffsets"),
         KafkaAPI(TransactionAdminHandlers.describe, countsAs: "Admin"),
