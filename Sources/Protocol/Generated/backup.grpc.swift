@@ -36,9 +36,23 @@ public enum Strata_V1_Backup: Sendable {
                 type: .serverStreaming
             )
         }
+        /// Namespace for "Cut" metadata.
+        public enum Cut: Sendable {
+            /// Request type for "Cut".
+            public typealias Input = Strata_V1_CutRequest
+            /// Response type for "Cut".
+            public typealias Output = Strata_V1_CutResponse
+            /// Descriptor for "Cut".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "strata.v1.Backup"),
+                method: "Cut",
+                type: .unary
+            )
+        }
         /// Descriptors for all methods in the "strata.v1.Backup" service.
         public static let descriptors: [GRPCCore.MethodDescriptor] = [
-            CopyGroup.descriptor
+            CopyGroup.descriptor,
+            Cut.descriptor
         ]
     }
 }
@@ -82,6 +96,25 @@ extension Strata_V1_Backup {
             request: GRPCCore.StreamingServerRequest<Strata_V1_CopyGroupRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_GroupPiece>
+
+        /// Handle the "Cut" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > A step of a cut, with which a backup holds each transaction whole or not at all. Any node may be asked.
+        /// > ABORTED: the cut has lapsed, or its number is too low; begin again with a higher one.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Strata_V1_CutRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Strata_V1_CutResponse` messages.
+        func cut(
+            request: GRPCCore.StreamingServerRequest<Strata_V1_CutRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_CutResponse>
     }
 
     /// Service protocol for the "strata.v1.Backup" service.
@@ -109,6 +142,25 @@ extension Strata_V1_Backup {
             request: GRPCCore.ServerRequest<Strata_V1_CopyGroupRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_GroupPiece>
+
+        /// Handle the "Cut" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > A step of a cut, with which a backup holds each transaction whole or not at all. Any node may be asked.
+        /// > ABORTED: the cut has lapsed, or its number is too low; begin again with a higher one.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Strata_V1_CutRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Strata_V1_CutResponse` message.
+        func cut(
+            request: GRPCCore.ServerRequest<Strata_V1_CutRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Strata_V1_CutResponse>
     }
 
     /// Simple service protocol for the "strata.v1.Backup" service.
@@ -135,6 +187,25 @@ extension Strata_V1_Backup {
             response: GRPCCore.RPCWriter<Strata_V1_GroupPiece>,
             context: GRPCCore.ServerContext
         ) async throws
+
+        /// Handle the "Cut" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > A step of a cut, with which a backup holds each transaction whole or not at all. Any node may be asked.
+        /// > ABORTED: the cut has lapsed, or its number is too low; begin again with a higher one.
+        ///
+        /// - Parameters:
+        ///   - request: A `Strata_V1_CutRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Strata_V1_CutResponse` to respond with.
+        func cut(
+            request: Strata_V1_CutRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Strata_V1_CutResponse
     }
 }
 
@@ -148,6 +219,17 @@ extension Strata_V1_Backup.StreamingServiceProtocol {
             serializer: GRPCProtobuf.ProtobufSerializer<Strata_V1_GroupPiece>(),
             handler: { request, context in
                 try await self.copyGroup(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Strata_V1_Backup.Method.Cut.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Strata_V1_CutRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Strata_V1_CutResponse>(),
+            handler: { request, context in
+                try await self.cut(
                     request: request,
                     context: context
                 )
@@ -169,6 +251,17 @@ extension Strata_V1_Backup.ServiceProtocol {
         )
         return response
     }
+
+    public func cut(
+        request: GRPCCore.StreamingServerRequest<Strata_V1_CutRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_CutResponse> {
+        let response = try await self.cut(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
 }
 
 // Default implementation of methods from 'ServiceProtocol'.
@@ -188,6 +281,19 @@ extension Strata_V1_Backup.SimpleServiceProtocol {
                 )
                 return [:]
             }
+        )
+    }
+
+    public func cut(
+        request: GRPCCore.ServerRequest<Strata_V1_CutRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Strata_V1_CutResponse> {
+        return GRPCCore.ServerResponse<Strata_V1_CutResponse>(
+            message: try await self.cut(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
         )
     }
 }
@@ -222,6 +328,30 @@ extension Strata_V1_Backup {
             deserializer: some GRPCCore.MessageDeserializer<Strata_V1_GroupPiece>,
             options: GRPCCore.CallOptions,
             onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_GroupPiece>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "Cut" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > A step of a cut, with which a backup holds each transaction whole or not at all. Any node may be asked.
+        /// > ABORTED: the cut has lapsed, or its number is too low; begin again with a higher one.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Strata_V1_CutRequest` message.
+        ///   - serializer: A serializer for `Strata_V1_CutRequest` messages.
+        ///   - deserializer: A deserializer for `Strata_V1_CutResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func cut<Result>(
+            request: GRPCCore.ClientRequest<Strata_V1_CutRequest>,
+            serializer: some GRPCCore.MessageSerializer<Strata_V1_CutRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Strata_V1_CutResponse>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_CutResponse>) async throws -> Result
         ) async throws -> Result where Result: Sendable
     }
 
@@ -272,6 +402,41 @@ extension Strata_V1_Backup {
                 onResponse: handleResponse
             )
         }
+
+        /// Call the "Cut" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > A step of a cut, with which a backup holds each transaction whole or not at all. Any node may be asked.
+        /// > ABORTED: the cut has lapsed, or its number is too low; begin again with a higher one.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Strata_V1_CutRequest` message.
+        ///   - serializer: A serializer for `Strata_V1_CutRequest` messages.
+        ///   - deserializer: A deserializer for `Strata_V1_CutResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func cut<Result>(
+            request: GRPCCore.ClientRequest<Strata_V1_CutRequest>,
+            serializer: some GRPCCore.MessageSerializer<Strata_V1_CutRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Strata_V1_CutResponse>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_CutResponse>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Strata_V1_Backup.Method.Cut.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
     }
 }
 
@@ -300,6 +465,36 @@ extension Strata_V1_Backup.ClientProtocol {
             request: request,
             serializer: GRPCProtobuf.ProtobufSerializer<Strata_V1_CopyGroupRequest>(),
             deserializer: GRPCProtobuf.ProtobufDeserializer<Strata_V1_GroupPiece>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "Cut" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > A step of a cut, with which a backup holds each transaction whole or not at all. Any node may be asked.
+    /// > ABORTED: the cut has lapsed, or its number is too low; begin again with a higher one.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Strata_V1_CutRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func cut<Result>(
+        request: GRPCCore.ClientRequest<Strata_V1_CutRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_CutResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.cut(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Strata_V1_CutRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Strata_V1_CutResponse>(),
             options: options,
             onResponse: handleResponse
         )
@@ -334,6 +529,40 @@ extension Strata_V1_Backup.ClientProtocol {
             metadata: metadata
         )
         return try await self.copyGroup(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "Cut" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > A step of a cut, with which a backup holds each transaction whole or not at all. Any node may be asked.
+    /// > ABORTED: the cut has lapsed, or its number is too low; begin again with a higher one.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func cut<Result>(
+        _ message: Strata_V1_CutRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_CutResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Strata_V1_CutRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.cut(
             request: request,
             options: options,
             onResponse: handleResponse

@@ -452,6 +452,9 @@ public nonisolated struct Strata_V1_ProduceResponse: Sendable {
   /// Clears the value of `leaderHint`. Subsequent reads from it will return its default value.
   public mutating func clearLeaderHint() {self._leaderHint = nil}
 
+  /// With INVALID_RECORD: the producer has no open transaction, or has not added the partition to it.
+  public var isOutsideTransaction: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -494,6 +497,13 @@ public nonisolated struct Strata_V1_ConsumeRequest: Sendable {
 
   /// 0 means 500.
   public var maxWaitMs: UInt32 = 0
+
+  /// Also the records of open and of aborted transactions. Otherwise the log ends, for this stream and in its
+  /// `high_watermark`, at the first open transaction.
+  public var readUncommitted: Bool = false
+
+  /// ConsumeBatches also sends a message without batches when it has passed offsets that hold no records.
+  public var reportHoles: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -563,6 +573,9 @@ public nonisolated struct Strata_V1_RecordBatches: Sendable {
 
   /// In the first message too: tells the partition from another one that had its name.
   public var partitionID: UInt64 = 0
+
+  /// With `report_holes`: where the stream goes on. The offsets between the last batch and this one hold no records.
+  public var nextOffset: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -670,9 +683,21 @@ public nonisolated struct Strata_V1_OffsetRange: Sendable {
   /// The first offset that is not committed.
   public var end: UInt64 = 0
 
+  /// The first offset of the oldest open transaction, where reads of committed records end; absent if none is open.
+  public var firstOpen: UInt64 {
+    get {_firstOpen ?? 0}
+    set {_firstOpen = newValue}
+  }
+  /// Returns true if `firstOpen` has been explicitly set.
+  public var hasFirstOpen: Bool {self._firstOpen != nil}
+  /// Clears the value of `firstOpen`. Subsequent reads from it will return its default value.
+  public mutating func clearFirstOpen() {self._firstOpen = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
+
+  fileprivate var _firstOpen: UInt64? = nil
 }
 
 public nonisolated struct Strata_V1_TopicSetting: Sendable {
@@ -1146,7 +1171,7 @@ nonisolated extension Strata_V1_InitProducerResponse: SwiftProtobuf.Message, Swi
 
 nonisolated extension Strata_V1_ProduceResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ProduceResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}base_offset\0\u{3}record_count\0\u{1}error\0\u{3}error_message\0\u{3}leader_hint\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}base_offset\0\u{3}record_count\0\u{1}error\0\u{3}error_message\0\u{3}leader_hint\0\u{3}is_outside_transaction\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1160,6 +1185,7 @@ nonisolated extension Strata_V1_ProduceResponse: SwiftProtobuf.Message, SwiftPro
       case 4: try { try decoder.decodeSingularEnumField(value: &self.error) }()
       case 5: try { try decoder.decodeSingularStringField(value: &self.errorMessage) }()
       case 6: try { try decoder.decodeSingularMessageField(value: &self._leaderHint) }()
+      case 7: try { try decoder.decodeSingularBoolField(value: &self.isOutsideTransaction) }()
       default: break
       }
     }
@@ -1188,6 +1214,9 @@ nonisolated extension Strata_V1_ProduceResponse: SwiftProtobuf.Message, SwiftPro
     try { if let v = self._leaderHint {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
     } }()
+    if self.isOutsideTransaction != false {
+      try visitor.visitSingularBoolField(value: self.isOutsideTransaction, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1198,6 +1227,7 @@ nonisolated extension Strata_V1_ProduceResponse: SwiftProtobuf.Message, SwiftPro
     if lhs.error != rhs.error {return false}
     if lhs.errorMessage != rhs.errorMessage {return false}
     if lhs._leaderHint != rhs._leaderHint {return false}
+    if lhs.isOutsideTransaction != rhs.isOutsideTransaction {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1205,7 +1235,7 @@ nonisolated extension Strata_V1_ProduceResponse: SwiftProtobuf.Message, SwiftPro
 
 nonisolated extension Strata_V1_ConsumeRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ConsumeRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{1}offset\0\u{3}start_from\0\u{3}max_bytes\0\u{1}follow\0\u{3}timestamp_ms\0\u{3}allow_follower\0\u{3}partition_id\0\u{3}min_bytes\0\u{3}max_wait_ms\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topic\0\u{1}partition\0\u{1}offset\0\u{3}start_from\0\u{3}max_bytes\0\u{1}follow\0\u{3}timestamp_ms\0\u{3}allow_follower\0\u{3}partition_id\0\u{3}min_bytes\0\u{3}max_wait_ms\0\u{3}read_uncommitted\0\u{3}report_holes\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1224,6 +1254,8 @@ nonisolated extension Strata_V1_ConsumeRequest: SwiftProtobuf.Message, SwiftProt
       case 9: try { try decoder.decodeSingularUInt64Field(value: &self.partitionID) }()
       case 10: try { try decoder.decodeSingularUInt32Field(value: &self.minBytes) }()
       case 11: try { try decoder.decodeSingularUInt32Field(value: &self.maxWaitMs) }()
+      case 12: try { try decoder.decodeSingularBoolField(value: &self.readUncommitted) }()
+      case 13: try { try decoder.decodeSingularBoolField(value: &self.reportHoles) }()
       default: break
       }
     }
@@ -1263,6 +1295,12 @@ nonisolated extension Strata_V1_ConsumeRequest: SwiftProtobuf.Message, SwiftProt
     if self.maxWaitMs != 0 {
       try visitor.visitSingularUInt32Field(value: self.maxWaitMs, fieldNumber: 11)
     }
+    if self.readUncommitted != false {
+      try visitor.visitSingularBoolField(value: self.readUncommitted, fieldNumber: 12)
+    }
+    if self.reportHoles != false {
+      try visitor.visitSingularBoolField(value: self.reportHoles, fieldNumber: 13)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1278,6 +1316,8 @@ nonisolated extension Strata_V1_ConsumeRequest: SwiftProtobuf.Message, SwiftProt
     if lhs.partitionID != rhs.partitionID {return false}
     if lhs.minBytes != rhs.minBytes {return false}
     if lhs.maxWaitMs != rhs.maxWaitMs {return false}
+    if lhs.readUncommitted != rhs.readUncommitted {return false}
+    if lhs.reportHoles != rhs.reportHoles {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1344,7 +1384,7 @@ nonisolated extension Strata_V1_LogEntry: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension Strata_V1_RecordBatches: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RecordBatches"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}record_batches\0\u{3}high_watermark\0\u{3}log_start_offset\0\u{3}start_offset\0\u{3}partition_id\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}record_batches\0\u{3}high_watermark\0\u{3}log_start_offset\0\u{3}start_offset\0\u{3}partition_id\0\u{3}next_offset\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1357,6 +1397,7 @@ nonisolated extension Strata_V1_RecordBatches: SwiftProtobuf.Message, SwiftProto
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.logStartOffset) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self._startOffset) }()
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.partitionID) }()
+      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.nextOffset) }()
       default: break
       }
     }
@@ -1382,6 +1423,9 @@ nonisolated extension Strata_V1_RecordBatches: SwiftProtobuf.Message, SwiftProto
     if self.partitionID != 0 {
       try visitor.visitSingularUInt64Field(value: self.partitionID, fieldNumber: 5)
     }
+    if self.nextOffset != 0 {
+      try visitor.visitSingularUInt64Field(value: self.nextOffset, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1391,6 +1435,7 @@ nonisolated extension Strata_V1_RecordBatches: SwiftProtobuf.Message, SwiftProto
     if lhs.logStartOffset != rhs.logStartOffset {return false}
     if lhs._startOffset != rhs._startOffset {return false}
     if lhs.partitionID != rhs.partitionID {return false}
+    if lhs.nextOffset != rhs.nextOffset {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1537,7 +1582,7 @@ nonisolated extension Strata_V1_CleaningProgress: SwiftProtobuf.Message, SwiftPr
 
 nonisolated extension Strata_V1_OffsetRange: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".OffsetRange"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}start\0\u{1}end\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}start\0\u{1}end\0\u{3}first_open\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1547,24 +1592,33 @@ nonisolated extension Strata_V1_OffsetRange: SwiftProtobuf.Message, SwiftProtobu
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.start) }()
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.end) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self._firstOpen) }()
       default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if self.start != 0 {
       try visitor.visitSingularUInt64Field(value: self.start, fieldNumber: 1)
     }
     if self.end != 0 {
       try visitor.visitSingularUInt64Field(value: self.end, fieldNumber: 2)
     }
+    try { if let v = self._firstOpen {
+      try visitor.visitSingularUInt64Field(value: v, fieldNumber: 3)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Strata_V1_OffsetRange, rhs: Strata_V1_OffsetRange) -> Bool {
     if lhs.start != rhs.start {return false}
     if lhs.end != rhs.end {return false}
+    if lhs._firstOpen != rhs._firstOpen {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

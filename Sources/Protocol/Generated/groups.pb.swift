@@ -156,6 +156,69 @@ public nonisolated enum Strata_V1_GroupErrorCode: SwiftProtobuf.Enum, Swift.Case
 
 }
 
+/// Why a request about a transaction was refused.
+public nonisolated enum Strata_V1_TransactionErrorCode: SwiftProtobuf.Enum, Swift.CaseIterable {
+  public typealias RawValue = Int
+  case transactionErrorNone // = 0
+
+  /// No such transaction is open, it has ended in the other way, or the group was not added to it.
+  case transactionErrorInvalidState // = 48
+
+  /// The transactional id is unknown, or has another producer id.
+  case transactionErrorUnknownProducer // = 49
+  case transactionErrorInvalidTimeout // = 50
+
+  /// The last transaction is still ending, or a backup holds commits: try again.
+  case transactionErrorConcurrent // = 51
+
+  /// Another instance has the id, or the transaction has timed out.
+  case transactionErrorFenced // = 90
+  case transactionErrorIDNotFound // = 105
+  case UNRECOGNIZED(Int)
+
+  public init() {
+    self = .transactionErrorNone
+  }
+
+  public init?(rawValue: Int) {
+    switch rawValue {
+    case 0: self = .transactionErrorNone
+    case 48: self = .transactionErrorInvalidState
+    case 49: self = .transactionErrorUnknownProducer
+    case 50: self = .transactionErrorInvalidTimeout
+    case 51: self = .transactionErrorConcurrent
+    case 90: self = .transactionErrorFenced
+    case 105: self = .transactionErrorIDNotFound
+    default: self = .UNRECOGNIZED(rawValue)
+    }
+  }
+
+  public var rawValue: Int {
+    switch self {
+    case .transactionErrorNone: return 0
+    case .transactionErrorInvalidState: return 48
+    case .transactionErrorUnknownProducer: return 49
+    case .transactionErrorInvalidTimeout: return 50
+    case .transactionErrorConcurrent: return 51
+    case .transactionErrorFenced: return 90
+    case .transactionErrorIDNotFound: return 105
+    case .UNRECOGNIZED(let i): return i
+    }
+  }
+
+  // The compiler won't synthesize support with the UNRECOGNIZED case.
+  public static let allCases: [Strata_V1_TransactionErrorCode] = [
+    .transactionErrorNone,
+    .transactionErrorInvalidState,
+    .transactionErrorUnknownProducer,
+    .transactionErrorInvalidTimeout,
+    .transactionErrorConcurrent,
+    .transactionErrorFenced,
+    .transactionErrorIDNotFound,
+  ]
+
+}
+
 /// Why a request was refused; absent after a success.
 public nonisolated struct Strata_V1_GroupError: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
@@ -175,6 +238,9 @@ public nonisolated struct Strata_V1_GroupError: Sendable {
   public var hasCoordinator: Bool {self._coordinator != nil}
   /// Clears the value of `coordinator`. Subsequent reads from it will return its default value.
   public mutating func clearCoordinator() {self._coordinator = nil}
+
+  /// More exact than `code`, which is COORDINATOR_NOT_AVAILABLE with CONCURRENT, and INVALID_REQUEST with the others.
+  public var transactionCode: Strata_V1_TransactionErrorCode = .transactionErrorNone
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -463,6 +529,9 @@ public nonisolated struct Strata_V1_FetchOffsetsRequest: Sendable {
 
   public var group: String = String()
 
+  /// Partitions for which an unfinished transaction holds an offset are named in `unstable`, and not in `offsets`.
+  public var requireStable: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -483,6 +552,9 @@ public nonisolated struct Strata_V1_FetchOffsetsResponse: Sendable {
   public mutating func clearError() {self._error = nil}
 
   public var offsets: [Strata_V1_GroupOffset] = []
+
+  /// With `require_stable`, by name: ask again before reading these.
+  public var unstable: [Strata_V1_TopicPartitions] = []
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -709,9 +781,13 @@ nonisolated extension Strata_V1_GroupErrorCode: SwiftProtobuf._ProtoNameProvidin
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0GROUP_ERROR_NONE\0\u{2}\u{2}GROUP_ERROR_CORRUPT_MESSAGE\0\u{1}GROUP_ERROR_UNKNOWN_TOPIC_OR_PARTITION\0\u{2}\u{4}GROUP_ERROR_REQUEST_TIMED_OUT\0\u{2}\u{5}GROUP_ERROR_OFFSET_METADATA_TOO_LARGE\0\u{2}\u{3}GROUP_ERROR_COORDINATOR_NOT_AVAILABLE\0\u{1}GROUP_ERROR_NOT_COORDINATOR\0\u{2}\u{6}GROUP_ERROR_ILLEGAL_GENERATION\0\u{1}GROUP_ERROR_INCONSISTENT_GROUP_PROTOCOL\0\u{1}GROUP_ERROR_INVALID_GROUP_ID\0\u{1}GROUP_ERROR_UNKNOWN_MEMBER_ID\0\u{1}GROUP_ERROR_INVALID_SESSION_TIMEOUT\0\u{1}GROUP_ERROR_REBALANCE_IN_PROGRESS\0\u{2}\u{f}GROUP_ERROR_INVALID_REQUEST\0\u{2}\u{2}GROUP_ERROR_POLICY_VIOLATION\0\u{2}\u{c}GROUP_ERROR_STORAGE\0\u{2}\u{c}GROUP_ERROR_NON_EMPTY_GROUP\0\u{1}GROUP_ERROR_GROUP_ID_NOT_FOUND\0\u{2}\u{c}GROUP_ERROR_GROUP_MAX_SIZE_REACHED\0\u{1}GROUP_ERROR_FENCED_INSTANCE_ID\0\u{2}\u{1c}GROUP_ERROR_FENCED_MEMBER_EPOCH\0\u{1}GROUP_ERROR_UNRELEASED_INSTANCE_ID\0\u{1}GROUP_ERROR_UNSUPPORTED_ASSIGNOR\0\u{1}GROUP_ERROR_STALE_MEMBER_EPOCH\0")
 }
 
+nonisolated extension Strata_V1_TransactionErrorCode: SwiftProtobuf._ProtoNameProviding {
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0TRANSACTION_ERROR_NONE\0\u{2}0TRANSACTION_ERROR_INVALID_STATE\0\u{1}TRANSACTION_ERROR_UNKNOWN_PRODUCER\0\u{1}TRANSACTION_ERROR_INVALID_TIMEOUT\0\u{1}TRANSACTION_ERROR_CONCURRENT\0\u{2}'TRANSACTION_ERROR_FENCED\0\u{2}\u{f}TRANSACTION_ERROR_ID_NOT_FOUND\0")
+}
+
 nonisolated extension Strata_V1_GroupError: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".GroupError"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}coordinator\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}coordinator\0\u{3}transaction_code\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -722,6 +798,7 @@ nonisolated extension Strata_V1_GroupError: SwiftProtobuf.Message, SwiftProtobuf
       case 1: try { try decoder.decodeSingularEnumField(value: &self.code) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.message) }()
       case 3: try { try decoder.decodeSingularMessageField(value: &self._coordinator) }()
+      case 4: try { try decoder.decodeSingularEnumField(value: &self.transactionCode) }()
       default: break
       }
     }
@@ -741,6 +818,9 @@ nonisolated extension Strata_V1_GroupError: SwiftProtobuf.Message, SwiftProtobuf
     try { if let v = self._coordinator {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
     } }()
+    if self.transactionCode != .transactionErrorNone {
+      try visitor.visitSingularEnumField(value: self.transactionCode, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -748,6 +828,7 @@ nonisolated extension Strata_V1_GroupError: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.code != rhs.code {return false}
     if lhs.message != rhs.message {return false}
     if lhs._coordinator != rhs._coordinator {return false}
+    if lhs.transactionCode != rhs.transactionCode {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1255,7 +1336,7 @@ nonisolated extension Strata_V1_CommitManyResponse: SwiftProtobuf.Message, Swift
 
 nonisolated extension Strata_V1_FetchOffsetsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".FetchOffsetsRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0\u{3}require_stable\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1264,6 +1345,7 @@ nonisolated extension Strata_V1_FetchOffsetsRequest: SwiftProtobuf.Message, Swif
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularStringField(value: &self.group) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.requireStable) }()
       default: break
       }
     }
@@ -1273,11 +1355,15 @@ nonisolated extension Strata_V1_FetchOffsetsRequest: SwiftProtobuf.Message, Swif
     if !self.group.isEmpty {
       try visitor.visitSingularStringField(value: self.group, fieldNumber: 1)
     }
+    if self.requireStable != false {
+      try visitor.visitSingularBoolField(value: self.requireStable, fieldNumber: 2)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Strata_V1_FetchOffsetsRequest, rhs: Strata_V1_FetchOffsetsRequest) -> Bool {
     if lhs.group != rhs.group {return false}
+    if lhs.requireStable != rhs.requireStable {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1285,7 +1371,7 @@ nonisolated extension Strata_V1_FetchOffsetsRequest: SwiftProtobuf.Message, Swif
 
 nonisolated extension Strata_V1_FetchOffsetsResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".FetchOffsetsResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}error\0\u{1}offsets\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}error\0\u{1}offsets\0\u{1}unstable\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1295,6 +1381,7 @@ nonisolated extension Strata_V1_FetchOffsetsResponse: SwiftProtobuf.Message, Swi
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularMessageField(value: &self._error) }()
       case 2: try { try decoder.decodeRepeatedMessageField(value: &self.offsets) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.unstable) }()
       default: break
       }
     }
@@ -1311,12 +1398,16 @@ nonisolated extension Strata_V1_FetchOffsetsResponse: SwiftProtobuf.Message, Swi
     if !self.offsets.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.offsets, fieldNumber: 2)
     }
+    if !self.unstable.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.unstable, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Strata_V1_FetchOffsetsResponse, rhs: Strata_V1_FetchOffsetsResponse) -> Bool {
     if lhs._error != rhs._error {return false}
     if lhs.offsets != rhs.offsets {return false}
+    if lhs.unstable != rhs.unstable {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
