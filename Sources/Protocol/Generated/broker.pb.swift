@@ -592,6 +592,9 @@ public nonisolated struct Strata_V1_FetchMetadataRequest: Sendable {
   /// Empty means all.
   public var topics: [String] = []
 
+  /// Fills `first_open` in the partitions' `offsets`.
+  public var withFirstOpen: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -683,7 +686,7 @@ public nonisolated struct Strata_V1_OffsetRange: Sendable {
   /// The first offset that is not committed.
   public var end: UInt64 = 0
 
-  /// The first offset of the oldest open transaction, where reads of committed records end; absent if none is open.
+  /// With `with_first_open`: where the oldest open transaction begins, and reads of committed records end.
   public var firstOpen: UInt64 {
     get {_firstOpen ?? 0}
     set {_firstOpen = newValue}
@@ -1443,7 +1446,7 @@ nonisolated extension Strata_V1_RecordBatches: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension Strata_V1_FetchMetadataRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".FetchMetadataRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topics\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}topics\0\u{3}with_first_open\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1452,6 +1455,7 @@ nonisolated extension Strata_V1_FetchMetadataRequest: SwiftProtobuf.Message, Swi
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedStringField(value: &self.topics) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.withFirstOpen) }()
       default: break
       }
     }
@@ -1461,11 +1465,15 @@ nonisolated extension Strata_V1_FetchMetadataRequest: SwiftProtobuf.Message, Swi
     if !self.topics.isEmpty {
       try visitor.visitRepeatedStringField(value: self.topics, fieldNumber: 1)
     }
+    if self.withFirstOpen != false {
+      try visitor.visitSingularBoolField(value: self.withFirstOpen, fieldNumber: 2)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Strata_V1_FetchMetadataRequest, rhs: Strata_V1_FetchMetadataRequest) -> Bool {
     if lhs.topics != rhs.topics {return false}
+    if lhs.withFirstOpen != rhs.withFirstOpen {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
