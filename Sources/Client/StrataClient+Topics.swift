@@ -25,7 +25,11 @@ public struct PartitionInfo: Hashable, Sendable {
     /// How far the leader's replica is cleaned. Nil if the topic is not compacted, or if ``offsets`` is nil.
     public var cleaning: CleaningProgress?
 
+    /// Where the oldest open transaction begins, if that was asked for.
+    var firstOpen: UInt64?
+
     var isFromLeader: Bool { offsets != nil }
+    var stableEnd: UInt64 { min(firstOpen ?? .max, highWatermark) }
 }
 
 /// How far a partition of a compacted topic is cleaned.
@@ -114,21 +118,22 @@ extension StrataClient {
         try await describeTopics(names, until: newDeadline)
     }
 
-    func describeTopics(_ names: [String], until deadline: ClientClock.Instant) async throws(ClientError) -> [TopicInfo]
-    {
-        var described = try await topics(names, until: deadline)
+    func describeTopics(
+        _ names: [String], withFirstOpen: Bool = false, until deadline: ClientClock.Instant
+    ) async throws(ClientError) -> [TopicInfo] {
+        var described = try await topics(names, withFirstOpen: withFirstOpen, until: deadline)
         while true {
             let leaders = Set(described.flatMap(\.partitions).filter { !$0.isFromLeader }.compactMap(\.leader))
             for leader in leaders.sorted() {
-                guard let seen = try? await topics(names, first: leader, until: deadline) else { continue }
-                Self.take(seen, into: &described)
+                let seen = try? await topics(names, first: leader, withFirstOpen: withFirstOpen, until: deadline)
+                Self.take(seen ?? [], into: &described)
             }
             let isComplete = described.allSatisfy { $0.partitions.allSatisfy(\.isFromLeader) }
             if isComplete || clock.now + options.retryPause * 4 >= deadline { return described }
             try? await clock.sleep(for: options.retryPause * 4)
             do throws(ClientError) {
                 let earlier = described
-                described = try await topics(names, until: deadline)
+                described = try await topics(names, withFirstOpen: withFirstOpen, until: deadline)
                 Self.take(earlier, into: &described)
             } catch {
                 guard clock.now + options.retryPause * 4 >= deadline else { throw error }
@@ -183,11 +188,12 @@ extension StrataClient {
     ///   - isCurrent: only the answer of the controller's leader counts.
     ///   - onOther: receives the answers that don't count.
     private func topics(
-        _ names: [String], first: String? = nil, isCurrent: Bool = false, until deadline: ClientClock.Instant,
+        _ names: [String], first: String? = nil, isCurrent: Bool = false, withFirstOpen: Bool = false,
+        until deadline: ClientClock.Instant,
         onOther: @escaping @Sendable ([TopicInfo]) -> Void = { _ in }
     ) async throws(ClientError) -> [TopicInfo] {
         var request = Strata_V1_FetchMetadataRequest()
-        request.topics = names
+        (request.topics, request.withFirstOpen) = (names, withFirstOpen)
         let message = request
         let topics = try await retrying(first: first, until: deadline) {
             (address, options) async -> Attempt<[TopicInfo]> in
@@ -247,7 +253,8 @@ extension StrataClient {
                     replicas: partition.replicas,
                     logStartOffset: partition.logStartOffset, highWatermark: partition.highWatermark,
                     problem: partition.problem.isEmpty ? nil : partition.problem,
-                    offsets: offsets(of: partition, isFromLeader: leader == asked), cleaning: cleaning(of: partition))
+                    offsets: offsets(of: partition, isFromLeader: leader == asked), cleaning: cleaning(of: partition),
+                    firstOpen: partition.offsets.hasFirstOpen ? partition.offsets.firstOpen : nil)
             })
     }
 
@@ -295,10 +302,10 @@ extension StrataClient {
 
     /// Fetches the high watermark from the partition's leader.
     func endOffset(
-        _ topic: String, _ partition: UInt32, until deadline: ClientClock.Instant
+        _ topic: String, _ partition: UInt32, isStable: Bool = false, until deadline: ClientClock.Instant
     ) async throws(ClientError) -> UInt64 {
         var request = Strata_V1_FetchMetadataRequest()
-        request.topics = [topic]
+        (request.topics, request.withFirstOpen) = ([topic], isStable)
         let message = request
         let first = try await leader(topic, partition, until: deadline)
         return try await retrying(first: first, until: deadline) { (address, options) async -> Attempt<UInt64> in
@@ -323,7 +330,7 @@ extension StrataClient {
                 let text = "\(topic)-\(partition) is led by \(leader), which could not be asked"
                 return .retry(ClientError(.unavailable, text), leader: leader)
             }
-            return .done(found.highWatermark)
+            return .done(min(found.offsets.hasFirstOpen ? found.offsets.firstOpen : .max, found.highWatermark))
         }
     }
 }

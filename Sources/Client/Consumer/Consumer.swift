@@ -41,6 +41,19 @@ public struct Consumer: AsyncSequence, Sendable {
         }
     }
 
+    /// Waits for a record, and returns it with those that are buffered behind it; nil when the task is cancelled.
+    ///
+    /// It is for ``TransactionalProducer/withTransaction(consuming:isolation:_:)`` or ``commit()``, and needs a
+    /// ``ConsumerOptions/commitInterval`` of nil. A partition moves to another member only once its records are
+    /// committed, or after ``ConsumerOptions/rebalanceTimeout``.
+    public func nextRecords(atMost count: Int = 1_000) async throws(ClientError) -> [ConsumedRecord]? {
+        try membership.keepUncommittedPartitions()
+        guard let first = try await membership.ownership.next() else { return nil }
+        var records = [first]
+        while records.count < count, let record = membership.ownership.nextIfBuffered() { records.append(record) }
+        return records
+    }
+
     /// The partitions that are read at the moment.
     public var assignment: [AssignedPartition] {
         membership.ownership.assigned.map { AssignedPartition(topic: $0.topic, partition: $0.number) }

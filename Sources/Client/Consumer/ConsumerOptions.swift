@@ -6,7 +6,7 @@ public struct ConsumerOptions: Hashable, Sendable {
     public var sessionTimeout: Duration = .seconds(10)
     /// The time to finish the current record of a revoked partition. A slower consumer loses all its partitions.
     public var rebalanceTimeout: Duration = .seconds(60)
-    /// How often the offsets of processed records are committed; nil: only by ``Consumer/commit()``.
+    /// How often the offsets of processed records are committed; nil: only by ``Consumer/commit()`` or a transaction.
     public var commitInterval: Duration? = .seconds(5)
     /// Where to begin reading a partition that has no committed offset.
     ///
@@ -25,6 +25,8 @@ public struct ConsumerOptions: Hashable, Sendable {
     public var recordsPerPartitionMax = 1_000
     /// Whether followers may serve reads; see ``ReadOptions/allowsFollowers``.
     public var allowsFollowers = false
+    /// Whether the records of open and of aborted transactions are read too.
+    public var readsUncommitted: Bool = false
 
     /// The defaults, which suit most consumers.
     public init() {}

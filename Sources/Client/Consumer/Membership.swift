@@ -37,7 +37,7 @@ final class Membership: Sendable {
 
     let ownership: Ownership
     private let client: StrataClient
-    private let group: String
+    let group: String
     private let topics: [String]
     private let options: ConsumerOptions
     private let id: String
@@ -117,9 +117,10 @@ final class Membership: Sendable {
         }
         let new = ownership.assign(
             Set(assigned), until: end, revocationEnd: answer.sent + options.rebalanceTimeout * Self.safeShare)
-        if !new.isEmpty { await begin(new, plan) }
+        let isPlaced = new.isEmpty ? true : await begin(new, plan)
         // Another member is waiting for the revoked partitions.
         if ownership.hasRevoked { return .zero }
+        guard isPlaced else { return Self.retryPause }
         return min(.milliseconds(Int(answer.response.heartbeatIntervalMs)), Self.heartbeatIntervalMax)
     }
 
@@ -192,7 +193,9 @@ final class Membership: Sendable {
     private func startPlan() async -> StartPlan? {
         while true {
             do throws(ClientError) {
-                return try await client.startPlan(options.start, group: group, topics: topics, timeout: timeout)
+                return try await client.startPlan(
+                    options.start, group: group, topics: topics, readsUncommitted: options.readsUncommitted,
+                    timeout: timeout)
             } catch {
                 report(error)
                 guard !Self.isFinal(error), (try? await clock.sleep(for: Self.retryPause)) != nil else { return nil }
@@ -200,11 +203,17 @@ final class Membership: Sendable {
         }
     }
 
-    private func begin(_ partitions: [OwnedPartition], _ plan: StartPlan) async {
+    /// - Returns: false if an unfinished transaction holds an offset, so that its partition must wait.
+    private func begin(_ assigned: [OwnedPartition], _ plan: StartPlan) async -> Bool {
         var offsets: [OwnedPartition: UInt64] = [:]
+        var unstable: Set<AssignedPartition> = []
         while true {
             do throws(ClientError) {
-                for offset in try await client.storedOffsets(of: group, until: clock.now + timeout) {
+                let stored = try await client.fetchOffsets(of: group, requiresStable: true, until: clock.now + timeout)
+                for topic in stored.unstable {
+                    unstable.formUnion(topic.partitions.map { AssignedPartition(topic: topic.topic, partition: $0) })
+                }
+                for offset in stored.offsets {
                     let partition = OwnedPartition(
                         topic: offset.topic, topicID: offset.topicID, number: offset.partition)
                     offsets[partition] = offset.offset
@@ -213,10 +222,14 @@ final class Membership: Sendable {
             } catch {
                 report(error)
                 // Reading needs the offsets. Stop retrying once other members may have the partitions.
-                if Self.isFinal(error) || ownership.isOver || Task.isCancelled { return }
+                if Self.isFinal(error) || ownership.isOver || Task.isCancelled { return true }
                 try? await clock.sleep(for: Self.retryPause)
             }
         }
+        let partitions = assigned.filter {
+            !unstable.contains(AssignedPartition(topic: $0.topic, partition: $0.number))
+        }
+        var resumed: [OwnedPartition: UInt64] = [:]
         for partition in partitions {
             let start: UInt64? =
                 switch plan.start(of: partition) {
@@ -225,19 +238,20 @@ final class Membership: Sendable {
                 // The first stream tells it.
                 case .offset, .latest, .timestamp: nil
                 }
-            ownership.place(partition, committed: offsets[partition], start: start)
+            resumed[partition] = ownership.place(partition, committed: offsets[partition], start: start)
         }
         let storing = plan.dependsOnTime ? Task { await storeStarts() } : nil
         for partition in partitions {
             let reader = PartitionReader(client: client, ownership: ownership, partition: partition, options: options)
-            let committed = offsets[partition]
+            let (committed, resume) = (offsets[partition], resumed[partition])
             ownership.begin(
                 partition,
                 Task {
                     if committed == nil { await storing?.value }
-                    await reader.run(from: committed.map { .offset($0) } ?? plan.start(of: partition))
+                    await reader.run(from: resume.map { .offset($0) } ?? plan.start(of: partition))
                 })
         }
+        return partitions.count == assigned.count
     }
 
     // MARK: commits
@@ -300,27 +314,68 @@ final class Membership: Sendable {
                 scope == .starts ? ownership.unstoredStarts : ownership.uncommitted(includesCurrent: includesCurrent)
             guard !offsets.isEmpty else { return }
             includesCurrent = false
-            var request = Strata_V1_CommitOffsetsRequest()
-            request.group = group
-            request.memberID = id
-            request.memberEpoch = epoch
-            request.offsets = offsets.sorted { $0.key < $1.key }.map { partition, offset in
-                .with {
-                    $0.topic = partition.topic
-                    $0.topicID = partition.topicID
-                    $0.partition = partition.number
-                    $0.offset = offset
-                }
-            }
-            let message = request
             do throws(ClientError) {
-                try await client.commit(message, until: deadline)
+                try await client.commit(request(offsets, epoch: epoch), until: deadline)
                 return ownership.noteCommitted(offsets)
             } catch {
                 // A heartbeat in flight may bring the new epoch.
                 guard error.code == .sessionExpired || error.code == .unknown, clock.now + Self.retryPause < deadline,
                     self.epoch != 0, !ownership.isOver, (try? await clock.sleep(for: Self.retryPause)) != nil,
                     self.epoch != epoch
+                else { throw error }
+            }
+        }
+    }
+
+    private func request(_ offsets: [OwnedPartition: UInt64], epoch: Int32) -> Strata_V1_CommitOffsetsRequest {
+        var request = Strata_V1_CommitOffsetsRequest()
+        request.group = group
+        request.memberID = id
+        request.memberEpoch = epoch
+        request.offsets = offsets.sorted { $0.key < $1.key }.map { partition, offset in
+            .with {
+                $0.topic = partition.topic
+                $0.topicID = partition.topicID
+                $0.partition = partition.number
+                $0.offset = offset
+            }
+        }
+        return request
+    }
+
+    // MARK: transactions
+
+    /// From now on, a revoked partition waits for the commit of its delivered records.
+    func keepUncommittedPartitions() throws(ClientError) {
+        guard options.commitInterval == nil else {
+            throw ClientError(
+                .invalid, "this consumer would commit records before they are processed; set its commitInterval to nil")
+        }
+        ownership.keepUncommitted()
+    }
+
+    /// Puts the offsets of all delivered records into a transaction.
+    /// - Throws: also if another member may have read some of those records.
+    func commit(in transaction: OpenTransaction) async throws(ClientError) {
+        ownership.finishCurrent()
+        // A plain commit that came later would win over the transaction's.
+        _ = await state.withLock { $0.lastCommit }?.result
+        let deadline = clock.now + timeout
+        while true {
+            // The epoch first and the loss last: a partition that is lost in between voids the epoch, or is noticed.
+            let (epoch, offsets) = (epoch, ownership.uncommitted(includesCurrent: false))
+            guard !ownership.takeLoss() else {
+                throw ClientError(.sessionExpired, "partitions went to other members, which read their records again")
+            }
+            guard !offsets.isEmpty else { return }
+            do throws(ClientError) {
+                try await transaction.commit(request(offsets, epoch: epoch))
+                transaction.consumed = offsets
+                return
+            } catch {
+                // A heartbeat in flight may bring the new epoch.
+                guard error.code == .sessionExpired, error.reason == nil, !transaction.isInDoubt, clock.now < deadline,
+                    (try? await clock.sleep(for: Self.retryPause)) != nil, self.epoch != epoch
                 else { throw error }
             }
         }

@@ -25,6 +25,12 @@ final class Ownership: Sendable {
         var start: UInt64?
         /// The group's offset has been fetched.
         var isPlaced = false
+        /// The newest offsets that are known to hold no records. A commit goes past them.
+        var hole: Range<UInt64>?
+        /// Set by a rewind, until the partition is placed again.
+        var isRewound: Bool = false
+        /// The `start` before that rewind.
+        var earlierStart: UInt64?
         /// Why the partition can't be read at the moment.
         var problem: ClientError?
         /// The partition moves to another member, so no more records are delivered.
@@ -33,6 +39,7 @@ final class Ownership: Sendable {
         var giver: CheckedContinuation<Void, Never>?
 
         var waiting: Int { records.count - taken }
+        var hasUncommitted: Bool { processed != nil && processed != committed }
         var unstoredStart: UInt64? { processed == nil && committed == nil ? start : nil }
     }
 
@@ -55,6 +62,8 @@ final class Ownership: Sendable {
         /// The heartbeat loop, while it waits in `waitForReader(_:)`.
         var waiter: CheckedContinuation<Void, Never>?
         var mustReport = false
+        /// A revoked partition is released only once its processed records are committed.
+        var keepsUncommitted: Bool = false
     }
 
     private let recordsMax: Int
@@ -106,6 +115,16 @@ final class Ownership: Sendable {
         return nil
     }
 
+    /// The same without waiting; nil if there is none now.
+    func nextIfBuffered() -> ConsumedRecord? {
+        finishCurrent()
+        guard case .deliver(let record, let giver) = state.withLock({ $0.next(at: clock.now, recordsMax) }) else {
+            return nil
+        }
+        giver?.resume()
+        return record
+    }
+
     /// Counts the current record as processed.
     func finishCurrent() {
         let waiter = state.withLock { state -> CheckedContinuation<Void, Never>? in
@@ -135,7 +154,7 @@ final class Ownership: Sendable {
         // A cancelled task must not fill the slot of a later assignment.
         while !Task.isCancelled {
             let (answer, taker) = state.withLock { state -> (Bool?, CheckedContinuation<Void, Never>?) in
-                guard let waiting = state.waiting(of: partition) else { return (false, nil) }
+                guard !Task.isCancelled, let waiting = state.waiting(of: partition) else { return (false, nil) }
                 guard waiting < recordsMax else { return (nil, nil) }
                 state.slots[partition]?.records.append(record)
                 defer { state.taker = nil }
@@ -157,7 +176,22 @@ final class Ownership: Sendable {
 
     /// Sets where reading begins in a partition. It has no effect once the group has an offset.
     func noteStart(of partition: OwnedPartition, at offset: UInt64) {
-        state.withLock { if $0.slots[partition]?.isPlaced == true { $0.slots[partition]?.start = offset } }
+        state.withLock { state in
+            guard state.slots[partition]?.isPlaced == true, state.waiting(of: partition) != nil else { return }
+            state.slots[partition]?.start = offset
+        }
+    }
+
+    /// Notes offsets without records; nil forgets them.
+    func noteHole(of partition: OwnedPartition, _ hole: Range<UInt64>?) {
+        state.withLock { state in
+            guard state.slots[partition]?.isPlaced == true, state.waiting(of: partition) != nil else { return }
+            let known = state.slots[partition]?.hole
+            state.slots[partition]?.hole = hole.map { hole in
+                known.flatMap { $0.overlaps(hole) || $0.upperBound == hole.lowerBound ? $0 : nil }
+                    .map { min($0.lowerBound, hole.lowerBound)..<max($0.upperBound, hole.upperBound) } ?? hole
+            }
+        }
     }
 
     /// Sets why a partition can't be read; nil when it can again.
@@ -178,7 +212,7 @@ final class Ownership: Sendable {
     /// - Parameters:
     ///   - end: the end of the session.
     ///   - revocationEnd: the deadline for releasing the partitions that are no longer assigned.
-    /// - Returns: the new partitions, which the caller must begin to fetch.
+    /// - Returns: the partitions that are not placed yet, which the caller must begin to fetch.
     func assign(
         _ partitions: Set<OwnedPartition>, until end: ClientClock.Instant, revocationEnd: ClientClock.Instant
     ) -> [OwnedPartition] {
@@ -190,8 +224,8 @@ final class Ownership: Sendable {
                 state.revocationEnd = min(state.revocationEnd ?? revocationEnd, revocationEnd)
                 idle += state.revoke(partition)
             }
-            let new = partitions.filter { state.slots[$0] == nil }.sorted()
-            for partition in new { state.slots[partition] = Slot() }
+            for partition in partitions where state.slots[partition] == nil { state.slots[partition] = Slot() }
+            let new = state.slots.filter { !$0.value.isPlaced && !$0.value.isRevoked }.keys.sorted()
             state.order = state.slots.keys.sorted()
             defer { state.taker = nil }
             return (new, idle, state.taker)
@@ -202,18 +236,23 @@ final class Ownership: Sendable {
     }
 
     /// Registers a partition's committed offset, and where reading begins if there is none and that is known.
-    func place(_ partition: OwnedPartition, committed: UInt64?, start: UInt64?) {
+    /// - Returns: where reading resumes; nil if it has not begun before.
+    @discardableResult
+    func place(_ partition: OwnedPartition, committed: UInt64?, start: UInt64?) -> UInt64? {
         state.withLock { state in
+            let earlier = state.slots[partition]?.earlierStart.take()
+            state.slots[partition]?.isRewound = false
             state.slots[partition]?.committed = committed
-            state.slots[partition]?.start = start
+            state.slots[partition]?.start = earlier ?? start
             state.slots[partition]?.isPlaced = true
+            return committed ?? earlier
         }
     }
 
     /// Registers a partition's fetching task, so that it can be cancelled.
     func begin(_ partition: OwnedPartition, _ reading: Task<Void, Never>) {
         let isOwned = state.withLock { state in
-            guard state.slots[partition]?.isRevoked == false else { return false }
+            guard state.waiting(of: partition) != nil else { return false }
             state.slots[partition]?.reading = reading
             return true
         }
@@ -225,15 +264,13 @@ final class Ownership: Sendable {
 
     /// Whether the reader is done with any revoked partition.
     var hasRevoked: Bool {
-        state.withLock { state in
-            state.slots.contains { $0.value.isRevoked && state.current?.partition != $0.key }
-        }
+        state.withLock { !$0.releasable.isEmpty }
     }
 
     /// Releases the revoked partitions that the reader is done with. Commit first.
     func dropRevoked() {
         state.withLock { state in
-            let gone = state.slots.filter { $0.value.isRevoked && state.current?.partition != $0.key }.map(\.key)
+            let gone = state.releasable
             state.noteLoss(of: gone)
             for partition in gone { state.slots[partition] = nil }
             state.order = state.slots.keys.sorted()
@@ -276,7 +313,20 @@ final class Ownership: Sendable {
             if includesCurrent, let (partition, offset) = state.current {
                 state.slots[partition]?.processed = offset + 1
             }
-            return state.slots.compactMapValues { $0.processed == $0.committed ? $0.unstoredStart : $0.processed }
+            var offsets: [OwnedPartition: UInt64] = [:]
+            for partition in state.order {
+                guard let slot = state.slots[partition], var offset = slot.processed ?? slot.committed ?? slot.start
+                else { continue }
+                if let hole = slot.hole, hole.contains(offset) {
+                    if state.current?.partition == partition, state.current?.offset ?? .max < offset {
+                        state.current?.offset = hole.upperBound - 1
+                    }
+                    offset = hole.upperBound
+                    if slot.processed != nil { state.slots[partition]?.processed = offset }
+                }
+                if offset != slot.committed { offsets[partition] = offset }
+            }
+            return offsets
         }
     }
 
@@ -292,9 +342,37 @@ final class Ownership: Sendable {
     }
 
     func noteCommitted(_ offsets: [OwnedPartition: UInt64]) {
-        state.withLock { state in
+        state.withLock { state -> CheckedContinuation<Void, Never>? in
             for (partition, offset) in offsets { state.slots[partition]?.committed = offset }
+            guard state.keepsUncommitted, !state.releasable.isEmpty else { return nil }
+            state.mustReport = true
+            return state.waiter.take()
+        }?.resume()
+    }
+
+    func keepUncommitted() { state.withLock { $0.keepsUncommitted = true } }
+
+    /// Forgets the delivered records that are not committed. Their partitions are placed again.
+    func rewind() {
+        finishCurrent()
+        let old = state.withLock { state in
+            let old = state.slots.filter { $0.value.hasUncommitted }
+            for (partition, slot) in old {
+                state.slots[partition] = Slot(
+                    isPlaced: true, isRewound: true, earlierStart: slot.start, isRevoked: slot.isRevoked)
+            }
+            state.hasLostRecords = false
+            return old
         }
+        // The old readers are cancelled before new ones can begin.
+        for slot in old.values { slot.stop() }
+        state.withLock { state -> CheckedContinuation<Void, Never>? in
+            for partition in old.keys where state.slots[partition]?.isRewound == true {
+                state.slots[partition]?.isPlaced = false
+                state.mustReport = true
+            }
+            return state.mustReport ? state.waiter.take() : nil
+        }?.resume()
     }
 
     // MARK: the end
@@ -321,6 +399,7 @@ final class Ownership: Sendable {
         } onCancel: {
             wakeWaiter()
         }
+        state.withLock { $0.mustReport = false }
     }
 
     private func wakeWaiter() {
@@ -359,10 +438,18 @@ extension Ownership.State {
         return now >= min(end, revocationEnd ?? end)
     }
 
-    /// The number of buffered records; nil if the partition is revoked or not owned. It does not return the slot,
+    /// The number of buffered records; nil if the partition is revoked, rewound or not owned. It does not return the slot,
     /// because changing a slot while a copy exists would copy all its records.
     fileprivate func waiting(of partition: OwnedPartition) -> Int? {
-        slots[partition].flatMap { $0.isRevoked ? nil : $0.waiting }
+        slots[partition].flatMap { $0.isRevoked || $0.isRewound ? nil : $0.waiting }
+    }
+
+    /// The revoked partitions that the reader is done with.
+    fileprivate var releasable: [OwnedPartition] {
+        slots.compactMap { partition, slot in
+            let isInUse = current?.partition == partition || keepsUncommitted && slot.hasUncommitted
+            return slot.isRevoked && !isInUse ? partition : nil
+        }
     }
 
     fileprivate func canDeliver(at now: ClientClock.Instant) -> Bool {

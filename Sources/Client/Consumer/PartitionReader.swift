@@ -14,6 +14,7 @@ struct PartitionReader {
     func run(from first: ConsumeStart) async {
         var reading = ReadOptions()
         reading.allowsFollowers = options.allowsFollowers
+        reading.readsUncommitted = options.readsUncommitted
         reading.bufferBytesMax = 1 << 20
         var start = first
         // Set by the first stream. It detects a recreated topic, whose offsets mean other records.
@@ -25,6 +26,8 @@ struct PartitionReader {
                 if !hasBegun.isSet { ownership.noteStart(of: partition, at: offset) }
                 hasBegun.set()
                 ownership.noteProblem(of: partition, nil)
+            } onHole: {
+                ownership.noteHole(of: partition, $0)
             }
             do throws(ClientError) {
                 let records = client.records(
@@ -39,7 +42,10 @@ struct PartitionReader {
                 deniedSince = error.code == .unknownTopic ? deniedSince ?? client.clock.now : nil
                 guard goesOn(after: error, deniedSince: deniedSince) else { return }
                 // Retention has removed records that the group had not read, or the log has lost its end.
-                if error.code == .offsetOutOfRange { start = error.nextOffset.map { .offset($0) } ?? .earliest }
+                if error.code == .offsetOutOfRange {
+                    start = error.nextOffset.map { .offset($0) } ?? .earliest
+                    ownership.noteHole(of: partition, nil)
+                }
             }
             switch start {
             // Keep the offset that this read resolved. Resolving it again would skip the records committed in between.

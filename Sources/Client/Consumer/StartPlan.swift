@@ -19,7 +19,7 @@ struct StartPlan {
     mutating func noteEnds(of topic: TopicInfo) {
         for partition in topic.partitions {
             ends[OwnedPartition(topic: topic.name, topicID: topic.id, number: partition.partition)] =
-                partition.isFromLeader ? .offset(partition.highWatermark) : .latest
+                partition.isFromLeader ? .offset(partition.stableEnd) : .latest
         }
     }
 
@@ -33,7 +33,7 @@ extension StrataClient {
     /// Looks up what a member needs before it joins.
     /// - Parameter timeout: the time limit for each request.
     func startPlan(
-        _ start: ConsumeStart, group: String, topics: [String], timeout: Duration
+        _ start: ConsumeStart, group: String, topics: [String], readsUncommitted: Bool = false, timeout: Duration
     ) async throws(ClientError) -> StartPlan {
         var plan = StartPlan(start)
         guard plan.dependsOnTime else { return plan }
@@ -41,7 +41,9 @@ extension StrataClient {
         let known = Set(stored.map(\.topic))
         let new = topics.filter { !known.contains($0) }
         guard !new.isEmpty else { return plan }
-        for topic in try await describeTopics(new, until: clock.now + timeout) { plan.noteEnds(of: topic) }
+        for topic in try await describeTopics(new, withFirstOpen: !readsUncommitted, until: clock.now + timeout) {
+            plan.noteEnds(of: topic)
+        }
         return plan
     }
 }

@@ -86,31 +86,10 @@ extension StrataClient {
     /// coordinator has answered.
     /// - Throws: ``ClientError/Code/unavailable`` if a coordinator can't be reached in time.
     public func groups() async throws(ClientError) -> [GroupInfo] {
-        let deadline = newDeadline
-        var found: [[UInt8]: GroupInfo] = [:]
-        var answered: Set<UInt32> = []
-        var next: [String] = []
-        while true {
-            let response = try await retrying(
-                first: next.popLast(), until: deadline
-            ) { (address, options) async -> Attempt<Strata_V1_ListGroupsResponse> in
-                await self.attempt(at: address) {
-                    try await $0.listGroups(.init(), options: options)
-                } error: {
-                    $0.hasError ? $0.error : nil
-                }
-            }
-            if response.hasError { throw ClientError(response.error) }
-            for group in response.groups { found[Array(group.name.utf8)] = GroupInfo(group) }
-            answered.formUnion(response.coordinators)
-            if answered.count >= Int(response.coordinatorCount) { break }
-            if next.isEmpty {
-                // A coordinator may have no leader yet. Without a pause, the rounds would flood the nodes.
-                try? await clock.sleep(for: options.retryPause)
-                next = try await members(until: deadline)
-            }
-        }
-        return found.values.sorted { $0.name < $1.name }
+        let listings: [Strata_V1_ListGroupsResponse] = try await askAllCoordinators(
+            Strata_V1_ListGroupsRequest(), Strata_V1_ConsumerGroups.Method.ListGroups.descriptor)
+        let found = listings.flatMap(\.groups).map { (Array($0.name.utf8), GroupInfo($0)) }
+        return Dictionary(found) { $1 }.values.sorted { $0.name < $1.name }
     }
 
     /// Describes a group, its members and its offsets.
@@ -134,17 +113,37 @@ extension StrataClient {
         try await storedOffsets(of: group, until: newDeadline).map { GroupOffset($0) }
     }
 
+    /// Returns the same offsets as ``committedOffsets(of:)``, once no unfinished transaction holds a newer one.
+    /// - Throws: ``ClientError/Code/unavailable`` if such a transaction does not end in time.
+    public func stableOffsets(of group: String) async throws(ClientError) -> [GroupOffset] {
+        let deadline = newDeadline
+        while true {
+            let response = try await fetchOffsets(of: group, requiresStable: true, until: deadline)
+            if response.unstable.isEmpty { return response.offsets.map { GroupOffset($0) } }
+            let pause = options.retryPause * 4
+            guard clock.now + pause * 2 < deadline, (try? await clock.sleep(for: pause)) != nil else {
+                throw ClientError(.unavailable, "an open transaction holds offsets of group \(group); try again")
+            }
+        }
+    }
+
     func storedOffsets(
         of group: String, until deadline: ClientClock.Instant
     ) async throws(ClientError) -> [Strata_V1_GroupOffset] {
+        try await fetchOffsets(of: group, requiresStable: false, until: deadline).offsets
+    }
+
+    func fetchOffsets(
+        of group: String, requiresStable: Bool, until deadline: ClientClock.Instant
+    ) async throws(ClientError) -> Strata_V1_FetchOffsetsResponse {
         var request = Strata_V1_FetchOffsetsRequest()
-        request.group = group
+        (request.group, request.requireStable) = (group, requiresStable)
         let message = request
         return try await askCoordinator(of: group, until: deadline) {
             try await $0.fetchOffsets(message, options: $1)
         } error: {
             $0.hasError ? $0.error : nil
-        }.offsets
+        }
     }
 
     /// Deletes a group and its offsets.
@@ -152,7 +151,7 @@ extension StrataClient {
     public func deleteGroup(_ name: String) async throws(ClientError) {
         var request = Strata_V1_DeleteGroupRequest()
         request.group = name
-        let _: Strata_V1_DeleteGroupResponse = try await write(
+        let _: Strata_V1_DeleteGroupResponse = try await send(
             request, Strata_V1_ConsumerGroups.Method.DeleteGroup.descriptor, toCoordinatorOf: name, isRepeatable: false
         ) { $0.hasError ? $0.error : nil }
     }
@@ -169,7 +168,7 @@ extension StrataClient {
                 $0.offset = offset.offset
             }
         }
-        let _: Strata_V1_ResetOffsetsResponse = try await write(
+        let _: Strata_V1_ResetOffsetsResponse = try await send(
             request, Strata_V1_ConsumerGroups.Method.ResetOffsets.descriptor, toCoordinatorOf: group, isRepeatable: true
         ) { $0.hasError ? $0.error : nil }
     }
@@ -196,19 +195,55 @@ extension StrataClient {
         }
     }
 
-    /// Asks the coordinator of a group to change it.
-    private func write<Request: Message, Response: Message>(
-        _ request: Request, _ method: MethodDescriptor, toCoordinatorOf group: String, isRepeatable: Bool,
+    /// Asks one server after another until every coordinator has answered. The newest answer is the last.
+    func askAllCoordinators<Listing: CoordinatorListing>(
+        _ request: some Message, _ method: MethodDescriptor
+    ) async throws(ClientError) -> [Listing] {
+        let deadline = newDeadline
+        var listings: [Listing] = []
+        var answered: Set<UInt32> = []
+        var next: [String] = []
+        while true {
+            let listing = try await retrying(first: next.popLast(), until: deadline) {
+                (address, options) async -> Attempt<Listing> in
+                await self.attempt(at: address) { _ -> Listing in
+                    try await self.pool.connection(to: address).once(
+                        request, method, options: options, sent: SentFlag())
+                } error: {
+                    $0.hasError ? $0.error : nil
+                }
+            }
+            if listing.hasError { throw ClientError(listing.error) }
+            listings.removeAll { $0.coordinators == listing.coordinators }
+            listings.append(listing)
+            answered.formUnion(listing.coordinators)
+            if answered.count >= Int(listing.coordinatorCount) { return listings }
+            if next.isEmpty {
+                // A coordinator may have no leader yet. Without a pause, the rounds would flood the nodes.
+                try? await clock.sleep(for: options.retryPause)
+                next = try await members(until: deadline)
+            }
+        }
+    }
+
+    /// Sends a request to the coordinator of a group or of a transactional id.
+    /// - Parameter doubt: set if an attempt was repeated that may still be carried out.
+    func send<Request: Message, Response: Message>(
+        _ request: Request, _ method: MethodDescriptor, toCoordinatorOf group: String,
+        until deadline: ClientClock.Instant? = nil, isRepeatable: Bool = true, effect: RequestEffect = .write,
+        doubt: SentFlag? = nil,
         error: @escaping @Sendable (Response) -> Strata_V1_GroupError?
     ) async throws(ClientError) -> Response {
-        try await atCoordinator(of: group, until: nil, isRepeatable: isRepeatable, effect: .write, error: error) {
+        try await atCoordinator(of: group, until: deadline, isRepeatable: isRepeatable, effect: effect, error: error) {
             (address, options) async -> Attempt<Response> in
             let sent = SentFlag()
-            return await self.attempt(at: address, isRepeatable: isRepeatable, sent: sent) { _ in
+            let result = await self.attempt(at: address, isRepeatable: isRepeatable, sent: sent) { _ -> Response in
                 try await self.pool.connection(to: address).once(request, method, options: options, sent: sent)
             } error: {
                 error($0)
             }
+            if case .retry(let failure, _) = result, failure.code == .unknown { doubt?.set() }
+            return result
         }
     }
 
@@ -272,10 +307,25 @@ extension StrataClient {
             default: return .done(response)
             }
         } catch {
-            return judge(error, from: address, wasSent: sent?.isSet ?? true, isIdempotent: isRepeatable)
+            let verdict: Attempt<Response> = judge(
+                error, from: address, wasSent: sent?.isSet ?? true, isIdempotent: isRepeatable)
+            guard (error as? RPCError)?.code == .unimplemented, case .failed(let failure) = verdict else {
+                return verdict
+            }
+            return .failed(ClientError(failure.code, failure.description, reason: .unsupported))
         }
     }
 }
+
+/// One node's part of a list.
+protocol CoordinatorListing: Message {
+    var hasError: Bool { get }
+    var error: Strata_V1_GroupError { get }
+    var coordinators: [UInt32] { get }
+    var coordinatorCount: UInt32 { get }
+}
+
+extension Strata_V1_ListGroupsResponse: CoordinatorListing {}
 
 extension ClientError {
     /// Converts a coordinator's error.
@@ -293,7 +343,12 @@ extension ClientError {
                 .sessionExpired
             default: .invalid
             }
-        self.init(code, error.message)
+        switch error.transactionCode {
+        case .transactionErrorFenced, .transactionErrorUnknownProducer:
+            self.init(.sessionExpired, error.message, reason: .fenced)
+        case .transactionErrorIDNotFound: self.init(.invalid, error.message, reason: .unknownTransaction)
+        default: self.init(code, error.message)
+        }
     }
 }
 

@@ -91,6 +91,13 @@ public final class Producer: Sendable {
     public func enqueue(
         _ record: OutgoingRecord, to topic: String, partition: UInt32? = nil
     ) async throws(ClientError) -> PendingReceipt {
+        try await enqueue(record, to: topic, partition: partition, in: nil)
+    }
+
+    @inline(__always)
+    func enqueue(
+        _ record: OutgoingRecord, to topic: String, partition: UInt32?, in transaction: OpenTransaction?
+    ) async throws(ClientError) -> PendingReceipt {
         let bytes = try byteCount(of: record)
         let timestamp = try Self.timestamp(of: record)
         // An async call or a contended lock costs as much as the rest of this function. The common path makes no async
@@ -102,11 +109,12 @@ public final class Producer: Sendable {
         }
         guard case .lane(let lane) = way else { throw Self.finished }
         if !buffer.enterAtOnce(bytes: bytes) { try await waitForCapacity(bytes) }
-        guard let receipt = lane.append(record, timestamp: timestamp, bytes: bytes) else {
+        do throws(ClientError) {
+            return try lane.append(record, timestamp: timestamp, bytes: bytes, in: transaction)
+        } catch {
             buffer.leave(bytes: bytes)
-            throw Self.finished
+            throw error
         }
-        return receipt
     }
 
     /// Returns the record's time, or the current time if it has none. Throws if it is out of range.
@@ -119,7 +127,7 @@ public final class Producer: Sendable {
         return timestamp
     }
 
-    private static let finished = ClientError(.closed, "the producer is finished; make another one")
+    static let finished = ClientError(.closed, "the producer is finished; make another one")
 
     private func waitForCapacity(_ bytes: Int) async throws(ClientError) {
         guard await buffer.enter(bytes: bytes, waitingAtMost: client.options.requestTimeout) else {
@@ -237,6 +245,12 @@ public final class Producer: Sendable {
             for await lane in lanes { group.addTask { await lane.run() } }
         }
         for lane in finish() { lane.abandon() }
+    }
+
+    /// Ends the linger of the batches whose transaction is closed.
+    func flush() {
+        guard options.linger > .zero else { return }
+        for lane in state.withLock({ $0.topics.values.flatMap(\.lanes.values) }) { lane.wake() }
     }
 
     /// Takes no more records.

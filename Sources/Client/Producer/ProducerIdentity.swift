@@ -96,6 +96,11 @@ struct BatchNumbers {
         isSpent = false
     }
 
+    /// Takes a transaction's id. Sequences go on across transactions, and begin again with each epoch.
+    mutating func use(_ next: ProducerIdentities.Identity) {
+        if identity != next { (identity, sequence) = (next, 0) }
+    }
+
     /// A batch was stored. Sequences count records modulo 2^31.
     mutating func stored(_ records: Int) {
         sequence = Int32(truncatingIfNeeded: (Int(sequence) + records) & Int(Int32.max))

@@ -14,6 +14,7 @@ final class ProducerLane: Sendable {
         /// When the batch stops waiting for more records.
         var lingerEnd: ClientClock.Instant
         var deadline: ClientClock.Instant
+        let transaction: OpenTransaction?
     }
 
     private struct State {
@@ -39,6 +40,7 @@ final class ProducerLane: Sendable {
     }
 
     let partition: UInt32
+    private let topic: String
     private let options: ProducerOptions
     /// The size at which a batch is full, unless the topic takes less.
     private let batchBytesMax: Int
@@ -56,7 +58,7 @@ final class ProducerLane: Sendable {
         _ client: StrataClient, topic: String, partition: UInt32, options: ProducerOptions, buffer: ProducerBuffer,
         identities: ProducerIdentities
     ) {
-        self.partition = partition
+        (self.topic, self.partition) = (topic, partition)
         self.options = options
         self.buffer = buffer
         self.identities = identities
@@ -74,16 +76,23 @@ final class ProducerLane: Sendable {
     }
 
     /// Takes a record for which the buffer has room.
-    /// - Returns: nil when the lane is finished.
-    func append(_ record: OutgoingRecord, timestamp: Int64, bytes: Int) -> PendingReceipt? {
-        let (receipt, isNew) = state.withLock { state -> (PendingReceipt?, Bool) in
-            if state.isFinished { return (nil, false) }
+    /// - Throws: when the lane is finished, or the transaction takes no more.
+    func append(
+        _ record: OutgoingRecord, timestamp: Int64, bytes: Int, in transaction: OpenTransaction?
+    ) throws(ClientError) -> PendingReceipt {
+        let (receipt, isNew) = try state.withLock { state throws(ClientError) -> (PendingReceipt, Bool) in
+            if state.isFinished { throw Producer.finished }
             let batchBytes = state.batchBytes
-            let isFull = state.batches.last.map { $0.records.byteCount + bytes > batchBytes } ?? true
+            let isFull =
+                state.batches.last.map { $0.records.byteCount + bytes > batchBytes || $0.transaction !== transaction }
+                ?? true
             if isFull {
+                try transaction?.beginBatch(for: AssignedPartition(topic: topic, partition: partition))
                 let now = clock.now
                 state.batches.append(
-                    OpenBatch(records: RecordBatch(), lingerEnd: now + options.linger, deadline: now + requestTimeout))
+                    OpenBatch(
+                        records: RecordBatch(), lingerEnd: now + options.linger, deadline: now + requestTimeout,
+                        transaction: transaction))
             }
             let last = state.batches.count - 1
             let index = UInt64(state.batches[last].records.count)
@@ -97,6 +106,9 @@ final class ProducerLane: Sendable {
         if isNew { signal.yield() }
         return receipt
     }
+
+    /// Looks again whether a batch is ready.
+    func wake() { signal.yield() }
 
     /// No more records will come.
     func finish() {
@@ -145,13 +157,17 @@ final class ProducerLane: Sendable {
     private func nextStep() -> Step {
         state.withLock { state in
             guard let first = state.batches.first else { return state.isFinished ? .end : .wait }
-            let isReady = state.batches.count > 1 || state.isFinished || first.lingerEnd <= clock.now
+            let isReady =
+                state.batches.count > 1 || state.isFinished || first.lingerEnd <= clock.now
+                || first.transaction?.isClosed == true
             return isReady ? .send(state.batches.removeFirst()) : .linger(until: first.lingerEnd)
         }
     }
 
     private func settle(_ batch: OpenBatch, _ outcome: BatchFate.Outcome) {
         buffer.leave(bytes: batch.bufferedBytes)
+        // First, so that a sender who sees the outcome finds it in the transaction too.
+        batch.transaction?.endBatch(outcome)
         batch.fate.settle(outcome)
     }
 
@@ -168,7 +184,7 @@ final class ProducerLane: Sendable {
             }
             do throws(ClientError) {
                 let deadline = max(batch.deadline, progress.deadline ?? batch.deadline)
-                let receipt = try await write(records, until: deadline, &progress.numbers)
+                let receipt = try await write(records, in: batch.transaction, until: deadline, &progress.numbers)
                 progress.deadline = clock.now + requestTimeout
                 parts.append(
                     .init(firstIndex: firstIndex, offset: .success(options.acks == .none ? nil : receipt.baseOffset)))
@@ -179,6 +195,7 @@ final class ProducerLane: Sendable {
                     unsent.append(records)
                     continue
                 }
+                batch.transaction?.noteFailure(error)
                 parts.append(.init(firstIndex: firstIndex, offset: .failure(error)))
             }
             firstIndex += UInt64(records.count)
@@ -187,8 +204,19 @@ final class ProducerLane: Sendable {
     }
 
     private func write(
-        _ records: RecordBatch, until deadline: ClientClock.Instant, _ numbers: inout BatchNumbers
+        _ records: RecordBatch, in transaction: OpenTransaction?, until deadline: ClientClock.Instant,
+        _ numbers: inout BatchNumbers
     ) async throws(ClientError) -> BatchReceipt {
+        if let transaction {
+            // After a failure the transaction sends nothing more, and the next one has a new epoch.
+            try await transaction.add(AssignedPartition(topic: topic, partition: partition))
+            numbers.use(transaction.identity)
+            let bytes = records.encoded(
+                producer: numbers.producer, codec: options.compression.codec, isTransactional: true)
+            let receipt = try await pipeline.write(bytes, isNumbered: true, until: deadline).get()
+            numbers.stored(records.count)
+            return receipt
+        }
         var hasNewNumbers = false
         while true {
             try await numbers.prepare(identities, until: deadline)

@@ -13,12 +13,17 @@ final class ConsumePosition: Sendable {
     }
     private let state: Mutex<State>
     private let onStream: (@Sendable (UInt64) -> Void)?
+    private let onHole: (@Sendable (Range<UInt64>) -> Void)?
 
     /// - Parameters:
     ///   - partitionID: the id from an earlier read; 0 accepts any partition with the name.
     ///   - onStream: receives the offset at which each stream begins.
-    init(_ start: ConsumeStart, of partitionID: UInt64 = 0, onStream: (@Sendable (UInt64) -> Void)? = nil) {
-        self.onStream = onStream
+    ///   - onHole: receives the offsets without records that a stream has passed after its last record.
+    init(
+        _ start: ConsumeStart, of partitionID: UInt64 = 0, onStream: (@Sendable (UInt64) -> Void)? = nil,
+        onHole: (@Sendable (Range<UInt64>) -> Void)? = nil
+    ) {
+        (self.onStream, self.onHole) = (onStream, onHole)
         state = Mutex(State(start: start, partitionID: partitionID))
     }
 
@@ -32,6 +37,15 @@ final class ConsumePosition: Sendable {
 
     func advance(to offset: UInt64) {
         state.withLock { $0.start = .offset(offset) }
+    }
+
+    var wantsHoles: Bool { onHole != nil }
+
+    /// The server says that there are no records from the position up to `end`.
+    func skip(to end: UInt64) {
+        guard case .offset(let offset) = start, offset < end else { return }
+        advance(to: end)
+        onHole?(offset..<end)
     }
 
     /// Another stream begins.

@@ -17,6 +17,9 @@ public struct ReadOptions: Hashable, Sendable {
     public var maxWait = Duration.milliseconds(500)
     /// The bytes of decoded records that are queued for the reader, over all partitions. One chunk always fits.
     public var bufferBytesMax = 8 * 1024 * 1024
+    /// Whether the records of open and of aborted transactions are read too. Otherwise a partition ends, for this read,
+    /// where its oldest open transaction begins.
+    public var readsUncommitted: Bool = false
 
     /// Creates the default options. If `follows` is false, the read ends after the last record.
     public init(follows: Bool = true) {

@@ -10,7 +10,7 @@ public enum ConsumeStart: Hashable, Sendable {
     case offset(UInt64)
     /// At the oldest record that is still kept.
     case earliest
-    /// After the last record that is committed now.
+    /// After the last record that can be read now.
     case latest
     /// At the first record with this time or later, in milliseconds since 1970; at the end if there is none.
     case timestamp(milliseconds: Int64)
@@ -51,7 +51,7 @@ public struct IncomingBatches: Hashable, Sendable {
     public var bytes: [UInt8]
     /// The next offset to read. The first batch may begin below it.
     public var startOffset: UInt64
-    /// First offset that is not committed yet.
+    /// First offset that can't be read yet. An open transaction holds it back, unless the read is uncommitted.
     public var highWatermark: UInt64
     /// First offset that is still kept.
     public var logStartOffset: UInt64
@@ -82,7 +82,7 @@ extension StrataClient {
     ) async throws {
         try await resuming(topic, partition, position, options) { address in
             var request = Self.request(topic, partition, position.start, options)
-            request.partitionID = position.partitionID
+            (request.partitionID, request.reportHoles) = (position.partitionID, position.wantsHoles)
             return try await self.broker(address).consumeBatches(request, options: self.streamOptions) { response in
                 for try await message in response.messages {
                     if message.hasStartOffset {
@@ -91,6 +91,10 @@ extension StrataClient {
                         guard !message.recordBatches.isEmpty else { continue }
                     }
                     position.noteMessage(highWatermark: message.highWatermark)
+                    if message.recordBatches.isEmpty, message.nextOffset > 0 {
+                        position.skip(to: message.nextOffset)
+                        continue
+                    }
                     let batches = IncomingBatches(
                         bytes: Array(message.recordBatches), startOffset: position.offset,
                         highWatermark: message.highWatermark, logStartOffset: message.logStartOffset)
@@ -98,6 +102,7 @@ extension StrataClient {
                         return StreamOutcome.stopped
                     }
                     position.advance(to: next)
+                    position.skip(to: message.nextOffset)
                 }
                 return StreamOutcome.closed
             }
@@ -112,6 +117,7 @@ extension StrataClient {
         request.partition = partition
         request.follow = options.follows
         request.allowFollower = options.allowsFollowers
+        request.readUncommitted = options.readsUncommitted
         request.minBytes = UInt32(clamping: options.minBytes)
         request.maxWaitMs = max(Self.milliseconds(options.maxWait), 1)
         switch start {
@@ -145,7 +151,8 @@ extension StrataClient {
             do throws(ClientError) {
                 // Resolve "latest" once. A second stream would otherwise skip the records committed in between.
                 if position.start == .latest {
-                    position.advance(to: try await endOffset(topic, partition, until: deadline))
+                    let isStable = !options.readsUncommitted
+                    position.advance(to: try await endOffset(topic, partition, isStable: isStable, until: deadline))
                 }
                 address =
                     isNearby ? servers.next() : try await leader(topic, partition, until: deadline) ?? servers.next()

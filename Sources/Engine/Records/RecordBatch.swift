@@ -108,6 +108,11 @@ public struct RecordBatch: Sendable {
     /// The builder stays usable, so the same records can be encoded again with another sequence.
     /// - Complexity: O(bytes), one pass of CRC-32C and one of the codec.
     public func encoded(producer: Producer, codec: RecordCodec) -> [UInt8] {
+        encoded(producer: producer, codec: codec, isTransactional: false)
+    }
+
+    /// The same, for a batch that may belong to its producer's transaction.
+    package func encoded(producer: Producer, codec: RecordCodec, isTransactional: Bool) -> [UInt8] {
         precondition(count > 0, "a record batch needs at least one record")
         let compressed = bytes.withUnsafeBytes { raw in
             codec.compressed(
@@ -116,7 +121,7 @@ public struct RecordBatch: Sendable {
         var result = compressed ?? bytes
         Self.finish(
             &result, count: count, baseTimestamp: baseTimestamp, maxTimestamp: maxTimestamp, producer: producer,
-            codec: compressed == nil ? .none : codec)
+            codec: compressed == nil ? .none : codec, isTransactional: isTransactional)
         return result
     }
 
@@ -133,14 +138,14 @@ public struct RecordBatch: Sendable {
 
     private static func finish(
         _ bytes: inout [UInt8], count: Int, baseTimestamp: Int64, maxTimestamp: Int64, producer: Producer,
-        codec: RecordCodec = .none
+        codec: RecordCodec = .none, isTransactional: Bool = false
     ) {
         bytes.withUnsafeMutableBytes { raw in
             raw.putBigEndian(Int64(0), at: BatchField.baseOffset)
             raw.putBigEndian(Int32(raw.count - BatchField.lengthOverhead), at: BatchField.batchLength)
             raw.putBigEndian(Int32(-1), at: BatchField.leaderEpoch)
             raw.putBigEndian(Int8(2), at: BatchField.version)
-            raw.putBigEndian(Int16(codec.rawValue), at: BatchField.attributes)
+            raw.putBigEndian(Int16(codec.rawValue) | (isTransactional ? 0x10 : 0), at: BatchField.attributes)
             raw.putBigEndian(Int32(count - 1), at: BatchField.lastOffsetDelta)
             raw.putBigEndian(baseTimestamp, at: BatchField.baseTimestamp)
             raw.putBigEndian(maxTimestamp, at: BatchField.maxTimestamp)
