@@ -64,6 +64,7 @@ package struct AccessInterceptor: ServerInterceptor {
             operation, from: caller, rates: .request(bytes: caller.countedBytes(of: message)),
             detail: (try? (message as? any SwiftProtobuf.Message)?.jsonString()) ?? "", outcome: { $0.1 }
         ) { _ -> (StreamingServerResponse<Output>, AuditEvent.Outcome) in
+            for part in rule.parts(message) { try requests.admit(part, from: caller, rates: .paid) }
             let response = try await Caller.$ofCall.withValue(caller) {
                 try await next(StreamingServerRequest(single: single), context)
             }

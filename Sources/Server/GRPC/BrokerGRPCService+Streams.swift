@@ -73,16 +73,19 @@ extension BrokerGRPCService {
             try await response.write(
                 .with {
                     $0.startOffset = offset
-                    $0.highWatermark = offsets.highWatermark
+                    $0.highWatermark = request.end(of: offsets)
                     $0.logStartOffset = offsets.logStartOffset
                     $0.partitionID = offsets.partitionID
                 })
         } deliver: { fetched, _ in
+            // Clients that don't ask for holes take a message without batches for a fault.
+            guard !fetched.bytes.isEmpty || request.reportHoles else { return }
             try await response.write(
                 .with {
                     $0.recordBatches = Data(fetched.bytes)
                     $0.highWatermark = fetched.highWatermark
                     $0.logStartOffset = fetched.logStartOffset
+                    if request.reportHoles { $0.nextOffset = fetched.nextOffset }
                 })
         }
     }
@@ -98,8 +101,8 @@ extension BrokerGRPCService {
     /// The polling interval of a consumer when the partition's list of waiters is full.
     private static let unwaitedPause = Duration.milliseconds(100)
 
-    /// Fetches from the requested position on, and passes each non-empty result and its fetch offset to `deliver`.
-    /// Without `follow`, stops after the fetch that reaches the initial high watermark; that fetch may go beyond it.
+    /// Fetches from the requested position on, and passes each result that advances and its offset to `deliver`.
+    /// Without `follow`, stops after the fetch that reaches the initial end; that fetch may go beyond it.
     /// With `follow`, ends only by throwing.
     private func pump(
         _ request: Strata_V1_ConsumeRequest, begin: (UInt64, PartitionOffsets) async throws -> Void = { _, _ in },
@@ -138,12 +141,13 @@ extension BrokerGRPCService {
             }
             var offset = try await startOffset(request, in: offsets, end)
             try await begin(offset, offsets)
-            if offset >= offsets.highWatermark { observation.end(.ok) }
+            let goal = request.end(of: offsets)
+            if offset >= goal { observation.end(.ok) }
             let asked = request.maxBytes == 0 ? Self.fetchBytesDefault : request.maxBytes
             let bytesMax = min(Int(asked), BrokerLimits.fetchBytesMax)
             let wait = request.follow ? Self.followMilliseconds : 0
             while !end.isReached {
-                if !request.follow, offset >= offsets.highWatermark { return }
+                if !request.follow, offset >= goal { return }
                 // A revoked permission ends the stream even while no records arrive.
                 try Caller.ofCall.require(.read, .topic(request.topic))
                 let (from, begun) = (offset, ContinuousClock.now)
@@ -161,18 +165,14 @@ extension BrokerGRPCService {
                     throw Self.outOfRange(request, at: from, present)
                 }
                 guard fetched.partitionID == offsets.partitionID else { throw Self.replaced(request) }
-                if !fetched.bytes.isEmpty { try await deliver(fetched, from) }
+                if !fetched.bytes.isEmpty || fetched.nextOffset > from { try await deliver(fetched, from) }
                 operations.consume.count(received: 0, sent: fetched.bytes.count)
                 observation.end(.ok)
                 offset = max(from, fetched.nextOffset)
-                if fetched.mayHaveHoles, !request.follow, offset >= offsets.highWatermark {
-                    try await begin(offset, offsets)
-                }
+                if fetched.mayHaveHoles, !request.follow, offset >= goal { try await begin(offset, offsets) }
                 guard offset == from else { continue }
                 guard request.follow else {
-                    throw RequestError.storage(
-                        "the log ends at \(offset), before the high watermark \(offsets.highWatermark)"
-                    ).status
+                    throw RequestError.storage("the log ends at \(offset), before the high watermark \(goal)").status
                 }
                 // An empty answer at once: see ``Partition/waitersMax``.
                 if ContinuousClock.now - begun < .milliseconds(Int64(wait / 2)) {
@@ -189,10 +189,16 @@ extension BrokerGRPCService {
         _ request: Strata_V1_ConsumeRequest, from offset: UInt64, atMost bytesMax: Int, wait: UInt32, _ end: StreamEnd
     ) async -> Result<FetchedBatches, RequestError> {
         await pending.run(.read, within: Int64(wait) + PendingRequests.defaultMilliseconds, until: end) {
+            let replica: ReadReplica = request.allowFollower ? .any : .leader
+            if request.readUncommitted, let broker = broker as? any IsolatingService {
+                let position = FetchPosition(
+                    topic: request.topic, partition: request.partition, offset: offset, maxBytes: bytesMax)
+                return broker.fetch(
+                    position, waitMilliseconds: wait, from: replica, isolation: .uncommitted, completion: $0)
+            }
             broker.fetch(
-                topic: request.topic, partition: request.partition, offset: offset,
-                maxBytes: bytesMax, waitMilliseconds: wait,
-                from: request.allowFollower ? .any : .leader, completion: $0)
+                topic: request.topic, partition: request.partition, offset: offset, maxBytes: bytesMax,
+                waitMilliseconds: wait, from: replica, completion: $0)
         }
     }
 
@@ -209,11 +215,11 @@ extension BrokerGRPCService {
         while found.bytes.count < wanted, !end.isReached {
             let left = (deadline - .now) / .milliseconds(1)
             let capacity = bytesMax - found.bytes.count
-            // An empty result means that the time is up, or that the partition has too many waiters.
+            // A result that does not advance means that the time is up, or that the partition has too many waiters.
             guard left >= 1,
                 let more = try? await fetch(
                     request, from: found.nextOffset, atMost: capacity, wait: UInt32(left), end
-                ).get(), more.partitionID == found.partitionID, !more.bytes.isEmpty
+                ).get(), more.partitionID == found.partitionID, more.nextOffset > found.nextOffset
             else { break }
             found.bytes += more.bytes
             found.nextOffset = more.nextOffset
@@ -222,7 +228,7 @@ extension BrokerGRPCService {
         return found
     }
 
-    /// Resolves the start position. "Latest" is the high watermark in `offsets`, which is this node's. It must lead,
+    /// Resolves the start position. "Latest" is the end in `offsets`, which is this node's. It must lead,
     /// unless the request allows followers.
     private func startOffset(
         _ request: Strata_V1_ConsumeRequest, in offsets: PartitionOffsets, _ end: StreamEnd
@@ -237,16 +243,16 @@ extension BrokerGRPCService {
             }
             throw Self.outOfRange(request, at: request.offset, offsets)
         case .startEarliest: return offsets.logStartOffset
-        case .startLatest: return offsets.highWatermark
+        case .startLatest: return request.end(of: offsets)
         case .startTimestamp:
             let search = TimestampSearch(
                 broker: broker, pending: pending, topic: request.topic, partition: request.partition,
-                from: request.allowFollower ? .any : .leader, until: end)
+                from: request.allowFollower ? .any : .leader, isolation: request.isolation, until: end)
             do {
                 let found = try await besideEventLoops {
                     try await search.first(atOrAfter: request.timestampMs, in: offsets)
                 }
-                return found?.offset ?? offsets.highWatermark
+                return found?.offset ?? request.end(of: offsets)
             } catch let error as RequestError {
                 throw error.status
             }
@@ -319,5 +325,14 @@ extension BrokerGRPCService {
                 StatusMetadata.errorCode: "\(Strata_V1_ErrorCode.errorCorruptMessage.rawValue)",
                 StatusMetadata.nextOffset: "\(next)",
             ])
+    }
+}
+
+extension Strata_V1_ConsumeRequest {
+    fileprivate var isolation: Isolation { readUncommitted ? .uncommitted : .committed }
+
+    /// Where the partition ends for this reader.
+    fileprivate func end(of offsets: PartitionOffsets) -> UInt64 {
+        readUncommitted ? offsets.highWatermark : max(offsets.stableOffset, offsets.logStartOffset)
     }
 }

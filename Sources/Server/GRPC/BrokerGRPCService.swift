@@ -72,13 +72,35 @@ package struct BrokerGRPCService: RegistrableRPCService {
     ) async throws -> Strata_V1_FetchMetadataResponse {
         let cluster = try await describe(request.topics)
         let wanted = Set(request.topics.map { Array($0.utf8) })
-        return .with { response in
+        var response = Strata_V1_FetchMetadataResponse.with { response in
             response.clusterID = cluster.clusterID
             response.nodes = cluster.members.map { Strata_V1_NodeEndpoint($0) }
             response.topics = cluster.topics
                 .filter { wanted.isEmpty ? !$0.isInternal : wanted.contains(Array($0.name.utf8)) }
                 .map { Strata_V1_TopicMetadata($0) }
             if let controller = cluster.controller { response.controller = Strata_V1_NodeEndpoint(controller) }
+        }
+        for place in response.topics.indices where request.withFirstOpen {
+            await addFirstOpen(to: &response.topics[place])
+        }
+        return response
+    }
+
+    /// A partition whose open transactions are not known is described as having no leader.
+    private func addFirstOpen(to topic: inout Strata_V1_TopicMetadata) async {
+        for place in topic.partitions.indices where topic.partitions[place].hasOffsets {
+            let (name, number) = (topic.name, topic.partitions[place].partition)
+            let result = await pending.run(.read) {
+                broker.offsets(topic: name, partition: number, from: .any, completion: $0)
+            }
+            guard case .success(let offsets) = result else {
+                topic.partitions[place].clearOffsets()
+                topic.partitions[place].clearLeader()
+                continue
+            }
+            if offsets.stableOffset < offsets.highWatermark {
+                topic.partitions[place].offsets.firstOpen = offsets.stableOffset
+            }
         }
     }
 

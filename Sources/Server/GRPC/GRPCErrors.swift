@@ -35,7 +35,7 @@ extension RequestError {
             case .invalidPartitions: .errorInvalidPartitions
             case .invalidReplicationFactor: .errorInvalidReplicationFactor
             case .invalidSetting, .compactedTopic: .errorInvalidConfig
-            case .tooManyPartitions: .errorPolicyViolation
+            case .tooManyPartitions, .tooManyTransactions: .errorPolicyViolation
             case .corruptBatch: .errorCorruptMessage
             case .batchTooLarge, .valueTooLong, .keyTooLong: .errorMessageTooLarge
             case .offsetOutOfRange: .errorOffsetOutOfRange

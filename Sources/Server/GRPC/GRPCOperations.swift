@@ -30,12 +30,17 @@ package struct GRPCOperations: Sendable {
         heartbeat = operation("Heartbeat")
         typealias Broker = Strata_V1_LogBroker.Method
         typealias Groups = Strata_V1_ConsumerGroups.Method
+        typealias Transactions = Strata_V1_Transactions.Method
         keys = KeyMetrics(metrics, of: .grpc)
         let commit = operation("CommitOffsets")
         let status = operation("Status")
+        let initProducer = operation("InitProducer")
         var calls = [
             Broker.FetchMetadata.descriptor: operation("FetchMetadata"),
-            Broker.InitProducer.descriptor: operation("InitProducer"),
+            Broker.InitProducer.descriptor: initProducer, Transactions.InitTransactions.descriptor: initProducer,
+            Transactions.AddParticipants.descriptor: operation("AddParticipants"),
+            Transactions.EndTransaction.descriptor: operation("EndTransaction"),
+            Transactions.CommitTransactionOffsets.descriptor: commit,
             Groups.CommitOffsets.descriptor: commit, Groups.CommitMany.descriptor: commit,
             Groups.FetchOffsets.descriptor: operation("FetchOffsets"),
             Groups.LeaveGroup.descriptor: operation("LeaveGroup"),
@@ -45,6 +50,7 @@ package struct GRPCOperations: Sendable {
         let administration = [
             Broker.CreateTopic.descriptor, Broker.ListTopics.descriptor, Groups.ListGroups.descriptor,
             Groups.DescribeGroup.descriptor, Groups.DeleteGroup.descriptor, Groups.ResetOffsets.descriptor,
+            Transactions.ListTransactions.descriptor, Transactions.DescribeTransaction.descriptor,
         ]
         let admin = operation("Admin")
         for method in administration + Strata_V1_Admin.Method.descriptors { calls[method] = admin }
@@ -172,7 +178,7 @@ extension Strata_V1_ErrorCode {
 }
 
 extension Strata_V1_GroupError {
-    fileprivate var outcome: RequestOutcome {
+    var outcome: RequestOutcome {
         switch code {
         case .groupErrorNone: .ok
         case .groupErrorNotCoordinator: .redirected

@@ -17,13 +17,17 @@ struct GRPCRule: Sendable {
 
     let shape: Shape
     let operation: @Sendable (any Sendable) throws -> ServiceOperation
+    /// What a unary request must be allowed besides its operation.
+    let parts: @Sendable (any Sendable) -> [ServiceOperation]
 
     static let missing = AccessRefusal(.denied, "no permission allows this method; report it as a defect of Strata")
 
     init<Input: Sendable>(
-        _ type: Input.Type, _ shape: Shape = .unary, _ operation: @escaping @Sendable (Input) -> ServiceOperation
+        _ type: Input.Type, _ shape: Shape = .unary, _ operation: @escaping @Sendable (Input) -> ServiceOperation,
+        parts: @escaping @Sendable (Input) -> [ServiceOperation] = { _ in [] }
     ) {
         self.shape = shape
+        self.parts = { ($0 as? Input).map(parts) ?? [] }
         self.operation = { message in
             guard let message = message as? Input else { throw Self.missing }
             return operation(message)
@@ -44,6 +48,7 @@ struct GRPCRules: Sendable {
         addBroker()
         addAdministration()
         addGroups()
+        addTransactions()
         typealias Health = Grpc_Health_V1_Health.Method
         rules[Health.Check.descriptor] = GRPCRule(Health.Check.Input.self) { _ in .checkHealth }
         rules[Health.Watch.descriptor] = GRPCRule(Health.Watch.Input.self, .download) { _ in .checkHealth }
@@ -77,6 +82,7 @@ struct GRPCRules: Sendable {
         rules[Admin.DescribeNode.descriptor] = GRPCRule(Admin.DescribeNode.Input.self) { _ in .describeNode }
         rules[Admin.PreviewRecords.descriptor] = GRPCRule(Admin.PreviewRecords.Input.self) { .previewRecords($0.topic) }
         rules[Backup.CopyGroup.descriptor] = GRPCRule(Backup.CopyGroup.Input.self, .download) { _ in .copyGroup }
+        rules[Backup.Cut.descriptor] = GRPCRule(Backup.Cut.Input.self) { _ in .copyGroup }
     }
 
     private mutating func addGroups() {
@@ -97,6 +103,32 @@ struct GRPCRules: Sendable {
         rules[Groups.DeleteGroup.descriptor] = GRPCRule(Groups.DeleteGroup.Input.self) { .deleteGroup($0.group) }
         rules[Groups.ResetOffsets.descriptor] = GRPCRule(Groups.ResetOffsets.Input.self) {
             .resetOffsets(.init($0.group, $0.offsets))
+        }
+    }
+
+    private mutating func addTransactions() {
+        typealias Method = Strata_V1_Transactions.Method
+        rules[Method.InitTransactions.descriptor] = GRPCRule(Method.InitTransactions.Input.self) {
+            .transact($0.transactionalID)
+        }
+        rules[Method.AddParticipants.descriptor] = GRPCRule(Method.AddParticipants.Input.self) {
+            .transact($0.producer.transactionalID)
+        } parts: {
+            $0.topics.map { .produce($0.topic) } + $0.groups.map { .commitOffsets(.init($0, [])) }
+        }
+        rules[Method.CommitTransactionOffsets.descriptor] = GRPCRule(Method.CommitTransactionOffsets.Input.self) {
+            .transact($0.producer.transactionalID)
+        } parts: {
+            [.commitOffsets(.init($0.commit.group, $0.commit.offsets))]
+        }
+        rules[Method.EndTransaction.descriptor] = GRPCRule(Method.EndTransaction.Input.self) {
+            .transact($0.producer.transactionalID)
+        }
+        rules[Method.ListTransactions.descriptor] = GRPCRule(Method.ListTransactions.Input.self) { _ in
+            .listTransactions
+        }
+        rules[Method.DescribeTransaction.descriptor] = GRPCRule(Method.DescribeTransaction.Input.self) {
+            .describeTransaction($0.transactionalID)
         }
     }
 }

@@ -121,11 +121,22 @@ package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol
         request: Strata_V1_FetchOffsetsRequest, context: ServerContext
     ) async throws -> Strata_V1_FetchOffsetsResponse {
         let grants = try Caller.ofCall.currentGrants()
-        let result = await pending.run(.read) { groups.offsets(of: request.group, completion: $0) }
+        let result: Result<StableOffsets, RequestError> =
+            if request.requireStable, let transactions = groups as? any TransactionService {
+                await pending.run(.read) { transactions.stableOffsets(of: request.group, completion: $0) }
+            } else {
+                await pending.run(.read) { groups.offsets(of: request.group, completion: $0) }
+                    .map { StableOffsets(offsets: $0, unstable: []) }
+            }
         return .with { response in
             switch result {
-            case .success(let offsets):
-                response.offsets = offsets.map { Strata_V1_GroupOffset($0) }.filter {
+            case .success(let found):
+                let unstable = Set(found.unstable)
+                response.offsets = found.offsets.map { Strata_V1_GroupOffset($0) }.filter {
+                    grants.allowsAnyAction(on: .topic($0.topic))
+                        && !unstable.contains(NamedPartition(topic: $0.topic, partition: $0.partition))
+                }
+                response.unstable = Strata_V1_TopicPartitions.grouping(found.unstable).filter {
                     grants.allowsAnyAction(on: .topic($0.topic))
                 }
             case .failure(let error): response.error = Strata_V1_GroupError(error)
@@ -223,7 +234,7 @@ extension GroupHeartbeat {
 }
 
 extension NamedCommit {
-    fileprivate init(_ request: Strata_V1_CommitOffsetsRequest) {
+    init(_ request: Strata_V1_CommitOffsetsRequest) {
         let member = request.memberID.isEmpty ? nil : request.memberID
         self.init(
             group: request.group, member: member, epoch: member == nil ? -1 : request.memberEpoch,
@@ -291,10 +302,17 @@ extension Strata_V1_GroupError {
         case .unknown: code = .groupErrorRequestTimedOut
         case .storage: code = .groupErrorStorage
         case .invalid(.unknownTopic, _): code = .groupErrorUnknownTopicOrPartition
+        case .invalid(.lateEnd, _):
+            (code, transactionCode) = (.groupErrorInvalidRequest, .transactionErrorInvalidState)
+        case .invalid(.tooManyTransactions, _): code = .groupErrorPolicyViolation
         case .invalid(let kind, _):
             let number = kind.groupErrorCode.map { Int($0) }
             // The fallback also covers reasons that only a newer version knows.
-            code = number.flatMap { Strata_V1_GroupErrorCode(rawValue: $0) } ?? .groupErrorInvalidRequest
+            code = Strata_V1_GroupErrorCode.allCases.first { $0.rawValue == number } ?? .groupErrorInvalidRequest
+            transactionCode =
+                Strata_V1_TransactionErrorCode.allCases.first { $0.rawValue == number }
+                ?? .transactionErrorNone
+            if kind.transactionRefusal == .concurrent { code = .groupErrorCoordinatorNotAvailable }
         }
     }
 }

@@ -95,6 +95,7 @@ struct ProduceMessage {
             var response = Strata_V1_ProduceResponse()
             (response.requestID, response.error) = (requestID, error.code)
             response.errorMessage = "\(error)" + (id.map { " (request \($0))" } ?? "")
+            if case .invalid(.outsideTransaction, _) = error { response.isOutsideTransaction = true }
             if let leader = error.leaderHint { response.leaderHint = leader }
             return try KeyMethod.encoded(response)
         }

@@ -138,6 +138,7 @@ struct NodeStack {
                 AdminGRPCService(
                     topics: gate, cluster: gate, broker: gate, requests: requests,
                     node: { gate.details(of: configuration) }),
+                TransactionsGRPCService(transactions: gate),
                 GroupsGRPCService(groups: gate, operations: operations),
                 BackupGRPCService(backups: gate),
                 HealthGRPCService(node: gate, services: descriptors.services),

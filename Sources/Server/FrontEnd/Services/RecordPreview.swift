@@ -39,6 +39,8 @@ package struct RecordPreview: Hashable, Sendable {
     package static let headersMax: Int = 8
     /// No further batch is read after this many bytes of stored batches and of their decoded records.
     package static let readBytesMax: Int = 4 * 1024 * 1024
+    /// The most reads for one preview. A long aborted transaction may hide the records before it.
+    private static let fetchesMax: Int = 4096
     /// The most partitions that a node reads for previews at a time.
     package static let readsMax: Int = 64
     private static let reads: Atomic<Int> = Atomic(0)
@@ -81,11 +83,12 @@ package struct RecordPreview: Hashable, Sendable {
             broker.offsets(topic: topic, partition: partition, from: .any, completion: $0)
         }.get()
         var found: [RecordPreview] = []
-        var end = offsets.highWatermark
-        var bytes = 0
-        // How far before `end` the next read begins. It doubles in the holes of a compacted partition.
+        var end = offsets.stableOffset
+        var (bytes, fetches) = (0, 0)
+        // How far before `end` the next read begins. It doubles in holes.
         var span: UInt64 = 1
-        while end > offsets.logStartOffset, found.count < recordsMax, bytes < readBytesMax {
+        while end > offsets.logStartOffset, found.count < recordsMax, bytes < readBytesMax, fetches < fetchesMax {
+            fetches += 1
             let left = Int64((deadline - .now) / .milliseconds(1))
             guard left > 0 else { throw RequestError.unavailable("the records were not read in time; try again") }
             let last = end - min(span, end - offsets.logStartOffset)
@@ -101,6 +104,11 @@ package struct RecordPreview: Hashable, Sendable {
                 throw RequestError.unavailable("the topic was deleted and created again; try again")
             }
             let batch = SparseBatch(firstOf: fetched.bytes[...])?.offsets
+            // A read may stop in the middle of holes, with records between it and `end`.
+            if batch == nil, fetched.nextOffset > last, fetched.nextOffset < end {
+                span = max(span / 2, 1)
+                continue
+            }
             guard let batch, batch.lowerBound < end else {
                 (end, span) = (last, min(span * 2, end))
                 continue
