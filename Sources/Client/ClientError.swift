@@ -57,7 +57,7 @@ public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let unsupported: Reason = Reason(description: "unsupported")
         /// A producer's transaction has not committed and never will. The producer can begin another one.
         public static let aborted: Reason = Reason(description: "aborted")
-        /// Another producer has the transactional id, or a transaction has timed out. The transaction has not committed.
+        /// The transaction has not committed: it has timed out, or another producer has the transactional id.
         public static let fenced: Reason = Reason(description: "fenced")
         /// The commit of a producer's transaction had no answer. All of the transaction counts, or none of it.
         public static let commitUnknown: Reason = Reason(description: "commitUnknown")

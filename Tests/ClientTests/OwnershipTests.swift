@@ -54,6 +54,7 @@ import Testing
         _ = ownership.assign([first, second], until: later, revocationEnd: later)
         for offset in UInt64(0)..<3 { #expect(await ownership.offer(record(offset, first), of: first)) }
         _ = try await ownership.next()
+        ownership.place(second, committed: nil, start: nil)
         #expect(ownership.assign([second], until: later, revocationEnd: later).isEmpty)
         #expect(!ownership.hasRevoked && ownership.all == [first, second] && ownership.assigned == [second])
         #expect(await !ownership.offer(record(3, first), of: first))

@@ -2,17 +2,6 @@
 // so that none is delivered from a partition that another member may own. This type makes no network calls.
 internal import Synchronization
 
-/// A partition. The topic id tells topics of the same name apart.
-struct OwnedPartition: Hashable, Comparable, Sendable {
-    var topic: String
-    var topicID: UInt64
-    var number: UInt32
-
-    static func < (left: Self, right: Self) -> Bool {
-        (left.topic, left.topicID, left.number) < (right.topic, right.topicID, right.number)
-    }
-}
-
 final class Ownership: Sendable {
     fileprivate struct Slot {
         /// Buffered records; those from `taken` on are not delivered yet.
@@ -438,8 +427,8 @@ extension Ownership.State {
         return now >= min(end, revocationEnd ?? end)
     }
 
-    /// The number of buffered records; nil if the partition is revoked, rewound or not owned. It does not return the slot,
-    /// because changing a slot while a copy exists would copy all its records.
+    /// The number of buffered records; nil if the partition is revoked, rewound or not owned. It does not return the
+    /// slot, because changing a slot while a copy exists would copy all its records.
     fileprivate func waiting(of partition: OwnedPartition) -> Int? {
         slots[partition].flatMap { $0.isRevoked || $0.isRewound ? nil : $0.waiting }
     }

@@ -1,5 +1,5 @@
-// Runs transactions one after another over one ``Producer``. It commits only if every batch is known to be stored. After
-// any request whose outcome it does not know, it raises its epoch, so that the request can't reach a later transaction.
+// Runs transactions one after another over one ``Producer``. It commits only if every batch is known to be stored.
+// After a request with an unknown outcome it raises its epoch, so that the request can't reach a later transaction.
 internal import StrataProtocol
 internal import Synchronization
 
