@@ -141,6 +141,14 @@ spec:
           annotations:
             summary: "The consumer group {{ $labels.group }} falls further behind"
             runbook_url: Docs/Operations.md#strataconsumersfallbehind
+        # The longest timeout that a producer may ask for is 900 s.
+        - alert: StrataTransactionStaysOpen
+          expr: strata_transaction_oldest_open_seconds > 900
+          for: 2m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.instance }} has a transaction that is open for {{ $value | humanizeDuration }}"
+            runbook_url: Docs/Operations.md#stratatransactionstaysopen
 
     - name: strata-security
       rules:

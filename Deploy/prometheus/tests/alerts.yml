@@ -32,6 +32,7 @@ tests:
       - {series: 'strata_request_seconds_bucket{job="strata",instance="node2",api="Put",le="2"}', values: '0+100x90'}
       - {series: 'strata_request_seconds_bucket{job="strata",instance="node2",api="Put",le="+Inf"}', values: '0+100x90'}
       - {series: 'strata_consumer_group_lag_records{job="strata",instance="node2",group="g"}', values: '20000+100x90'}
+      - {series: 'strata_transaction_oldest_open_seconds{job="strata",instance="node2"}', values: '0+60x90'}
       - {series: 'strata_tls_certificate_expiry_seconds{job="strata",instance="node2"}', values: '866400x90'}
       - {series: 'strata_tls_reload_failed{job="strata",instance="node2"}', values: '1x90'}
       - {series: 'strata_insecure_listen{job="strata",instance="node2"}', values: '1x90'}
@@ -58,11 +59,20 @@ tests:
           - {labels: '{alertname="StrataFilesRunOut"}', value: 1}
           - {labels: '{alertname="StrataRequestsSlow"}', value: 1}
           - {labels: '{alertname="StrataConsumersFallBehind"}', value: 1}
+          - {labels: '{alertname="StrataTransactionStaysOpen"}', value: 1}
           - {labels: '{alertname="StrataCertificateExpires"}', value: 1}
           - {labels: '{alertname="StrataCertificateUnusable"}', value: 1}
           - {labels: '{alertname="StrataNotSecured"}', value: 1}
           - {labels: '{alertname="StrataAccessRefused"}', value: 1}
     alert_rule_test:
+      - {alertname: StrataTransactionStaysOpen, eval_time: 17m, exp_alerts: []}
+      - alertname: StrataTransactionStaysOpen
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: strata, instance: node2}
+            exp_annotations:
+              summary: "node2 has a transaction that is open for 18m 0s"
+              runbook_url: Docs/Operations.md#stratatransactionstaysopen
       - alertname: StrataCertificateExpires
         eval_time: 40m
         exp_alerts:
@@ -107,6 +117,8 @@ tests:
       - {series: 'strata_requests_total{job="strata",instance="node1",api="Put",outcome="rejected"}', values: '0+90x90'}
       - {series: 'strata_requests_total{job="strata",instance="node1",api="Put",outcome="failed"}', values: '0x90'}
       - {series: 'strata_consumer_group_lag_records{job="strata",instance="node1",group="g"}', values: '20000-100x90'}
+      # A transaction with the longest timeout is abandoned, and ends just after it.
+      - {series: 'strata_transaction_oldest_open_seconds{job="strata",instance="node1"}', values: '0x43 5+60x15 0x30'}
       - {series: 'strata_tls_certificate_expiry_seconds{job="strata",instance="node1"}', values: '2592000x90'}
       - {series: 'strata_tls_reload_failed{job="strata",instance="node1"}', values: '0x20 1 0x68'}
       - {series: 'strata_insecure_listen{job="strata",instance="node1"}', values: '0x90'}

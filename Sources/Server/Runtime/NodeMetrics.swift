@@ -85,6 +85,7 @@ package final class NodeMetrics: Sendable {
             Self.write(services.brokerStatistics(), to: &text)
             Self.write(services.removals, to: &text)
             Self.write(services.topicTable.cleaning, to: &text)
+            Self.write(gate.transactionStatistics, partitionAgeMs: services.oldestOpenTransactionMs(), to: &text)
             Self.write(services.keyValue.statistics, to: &text)
             if let activity = services.store?.activity { Self.write(activity, to: &text) }
             if let journal = services.journal { Self.write(journal.statistics, to: &text) }

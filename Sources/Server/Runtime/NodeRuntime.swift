@@ -98,6 +98,8 @@ package final class NodeRuntime: Sendable {
         var snapshots: SnapshotCounters
         /// Collects the current statistics of the node's topics.
         package var brokerStatistics: @Sendable () -> BrokerStatistics
+        /// Returns the age of the oldest open transaction of the node's partitions.
+        var oldestOpenTransactionMs: @Sendable () -> UInt64
         var removals: RemovalCounters
         var journal: LogJournal?
         package var disk: DiskWatermark
@@ -157,7 +159,8 @@ package final class NodeRuntime: Sendable {
                             store: node.store, snapshots: node.host.snapshotCounters,
                             brokerStatistics: {
                                 BrokerStatistics(topics: topics, statuses: statuses, members: members)
-                            }, removals: topics.removals, journal: node.journal, disk: node.broker.disk))
+                            }, oldestOpenTransactionMs: { [broker = node.broker] in broker.oldestOpenTransactionMs },
+                            removals: topics.removals, journal: node.journal, disk: node.broker.disk))
                     run(node, status: status, failed: failed)
                 } catch {
                     continuation.resume(throwing: error)
