@@ -230,7 +230,8 @@ package struct UsersCommand: AsyncParsableCommand {
             discussion: """
                 A permission is ACTION:KIND[:PATTERN]. The actions are read, write and manage; none implies another. \
                 The kinds topic, group and key take a name, or a prefix with * after it; %XX stands for any byte. \
-                The kinds cluster and users take no pattern. A user with manage:users can take any role.
+                The kinds cluster and users take no pattern. A user with manage:users can take any role. \
+                write:group:ID allows a producer to use the transactional id ID.
                 """)
         @OptionGroup var options: ClusterCommand.Options
         @Argument(help: "The role's name.")

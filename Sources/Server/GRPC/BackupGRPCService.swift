@@ -1,9 +1,11 @@
 // Streams copies of a node's groups over gRPC. A chunk is read from disk only after the previous one was sent, so that
 // a slow reader delays only its own copy.
 import Cluster
+import ConsumerGroups
 import Foundation
 package import FrontEndKit
 import GRPCCore
+package import GroupService
 import Raft
 package import StrataNode
 import StrataProtocol
@@ -14,12 +16,16 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
     /// How long a copy may take to begin: the store flushes its memory to files first.
     static let beginMilliseconds: Int64 = 60_000
 
-    let backups: any BackupService
+    let backups: any CutBackupService
+    let transactions: any TransactionService
     let pending: PendingRequests
     /// Reads the files.
     private let reading = DispatchQueue(label: "strata-backup", qos: .utility)
 
-    package init(backups: any BackupService, pending: PendingRequests = .shared) {
+    package init(
+        backups: any CutBackupService, transactions: any TransactionService, pending: PendingRequests = .shared
+    ) {
+        self.transactions = transactions
         self.backups = backups
         self.pending = pending
     }
@@ -33,7 +39,7 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
                 message: "'\(request.group.excerpt)' is not a group; write controller, keyvalue or partition-16")
         }
         let copy = try await pending.run(.read, within: Self.beginMilliseconds) {
-            backups.backup(group, completion: $0)
+            backups.backup(group, before: request.cut, completion: $0)
         }.orStatus()
         // Releasing the last reference deletes the copy's files, so release it on the I/O queue.
         defer { reading.async { withExtendedLifetime(copy) {} } }
@@ -45,6 +51,20 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
                 })
         }
         try await response.write(.with { $0.summary = Strata_V1_GroupCopy(copy) })
+    }
+
+    func cut(request: Strata_V1_CutRequest, context: ServerContext) async throws -> Strata_V1_CutResponse {
+        let steps: [Strata_V1_CutStep: CutStep] = [.hold: .hold, .keep: .keep, .release: .release]
+        guard let step = steps[request.step], request.number > 0 else {
+            throw RPCError(code: .invalidArgument, message: "a cut needs a step and a number above 0")
+        }
+        let result = await pending.run(.write) { transactions.cut(step, number: request.number, completion: $0) }
+        // The other refusals are temporary, such as that of one backup too many.
+        if case .failure(let error) = result, case .invalid(let what, _) = error, let reason = what.transactionRefusal {
+            throw RPCError(code: reason == .invalidState ? .aborted : .unavailable, message: "\(error)")
+        }
+        let isNeeded = try result.orStatus()
+        return .with { $0.isNeeded = isNeeded }
     }
 
     private func next(of copy: GroupBackup) async throws -> GroupBackup.Chunk? {

@@ -140,7 +140,7 @@ struct NodeStack {
                     node: { gate.details(of: configuration) }),
                 TransactionsGRPCService(transactions: gate),
                 GroupsGRPCService(groups: gate, operations: operations),
-                BackupGRPCService(backups: gate),
+                BackupGRPCService(backups: gate, transactions: gate),
                 HealthGRPCService(node: gate, services: descriptors.services),
                 ReflectionGRPCService(files: descriptors),
             ],

@@ -20,6 +20,8 @@ private struct OneEmptyFile: Strata_V1_Backup.SimpleServiceProtocol {
     ) async throws {
         try await response.write(.with { $0.summary.files = [.with { $0.name = name }] })
     }
+
+    func cut(request: Strata_V1_CutRequest, context: ServerContext) async throws -> Strata_V1_CutResponse { .init() }
 }
 
 @Suite(.exclusive) struct BackupNamesTests {

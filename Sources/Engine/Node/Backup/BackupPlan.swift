@@ -9,6 +9,7 @@ import Raft
 ///
 /// The controller is also copied at the start and after the coordinators, to learn which groups there are. Groups that
 /// are created later hold nothing that was acknowledged before the backup began; they are restored empty.
+/// If transactions become possible meanwhile, the plan returns to the coordinators once, and copies them at a cut.
 package struct BackupPlan: Sendable {
     /// One group to copy.
     package struct Part: Hashable, Sendable {
@@ -27,6 +28,9 @@ package struct BackupPlan: Sendable {
     private var coordinators: [Part] = []
     private var partitions: [Part] = []
     private var places: [GroupID: [Member]] = [:]
+    /// Whether the cluster can have transactions, by the newest state of the controller.
+    private var allowsTransactions: Bool = false
+    private var hasCut: Bool = false
     /// All members, the voters first.
     package private(set) var members: [Member] = []
 
@@ -38,11 +42,22 @@ package struct BackupPlan: Sendable {
             if exists(part.group) { return part }
         }
         switch stage {
-        case .start: (stage, waiting) = (.stores, [.keyValue] + coordinators[...] + [.controller])
+        case .start:
+            (stage, waiting, hasCut) = (.stores, [.keyValue] + coordinators[...] + [.controller], allowsTransactions)
+        case _ where allowsTransactions && !hasCut:
+            (stage, waiting, hasCut) = (.stores, coordinators[...] + [.controller], true)
         case .stores: (stage, waiting) = (.partitions, partitions[...] + [.controller])
         case .partitions: return nil
         }
         return next()
+    }
+
+    /// Returns all coordinators if `part` is the first of them and they must be copied at a cut; otherwise nil.
+    /// ``next()`` then skips them.
+    package mutating func coordinatorsToCut(from part: Part) -> [Part]? {
+        guard hasCut, part == coordinators.first else { return nil }
+        waiting = waiting.drop(while: coordinators.contains)
+        return coordinators
     }
 
     /// Takes a newer state of the controller, at any time.
@@ -60,6 +75,7 @@ package struct BackupPlan: Sendable {
                 places[part.group] = topic.isEverywhere ? members : holders
             }
         }
+        allowsTransactions = !coordinators.isEmpty && state.featureLevel >= FeatureLevel.transactions
     }
 
     /// The number of groups in the cluster; 0 until the plan has learned the controller's state.

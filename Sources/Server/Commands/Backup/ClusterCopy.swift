@@ -7,7 +7,6 @@ import Raft
 import ServerConfig
 import StrataClient
 import StrataNode
-import Synchronization
 import UserInput
 
 final class ClusterCopy {
@@ -22,14 +21,23 @@ final class ClusterCopy {
     private let client: StrataClient
     private let folder: BackupFolder
     private let progress: BackupProgress?
+    private let copier: GroupCopier
+    private let keepInterval: Duration
     private var plan = BackupPlan()
+    /// Nil while the cluster has no transactions.
+    private var cut: BackupCut?
     private var copied: [GroupID: BackupManifest.Group] = [:]
     /// By address: whether the node gave the last copy that it was asked for.
     private var hasServed: [String: Bool] = [:]
     /// The members as an endpoint knows them, if it can't give the controller.
     private var toldMembers: [String] = []
 
-    init(client: StrataClient, folder: BackupFolder, progress: BackupProgress? = nil) {
+    init(
+        client: StrataClient, folder: BackupFolder, progress: BackupProgress? = nil,
+        keepInterval: Duration = BackupCut.keepInterval
+    ) {
+        copier = GroupCopier(client: client, folder: folder, progress: progress)
+        self.keepInterval = keepInterval
         self.client = client
         self.progress = progress
         self.folder = folder
@@ -39,16 +47,25 @@ final class ClusterCopy {
         var begun: [BackupPlan.Part] = []
         do {
             while let part = plan.next() {
-                begun.append(part)
-                try await copy(part)
+                if let coordinators = plan.coordinatorsToCut(from: part) {
+                    begun += coordinators
+                    try await copy(coordinators: coordinators)
+                } else {
+                    begun.append(part)
+                    try await copy(part)
+                }
                 progress?.note(copiedGroups: copied.count, of: plan.groupCount)
             }
-            for part in begun where !plan.exists(part.group) {
-                copied[part.group] = nil
-                try folder.fileSystem.removeTree(folder.folder(of: part.name))
+            try await cut?.confirm(tryingFor: Self.timeout)
+            await releaseCut()
+            copied = copied.filter { plan.exists($0.key) }
+            // After a return to the coordinators, a folder may hold a new partition with a deleted one's name.
+            for name in Set(begun.map(\.name)).subtracting(copied.values.map(\.name)) {
+                try folder.fileSystem.removeTree(folder.folder(of: name))
             }
             return try folder.finish(copied.sorted { $0.key < $1.key }.map(\.value))
         } catch {
+            await releaseCut()
             // The folder can then take the next attempt. If this fails too, that attempt says what is in the way.
             for part in begun { try? folder.fileSystem.removeTree(folder.folder(of: part.name)) }
             throw error
@@ -60,6 +77,7 @@ final class ClusterCopy {
         var deadline: ContinuousClock.Instant?
         var rounds = 0
         while plan.exists(part.group) {
+            try cut?.check()
             let failures = try await askEachNode(for: part)
             if failures.isEmpty { return }
             rounds += 1
@@ -87,13 +105,15 @@ final class ClusterCopy {
     private func askEachNode(for part: BackupPlan.Part) async throws -> [ClientError] {
         var failures: [ClientError] = []
         for address in sources(of: part) {
+            try Task.checkCancellation()
             do {
                 if hasServed[address] != true { try await probe(address) }
-                let group = try await copy(part.group, part.name, from: address)
+                let group = try await copier.copy(
+                    part, from: address, before: part == .controller ? 0 : cut?.number ?? 0)
                 if part == .controller { plan.learn(try state(in: group)) }
                 (copied[part.group], hasServed[address]) = (group, true)
                 return []
-            } catch let error as ClientError where error.code != .unauthenticated && error.code != .permissionDenied {
+            } catch let error as ClientError where !error.deniesAccess {
                 hasServed[address] = false
                 failures.append(error)
             }
@@ -130,77 +150,88 @@ final class ClusterCopy {
         let bytes = try folder.fileSystem.readFile(path, bytesMax: ControllerSnapshot.bytesMax)
         return try ControllerSnapshot(encoded: bytes ?? [], from: path).state
     }
+}
 
-    private func copy(_ id: GroupID, _ name: String, from member: String) async throws -> BackupManifest.Group {
-        let target = folder.folder(of: name)
-        try folder.fileSystem.removeTree(target)
-        try folder.fileSystem.createDirectory(target)
-        let writer = CopyWriter(folder: target, fileSystem: folder.fileSystem)
-        let copy = try await client.copyGroup("\(id)", from: member) { [progress] name, bytes in
-            try writer.write(bytes, to: name)
-            progress?.add(bytes: bytes.count)
-        }
-        try writer.finish(copy.files.map(\.name))
-        for file in copy.files {
-            let written = try SnapshotManifest.File(file.name, in: target, folder.fileSystem)
-            guard written.byteCount == file.byteCount, written.checksum == file.checksum else {
-                throw ClientError(.unavailable, "\(file.name) of \(name) did not arrive as \(member) sent it")
+// MARK: the cut
+
+extension ClusterCopy {
+    /// Commits go on for so long between two attempts at a cut.
+    private static let cutPause: Duration = .seconds(1)
+
+    /// Makes a cut and copies the coordinators at it. Each attempt has a new cut.
+    private func copy(coordinators: [BackupPlan.Part]) async throws {
+        let deadline = ContinuousClock.now + Self.timeout
+        for round in 1... {
+            // Every member has every coordinator. Once all nodes have failed, they take turns.
+            let addresses = sources(of: coordinators[0])
+            let address = addresses.first { hasServed[$0] != false } ?? addresses[round % addresses.count]
+            do {
+                try await copy(coordinators: coordinators, from: address, else: addresses.filter { $0 != address })
+                hasServed[address] = true
+                return
+            } catch let error as ClientError where !error.deniesAccess {
+                hasServed[address] = false
+                await releaseCut()
+                guard error.code == .unavailable, round < Self.roundsMin || .now < deadline else {
+                    throw CommandError.failed(
+                        "the coordinators could not be copied between two commits, so there is no backup: \(error); "
+                            + "see \(ProgramName.server) cluster status")
+                }
             }
+            try await Task.sleep(for: Self.cutPause)
         }
-        return BackupManifest.Group(
-            group: "\(id)", name: name, format: copy.format, index: copy.index, term: copy.term,
-            nextOffset: copy.nextOffset, lastIndex: copy.lastIndex,
-            files: copy.files.map { .init(name: $0.name, byteCount: $0.byteCount, checksum: $0.checksum) })
+    }
+
+    private func copy(coordinators: [BackupPlan.Part], from address: String, else others: [String]) async throws {
+        let cut = BackupCut(
+            unixMilliseconds: try await time(at: address), addresses: [address] + others, client: client,
+            keepInterval: keepInterval)
+        self.cut = cut
+        if try await !cut.hold(at: address) { self.cut = nil }
+        // Commits wait only until every copy has begun, however long the files take to arrive.
+        let (begun, signal) = AsyncThrowingStream<GroupID, any Error>.makeStream()
+        try await withThrowingTaskGroup(of: (GroupID, BackupManifest.Group).self) { [copier] tasks in
+            for part in coordinators {
+                tasks.addTask {
+                    do {
+                        let group = try await copier.copy(part, from: address, before: 0) { signal.yield(part.group) }
+                        signal.yield(part.group)
+                        return (part.group, group)
+                    } catch {
+                        signal.finish(throwing: error)
+                        throw error
+                    }
+                }
+            }
+            var waiting = Set(coordinators.map(\.group))
+            for try await group in begun {
+                waiting.remove(group)
+                if waiting.isEmpty { signal.finish() }
+            }
+            try Task.checkCancellation()
+            try await self.cut?.endHold()
+            for try await (id, group) in tasks { copied[id] = group }
+        }
+    }
+
+    /// A node's clock. Cuts are numbered by time, and a machine with a wrong clock must not block later backups.
+    private func time(at address: String) async throws -> Int64 {
+        do {
+            return try await client.describeNode(at: address, within: Self.probeTimeout).timeMilliseconds
+        } catch let refusal as ClientError {
+            throw refusal
+        } catch {
+            throw ClientError(.unavailable, "\(address) does not answer")
+        }
+    }
+
+    private func releaseCut() async {
+        await cut?.release()
+        cut = nil
     }
 }
 
-/// Writes the files of one group as their bytes arrive.
-private final class CopyWriter: Sendable {
-    private struct Open {
-        var name: String
-        var file: any File
-        var position: UInt64 = 0
-    }
-
-    private let folder: String
-    private let fileSystem: any FileSystem
-    private let open = Mutex<Open?>(nil)
-
-    init(folder: String, fileSystem: any FileSystem) {
-        self.folder = folder
-        self.fileSystem = fileSystem
-    }
-
-    /// Returns the path of a file that the server names. Throws if it is not in the folder.
-    private func path(of name: String) throws -> String {
-        // Compare bytes: a slash and a combining mark form one `Character`.
-        guard !name.isEmpty, !name.utf8.contains(UInt8(ascii: "/")), name != ".." else {
-            throw ClientError(.invalid, "the server names a file '\(name)', which leads elsewhere")
-        }
-        return "\(folder)/\(name)"
-    }
-
-    func write(_ bytes: [UInt8], to name: String) throws {
-        let path = try path(of: name)
-        try open.withLock { open in
-            if open?.name != name {
-                try open?.file.sync()
-                open = Open(name: name, file: try fileSystem.open(path, .create))
-            }
-            try open?.file.write(bytes: bytes, at: open?.position ?? 0)
-            open?.position += UInt64(bytes.count)
-        }
-    }
-
-    /// Creates the empty files, for which no bytes arrived, and makes all files durable.
-    func finish(_ names: [String]) throws {
-        try open.withLock { open in
-            try open?.file.sync()
-            open = nil
-        }
-        for path in try names.map(path(of:)) where try !fileSystem.exists(path) {
-            try fileSystem.open(path, .create).sync()
-        }
-        try fileSystem.syncDirectory(folder)
-    }
+extension ClientError {
+    /// Whether every other node would refuse too.
+    fileprivate var deniesAccess: Bool { code == .unauthenticated || code == .permissionDenied }
 }
