@@ -100,7 +100,7 @@ make_users() {
             --new-password-file "$ADMIN_PASSWORD_FILE" || return
     fi
     as_admin set-role loadgen read:cluster 'read:key:*' 'write:key:*' 'read:topic:*' 'write:topic:*' \
-        'manage:topic:*' 'read:group:*' 'manage:group:*' &&
+        'manage:topic:*' 'read:group:*' 'write:group:*' 'manage:group:*' &&
         as_admin set-role membership read:cluster manage:cluster &&
         add_user prometheus monitor && add_user loadgen loadgen && add_user membership membership
 }
