@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 # In the order of their numbers in a batch's attributes.
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
+TRANSACTIONAL = 0x10
 
 
 class Record(NamedTuple):
@@ -47,8 +48,11 @@ def compress(content: bytes, codec: str) -> bytes:
     return subprocess.run([codec, "-c"], input=content, capture_output=True, check=True).stdout
 
 
-def encode(records: list[Record], codec: str = "none", producer: int = -1, sequence: int = -1) -> bytes:
-    """Builds one batch. A batch of an idempotent producer has epoch 0."""
+def encode(records: list[Record], codec: str = "none", producer: int = -1, sequence: int = -1,
+           transaction_epoch: int | None = None) -> bytes:
+    """Builds one batch. A batch of an idempotent producer has epoch 0, unless it is part of a transaction."""
+    attributes = CODECS.index(codec) | (0 if transaction_epoch is None else TRANSACTIONAL)
+    epoch = -1 if producer < 0 else transaction_epoch or 0
     body = b""
     for delta, record in enumerate(records):
         headers = b"".join(counted(name.encode()) + counted(value) for name, value in record.headers)
@@ -56,7 +60,7 @@ def encode(records: list[Record], codec: str = "none", producer: int = -1, seque
             b"\0" + signed(record.timestamp - records[0].timestamp) + signed(delta) + counted(record.key)
             + counted(record.value) + signed(len(record.headers)) + headers)
     checked = struct.pack(
-        ">hiqqqhii", CODECS.index(codec), len(records) - 1, records[0].timestamp,
-        max(record.timestamp for record in records), producer, -1 if producer < 0 else 0, sequence, len(records))
+        ">hiqqqhii", attributes, len(records) - 1, records[0].timestamp,
+        max(record.timestamp for record in records), producer, epoch, sequence, len(records))
     checked += compress(body, codec)
     return struct.pack(">qiibI", 0, 9 + len(checked), -1, 2, crc32c(checked)) + checked

@@ -112,6 +112,17 @@ def write_further_settings(contents: Contents) -> None:
         "flush.messages": "1000", "flush.ms": "2000", "segment.index.bytes": "5000000", "preallocate": "false"})
 
 
+def write_transactions(contents: Contents) -> None:
+    def transact(name: str, outcome: str) -> None:
+        contents.transact(name, "transfers", some_records(f"{name} {outcome}", 3, LONG_AGO), "auditors", outcome)
+
+    contents.create_topic("transfers", 2, 3, {"retention.ms": "-1"})
+    transact("teller", "commit")
+    transact("cashier", "abort")
+    transact("cashier", "commit")
+    transact("teller", "abort")
+
+
 def write_groups(contents: Contents) -> None:
     contents.commit("billing", "events", 0, 3)
     contents.commit("billing", "events", 0, 17, "a note")
@@ -208,6 +219,8 @@ def write(server: pathlib.Path, work: pathlib.Path, engine: str) -> list[pathlib
     if level >= 7:
         write_compacted_topic(contents)
         write_further_settings(contents)
+    if "\n  transactions " in run([str(server), "--help"], work):
+        write_transactions(contents)
     session = write_flushed_keys(contents, token)
     write_logged_keys(contents, "early", 12, token, level)
     if level >= 5:
@@ -219,6 +232,8 @@ def write(server: pathlib.Path, work: pathlib.Path, engine: str) -> list[pathlib
     write_logged_keys(contents, "late", 22, token, level)
     contents.increment(session)
     write_records(contents, "events", 0, some_records("late", 3, LONG_AGO))
+    if contents.transactional_ids:
+        contents.transact("clerk", "transfers", some_records("open", 2, LONG_AGO), "auditors", "open")
     # Followers get the last entries meanwhile. One that does not is still a valid member.
     time.sleep(1)
     nodes.end()

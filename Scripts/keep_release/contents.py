@@ -30,6 +30,7 @@ class Contents:
         self.sessions: list[Document] = []
         self.topics: dict[str, Document] = {}
         self.producers: list[Document] = []
+        self.transactional_ids: list[str] = []
         self.groups: dict[str, Document] = {}
         self.roles: dict[str, list[str]] = {}
         self.users: dict[str, Document] = {}
@@ -39,6 +40,7 @@ class Contents:
         document = {
             "keys": [{"key": text(key), "value": text(value)} for key, value in self.keys.items()],
             "sessions": self.sessions, "topics": self.topics, "producers": self.producers, "groups": self.groups,
+            "transactionalIDs": self.transactional_ids,
             "roles": self.roles, "users": self.users, "keyspace": self.keyspace.document() if self.keyspace else None}
         (folder / "contents.json").write_text(json.dumps(document))
 
@@ -133,6 +135,44 @@ class Contents:
             sent.append({"bytes": text(batch), "offset": self.produce(topic, partition, records, batch)})
             sequence += len(records)
         self.producers.append({"id": producer, "topic": topic, "partition": partition, "batches": sent})
+
+    # Transactions
+
+    def transact(self, name: str, topic: str, records: list[Record], group: str, outcome: str) -> None:
+        """Takes the transactional id `name`, writes to each partition, and moves the group to the first one's end.
+
+        The outcome is commit, abort or open. An open transaction is noted as aborted, because the test ends it so.
+        """
+        answer = self.nodes.grpc("Transactions/InitTransactions", f'transactional_id: "{name}" timeout_ms: 900000')
+        producer, epoch = number("producer_id", answer), number("producer_epoch", answer)
+        sender = f'producer {{ transactional_id: "{name}" producer_id: {producer} producer_epoch: {epoch} }}'
+        partitions = self.topics[topic]["partitions"]
+        numbers = list(range(len(partitions)))
+        answer = self.nodes.grpc(
+            "Transactions/AddParticipants",
+            f'{sender} topics {{ topic: "{topic}" partitions: {numbers} }} groups: "{group}"')
+        ends = []
+        for partition, noted in enumerate(partitions):
+            first = self.produce(topic, partition, records, batches.encode(records, "none", producer, 0, epoch))
+            ends.append(first + len(records))
+            if outcome != "commit":
+                del noted["records"][-len(records):]
+                noted["holes"] += range(first, ends[-1])
+            # The marker.
+            noted["holes"].append(ends[-1])
+        self.nodes.grpc(
+            "Transactions/CommitTransactionOffsets",
+            f'{sender} commit {{ group: "{group}" offsets {{ topic: "{topic}" offset: {ends[0]} }} }}')
+        if outcome != "open":
+            self.nodes.grpc(
+                "Transactions/EndTransaction",
+                f'{sender} number: {number("number", answer)} commit: {int(outcome == "commit")}')
+            wait_until("the markers are written", lambda: '"Complete' in self.nodes.grpc(
+                "Transactions/DescribeTransaction", f'transactional_id: "{name}"'))
+        if outcome == "commit":
+            offset = {"topic": topic, "partition": 0, "offset": ends[0], "metadata": ""}
+            self.groups[group] = {"member": None, "offsets": [offset]}
+        self.transactional_ids = sorted({name, *self.transactional_ids})
 
     # Consumer groups
 

@@ -31,7 +31,7 @@ struct Contents: Decodable {
         /// The first offset, of a record or a hole.
         var start: UInt64
         var records: [Record]
-        /// The offsets of the records that cleaning has removed.
+        /// The offsets of the records that cleaning has removed, of aborted records, and of markers.
         var holes: [UInt64]?
 
         var end: UInt64 { start + UInt64(records.count + (holes ?? []).count) }
@@ -135,6 +135,8 @@ struct Contents: Decodable {
     var sessions: [Session]
     var topics: [String: Topic]
     var producers: [Producer]
+    /// The transaction that one of them has left open is noted as aborted.
+    var transactionalIDs: [String]?
     var groups: [String: Group]
     /// The permissions of each role that is not built in.
     var roles: [String: [String]]

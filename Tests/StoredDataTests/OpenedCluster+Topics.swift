@@ -72,6 +72,18 @@ extension OpenedCluster {
         }
     }
 
+    /// Takes each transactional id, which aborts its open transaction. Only a restore has forgotten the ids.
+    func takeTransactionalIDs() async throws {
+        for id in contents.transactionalIDs ?? [] {
+            let producer = try await askAround("\(id) is taken") { connection, metadata in
+                let answer = try await Strata_V1_Transactions.Client(wrapping: connection)
+                    .initTransactions(.with { $0.transactionalID = id }, metadata: metadata)
+                return answer.hasError ? nil : answer.producer
+            }
+            if !isRestored { #expect(producer.producerEpoch > 0, "\(id)") }
+        }
+    }
+
     /// Each partition goes on at its end, a new producer gets an id of its own, and a topic can be created.
     func writeRecords() async throws {
         let id = try await askAround("a producer id is issued") { connection, metadata in

@@ -31,6 +31,7 @@ import Testing
     private func compareAndGoOn(_ opened: OpenedCluster) async throws {
         try await opened.retrySessionWrites()
         try await opened.retryIdempotentBatches()
+        try await opened.takeTransactionalIDs()
         if let keyspace = opened.contents.keyspace {
             try await opened.awaitExpiry(keyspace)
             try await opened.compareRecords(keyspace)
