@@ -32,6 +32,7 @@ extension ConsumeCommand {
         var options = ConsumerOptions()
         options.start = start
         options.commitInterval = .seconds(1)
+        options.readsUncommitted = uncommitted
         options.clientID = "consume"
         let marks = self.marks
         do {

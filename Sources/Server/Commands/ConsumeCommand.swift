@@ -12,7 +12,8 @@ package struct ConsumeCommand: AsyncParsableCommand {
         discussion: """
             Without --from-beginning, --offset or --timestamp it begins after the last message. Messages of one \
             partition come in order; those of several partitions are mixed. A group that has read the topic before \
-            goes on where it was.
+            goes on where it was. Messages of transactions come once they are committed; an open transaction holds \
+            back those behind it.
             """)
 
     @Option(help: "The topic.")
@@ -45,6 +46,9 @@ package struct ConsumeCommand: AsyncParsableCommand {
 
     @Flag(help: "End after the last message instead of waiting for more.")
     var exitAtEnd = false
+
+    @Flag(help: "Also print the messages of open and of aborted transactions.")
+    var uncommitted: Bool = false
 
     @Option(parsing: .unconditional, help: "End after this many messages.", transform: TypedOption.count)
     var maxMessages: UInt64?
@@ -101,8 +105,9 @@ package struct ConsumeCommand: AsyncParsableCommand {
             if let group { return try await consume(in: group, client, wanted) }
             // Copy the options once, to avoid going through `@Option` for each record.
             let (topic, format, marks) = (self.topic, self.format, self.marks)
-            let records = client.records(
-                of: topic, partitions: partitions, from: start, options: ReadOptions(follows: !exitAtEnd))
+            var options = ReadOptions(follows: !exitAtEnd)
+            options.readsUncommitted = uncommitted
+            let records = client.records(of: topic, partitions: partitions, from: start, options: options)
             try await OutputBuffer.around { output in
                 var printed: UInt64 = 0
                 for try await record in records {

@@ -15,7 +15,8 @@ package struct ServerCommand: AsyncParsableCommand {
         version: StrataVersion.message,
         subcommands: [
             ServeCommand.self, ProduceCommand.self, ConsumeCommand.self, TopicsCommand.self, GroupsCommand.self,
-            ClusterCommand.self, StorageCommand.self, ConfigCommand.self, BackupCommand.self, RestoreCommand.self,
+            TransactionsCommand.self, ClusterCommand.self, StorageCommand.self, ConfigCommand.self, BackupCommand.self,
+            RestoreCommand.self,
             RecoverCommand.self, DoctorCommand.self, UsersCommand.self, GetCommand.self, SetCommand.self,
             DeleteCommand.self, ScanCommand.self, WatchCommand.self, LockCommand.self,
         ],
