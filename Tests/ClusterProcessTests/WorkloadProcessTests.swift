@@ -34,6 +34,14 @@ extension ProcessTests {
                 run.output.contains(": 0 lost, 0 corrupt") && !run.output.contains("and 0 records"), "\(run.output)")
         }
 
+        @Test(arguments: ["grpc", "kafka"])
+        func transactionsGoByEachProtocol(name: String) throws {
+            let shape = "--partitions 2 --batch 2 --transaction-records 5 --aborts 30 --seed 1"
+            let run = try loadGen("run transact --protocol \(name) \(shape) --json")
+            #expect(run.status == 0 && run.output.contains("no transaction is left open"), "\(run.output)\(run.errors)")
+            #expect(run.output.contains("0 unknown (0 read)") && run.output.contains("no anomaly"), "\(run.output)")
+        }
+
         @Test func moreClientsThanDescriptorsAreRefused() throws {
             let run = try loadGen("run kv_write --clients 300", before: "ulimit -n 128; ")
             #expect(run.status == 2 && run.errors.contains("ulimit -n"), "\(run.output)\(run.errors)")

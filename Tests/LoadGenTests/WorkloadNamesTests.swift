@@ -24,6 +24,7 @@ import Testing
         for (older, listed) in [(Workload.put, Workload.keyWrite), (.get, .keyRead), (.e2e, .deliver)] {
             #expect(older.summary == listed.summary && older.needsRate == listed.needsRate)
         }
-        #expect(Workload.listed.count == (Workload.distinct + [.keysE, .ingest, .skiplist, .compact]).count)
+        let others: [Workload] = [.keysE, .ingest, .skiplist, .compact, .transact]
+        #expect(Workload.listed.count == Workload.distinct.count + others.count)
     }
 }

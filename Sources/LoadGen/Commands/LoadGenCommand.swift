@@ -115,6 +115,9 @@ struct ChaosCommand: ParsableCommand, LabCommand {
     @Flag(help: "Write the record log to a compacted topic, so that faults also hit its cleaning.")
     var compacted: Bool = false
 
+    @Flag(help: "Also run transactions on topics: producers, a consume-transform-produce chain, and readers.")
+    var transactions: Bool = false
+
     @OptionGroup var options: LabOptions
 
     var kind: SuitePlan.Kind { .chaos }
@@ -124,6 +127,7 @@ struct ChaosCommand: ParsableCommand, LabCommand {
     func adjust(_ plan: inout SuitePlan) throws(LoadGenError) {
         if let faults { plan.chaosFaults = try ChaosFault.parse(faults) }
         plan.compactsRecordLog = compacted
+        plan.hasTransactions = transactions
         if let history { plan.serverArguments += ["--history", history] }
         if let logRetained { plan.serverArguments += ["--log-retained", logRetained] }
         guard let minutes else { return }

@@ -175,6 +175,11 @@ extension KafkaErrorCode {
         ].contains(self)
     }
 
+    /// The same for a request to a coordinator.
+    var asksForAnotherCoordinator: Bool {
+        [.coordinatorLoadInProgress, .coordinatorNotAvailable, .notCoordinator, .concurrentTransactions].contains(self)
+    }
+
     /// For an error's sentence.
     func text(_ message: String? = nil) -> String { "Kafka error \(rawValue)" + (message.map { ", \($0)" } ?? "") }
 }

@@ -60,7 +60,7 @@ package struct KafkaDriver: BatchClient {
     }
 
     /// Repeats `attempt` until it succeeds, fails with `usage` or `failed`, or the time is up.
-    private func retrying<Value>(
+    func retrying<Value>(
         _ what: String, endsWhenInterrupted: Bool = true, _ attempt: () async throws -> Value
     ) async throws -> Value {
         let deadline: ContinuousClock.Instant = .now + .milliseconds(Self.timeoutMs)
@@ -78,9 +78,9 @@ package struct KafkaDriver: BatchClient {
     }
 
     /// Throws what `retrying` repeats if another leader may help.
-    private static func check(_ code: KafkaErrorCode, _ what: String, _ message: String? = nil) throws {
+    static func check(_ code: KafkaErrorCode, _ what: String, _ message: String? = nil) throws {
         guard code != .none else { return }
-        guard code.asksForAnotherLeader || code == .requestTimedOut else {
+        guard code.asksForAnotherLeader || code.asksForAnotherCoordinator || code == .requestTimedOut else {
             throw LoadGenError.failed("could not \(what): \(code.text(message))")
         }
         throw LoadGenError.cluster(code.text(message))
@@ -111,6 +111,18 @@ package struct KafkaDriver: BatchClient {
                 throw error
             }
         }
+    }
+
+    /// Returns a connection to the coordinator of a transactional id.
+    func coordinator(of id: String, askedOn connection: KafkaConnection) async throws -> KafkaConnection {
+        var request = FindCoordinatorRequest()
+        (request.keyType, request.key, request.keys) = (1, id, [id])
+        let answer = try await connection.ask(request)
+        let found = answer.coordinators.first
+        try Self.check(found?.errorCode ?? answer.errorCode, "find the coordinator of \(id)")
+        let port = UInt16(clamping: found?.port ?? answer.port)
+        return try await KafkaConnection(
+            to: try SocketAddress(host: found?.host ?? answer.host, port: port), access: access)
     }
 
     private func askController<Request: KafkaRequest>(_ request: Request) async throws -> Request.Response {

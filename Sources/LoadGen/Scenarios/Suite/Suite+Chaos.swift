@@ -59,9 +59,11 @@ extension Suite {
         if let failure {
             // The cluster failed, so the records can't be read back.
             judge(load.records.verdictSoFar)
+            if let chain = load.chain { judge(chain) }
             throw failure
         }
         recordLog = load.records
+        transactions = load.chain
         try converge(cluster)
     }
 
@@ -152,6 +154,9 @@ final class ChaosLoad {
     let keyspace: KeyspaceWorkload
     /// Nil if the servers have no locks.
     let locks: LockWorkload?
+    /// Nil without `--transactions`.
+    let chain: TransactionChain?
+    private let chaining: Task<Void, any Error>
     private let locking: Task<Void, any Error>
     private let transacting: Task<Void, any Error>
     private let clients: Task<Void, any Error>
@@ -168,6 +173,11 @@ final class ChaosLoad {
         let records = suite.recordLogWorkload(seconds: suite.plan.chaosSeconds)
         self.records = records
         writing = Task { try await records.run(endpoints: endpoints) }
+        let chain =
+            suite.plan.hasTransactions
+            ? TransactionChain(endpoints, tag: suite.codec.tagText, seed: seed, seconds: suite.plan.chaosSeconds) : nil
+        self.chain = chain
+        chaining = Task { try await chain?.run() }
         let hasOrder = suite.report.identity.engine != "hashlog"
         let obstacle = LockWorkload.obstacle(on: cluster.nodes.map(\.probe), hasOrder: hasOrder)
         if let obstacle { suite.progress.say("chaos without locks: \(obstacle)") }
@@ -198,6 +208,7 @@ final class ChaosLoad {
     func finish(into suite: Suite, _ started: UInt64) throws(LoadGenError) {
         registers.stop()
         records.stop()
+        chain?.stop()
         let (clients, writing) = (clients, writing)
         guard let puts = writesThread.take(), let batches = ingestThread.take() else { return }
         writes.control.stop()
@@ -211,6 +222,7 @@ final class ChaosLoad {
         try Blocking.run { try await writing.value }
         try Blocking.run { [transacting] in try await transacting.value }
         try Blocking.run { [locking] in try await locking.value }
+        try Blocking.run { [chaining] in try await chaining.value }
         let title = "SET over RESP to all nodes under faults; latency from the intended start, retries included"
         suite.report.scenarios.append(writes.row(written, scenario: "chaos", title: title, seconds: seconds))
         let (load, result) = try ingested.get()

@@ -29,6 +29,8 @@ package final class Suite {
     var ingest: (plan: IngestPlan, ledgers: [IngestLedger])?
     /// Written and read during the faults; judged at the end of the verification.
     var recordLog: RecordLogWorkload?
+    /// Judged at the end of the verification too.
+    var transactions: (any TransactionalWorkload)?
     /// Nil unless the cluster is external.
     private(set) var footprint: Footprint?
     /// What the run must remove from a system that is not Strata.
@@ -372,6 +374,7 @@ package final class Suite {
             let endpoints = target.grpcEndpoints
             judge(try Blocking.run { try await recordLog.verdict(endpoints: endpoints) })
         }
+        if let transactions { try verify(transactions, live: live, into: &result) }
         result.seconds = MonotonicClock.seconds(from: begun, to: MonotonicClock.now())
         report.verification = result
         checkVerification(result)

@@ -36,6 +36,8 @@ package struct SuitePlan: Hashable, Sendable {
     package var chaosFaults = Set(ChaosFault.allCases)
     /// Whether the topic of the record log is compacted.
     package var compactsRecordLog: Bool = false
+    /// Whether chaos also runs transactions on topics.
+    package var hasTransactions: Bool = false
     /// Undisturbed load before each fault of a failover.
     var settleSeconds = 1.0
     /// The fault of each trial of a failover. It hits the leader, except in a rolling restart.

@@ -4,6 +4,7 @@ import Base
 import LabCluster
 import LabKit
 package import LoadCore
+import Synchronization
 
 /// A workload whose keys are written, or whose topics exist. Each trial goes on with the same ones.
 enum PreparedLoad {
@@ -54,6 +55,7 @@ extension Suite {
     package func measure(_ workload: WorkloadPlan) throws(LoadGenError) {
         if workload.generators > 1 { return try measure(workload, by: workload.generators) }
         if workload.workload.reads { return try readTopic(workload) }
+        if let transactions = workload.transactions { return try transact(transactions, of: workload) }
         var load = try prepare(workload, seconds: plan.warmupSeconds + plan.writeSeconds)
         try meetOthers()
         let note = workload.rate.map { "\(NumberText.rate($0))/s" } ?? "closed loop"
@@ -153,6 +155,12 @@ extension Suite {
     // MARK: topics
 
     private func createTopics(_ workload: WorkloadPlan) throws(LoadGenError) -> TopicLoad {
+        let ingest = ingestPlan(workload)
+        if target.foreign != nil { foreignData = .topics(ingest) }
+        return try TopicLoad(ingest)
+    }
+
+    private func ingestPlan(_ workload: WorkloadPlan) -> IngestPlan {
         var ingest = IngestPlan(
             endpoints: target.topicEndpoints, topic: "run-\(codec.tagText)", partitions: UInt32(plan.partitions),
             warmupSeconds: plan.warmupSeconds, windowSeconds: plan.writeSeconds, seed: codec.seed,
@@ -164,8 +172,20 @@ extension Suite {
         let isPaced = workload.rate != nil || plan.rates != nil
         ingest.batchesInFlight =
             isPaced ? IngestPlan.batchesInFlightPaced : max(plan.clients / plan.partitions / workload.topics, 1)
-        if target.foreign != nil { foreignData = .topics(ingest) }
-        return try TopicLoad(ingest)
+        return ingest
+    }
+
+    private func transact(_ transact: TransactPlan, of workload: WorkloadPlan) throws(LoadGenError) {
+        let (ingest, producers) = (ingestPlan(workload), plan.clients)
+        if ingest.client != .grpc { try DescriptorLimit.require(connections: producers * (plan.partitions + 1)) }
+        try Blocking.run { try await ingest.createTopics() }
+        let load = TransactLoad(transact, ingest: ingest, live: begin(workload, "closed loop"))
+        try Blocking.run { try await load.run(producers: producers) }
+        transactions = load
+        let rows = load.rows(producers: producers)
+        add(rows[0], firstError: load.outcome.withLock { $0.firstError })
+        report.scenarios += rows.dropFirst()
+        checkThresholds(workload.thresholds, of: rows)
     }
 
     private func readTopic(_ workload: WorkloadPlan) throws(LoadGenError) {

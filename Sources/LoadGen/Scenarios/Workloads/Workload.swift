@@ -17,17 +17,17 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
     case keyWrite = "kv_write"
     case keyRead = "kv_read"
     case keysE = "kv-e"
-    case ingest, skiplist, compact
+    case ingest, skiplist, compact, transact
 
     /// Each workload once, under the name that help and documents use.
     package static let listed: [Workload] = [
-        .produce, .ingest, .compact, .consume, .backlog, .deliver, .fanout, .keyWrite, .keyRead, .keysA, .keysB, .keysC,
-        .keysD, .keysE, .keysF, .skiplist,
+        .produce, .ingest, .compact, .transact, .consume, .backlog, .deliver, .fanout, .keyWrite, .keyRead, .keysA,
+        .keysB, .keysC, .keysD, .keysE, .keysF, .skiplist,
     ]
     /// What `suite full` runs, under the names of its results. `suite main` has ingest and the skip list, scans
-    /// need servers with history, and compact waits for the cleaning.
+    /// need servers with history, compact waits for the cleaning, and transact needs servers with transactions.
     package static let distinct: [Workload] = allCases.filter {
-        ![.deliver, .keyWrite, .keyRead, .keysE, .ingest, .skiplist, .compact].contains($0)
+        ![.deliver, .keyWrite, .keyRead, .keysE, .ingest, .skiplist, .compact, .transact].contains($0)
     }
 
     package static var allValueStrings: [String] {
@@ -43,7 +43,7 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
     /// Nil for workloads without keys.
     package var mix: KeyValueMix? {
         switch self {
-        case .produce, .ingest, .compact, .consume, .e2e, .deliver, .backlog, .fanout, .skiplist: nil
+        case .produce, .ingest, .compact, .transact, .consume, .e2e, .deliver, .backlog, .fanout, .skiplist: nil
         case .keysA: KeyValueMix(read: 50, update: 50)
         case .keysB: KeyValueMix(read: 95, update: 5)
         case .keysC, .get, .keyRead: KeyValueMix(read: 100)
@@ -67,7 +67,7 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
     var needsRate: Bool { self == .e2e || self == .deliver || self == .fanout }
     /// Whether a topic is filled first and then read as fast as it comes.
     package var reads: Bool { self == .consume || self == .backlog }
-    package var takesRate: Bool { !reads && self != .skiplist }
+    package var takesRate: Bool { !reads && self != .skiplist && self != .transact }
     var isAboutTopics: Bool { mix == nil && self != .skiplist }
 
     /// The workload's name in results.
@@ -79,6 +79,7 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
         case .produce: "batches of records to the partitions of a topic"
         case .ingest: "as produce, with batches of 1000 and six in flight for each partition"
         case .compact: "updates and tombstones of keys to a compacted topic; the last value of each key is read back"
+        case .transact: "transactions over the partitions of a topic; only whole, committed ones may be read back"
         case .consume: "a filled topic, read record by record by one reader"
         case .e2e, .deliver: "from when a batch is due until a reader that follows its partition has it"
         case .backlog: "a filled topic, read to its end in batches by a reader for each partition"

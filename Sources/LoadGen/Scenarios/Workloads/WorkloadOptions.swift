@@ -80,7 +80,25 @@ package struct WorkloadOptions: ParsableArguments {
         transform: WorkloadOptions.percent)
     var tombstones: Int?
 
-    @Option(help: "For topics: records of a batch; ingest has 1000. (default: 100)", transform: TypedOption.count)
+    @Option(help: "For transact: the time between two commits (default: 100ms).", transform: TypedOption.milliseconds)
+    var commitInterval: Int?
+
+    @Option(help: "For transact: the records of a transaction, in place of an interval.", transform: TypedOption.count)
+    var transactionRecords: Int?
+
+    @Option(
+        help: "For transact: the percentage of transactions that abort (default: 5).",
+        transform: WorkloadOptions.percent)
+    var aborts: Int?
+
+    @Option(
+        help: "For transact: off measures the same producers without transactions (default: on).",
+        transform: TypedValue.word)
+    var transactions: String?
+
+    @Option(
+        help: "For topics: records of a batch; ingest and transact have 1000. (default: 100)",
+        transform: TypedOption.count)
     var batch: Int?
 
     @Option(help: "For topics: the producer's codec, none, gzip, snappy, lz4 or zstd.", transform: TypedValue.word)
@@ -156,6 +174,7 @@ package struct WorkloadOptions: ParsableArguments {
         if workload.mix != nil { try describeKeys(&plan, suite, options) }
         if workload.isAboutTopics { try describeTopics(&plan, suite, options) }
         if workload == .compact { try describeCompaction(&plan, options) }
+        if workload == .transact { try describeTransactions(&plan, &suite, options) }
         if workload == .ingest, options.clients == nil { suite.clients = 6 * suite.partitions * plan.topics }
         for text in threshold { plan.thresholds.append(try Self.threshold(text, of: plan)) }
         // An operation that is given up must have missed every threshold by then.
@@ -225,7 +244,8 @@ package struct WorkloadOptions: ParsableArguments {
         throws(LoadGenError)
     {
         let sizes = recordSize ?? plan.shape.recordBytes
-        plan.shape = BatchShape(recordBytes: sizes, records: batch ?? (workload == .ingest ? 1000 : plan.shape.records))
+        let usual = workload == .ingest || workload == .transact ? 1000 : plan.shape.records
+        plan.shape = BatchShape(recordBytes: sizes, records: batch ?? usual)
         plan.shape.keys = recordKeys ?? 0
         if let compression {
             guard let codec = RecordCodec.allCases.first(where: { "\($0)" == compression }) else {
@@ -278,6 +298,34 @@ package struct WorkloadOptions: ParsableArguments {
         }
     }
 
+    private func describeTransactions(_ plan: inout WorkloadPlan, _ suite: inout SuitePlan, _ options: LabOptions)
+        throws(LoadGenError)
+    {
+        guard ["on", "off"].contains(transactions ?? "on") else { throw .usage("--transactions must be on or off") }
+        var transact = TransactPlan(records: transactionRecords, isTransactional: transactions != "off")
+        transact.commitMilliseconds = commitInterval ?? transact.commitMilliseconds
+        transact.abortPercent = aborts ?? transact.abortPercent
+        plan.transactions = transact
+        suite.clients = options.clients == nil ? 1 : suite.clients
+        try LabOptions.check("commit-interval", transact.commitMilliseconds, 1...TransactPlan.commitMillisecondsMax)
+        try LabOptions.check("transaction-records", transactionRecords ?? 1, 1...TransactPlan.recordsMax)
+        try LabOptions.check("aborts", transact.abortPercent, 0...99)
+        try LabOptions.check("clients", suite.clients, 1...TransactPlan.producersMax)
+        guard commitInterval == nil || transactionRecords == nil else {
+            throw .usage("give --commit-interval or --transaction-records, not both")
+        }
+        guard transact.isTransactional || (commitInterval == nil && aborts == nil) else {
+            throw .usage("--transactions off has no commits: leave --commit-interval and --aborts out")
+        }
+        guard plan.topics == 1, plan.shape.keys == 0, plan.shape.compression == .none else {
+            throw .usage("transact writes one topic without keys: leave --topics, --record-keys and --compression out")
+        }
+        guard workers == 1, meet == nil else { throw .usage("transact has one generator; for more load use --clients") }
+        guard ForeignSystem.named(in: [options.endpoints ?? ""]).0 != .kafka else {
+            throw .usage("transact reads its topic back by Strata's own protocol, so it can't load kafka://")
+        }
+    }
+
     private func describeGenerators(_ plan: inout WorkloadPlan, _ options: LabOptions) throws(LoadGenError) {
         plan.generators = workers
         if let meet { plan.meeting = try GeneratorMeetingPoint(parsing: meet) }
@@ -321,6 +369,10 @@ package struct WorkloadOptions: ParsableArguments {
             ("compression", compression != nil, hasTopics), ("replicas", replicas != nil, hasTopics),
             ("topic-setting", !topicSetting.isEmpty, hasTopics),
             ("tombstones", tombstones != nil, workload == .compact),
+            ("commit-interval", commitInterval != nil, workload == .transact),
+            ("transaction-records", transactionRecords != nil, workload == .transact),
+            ("aborts", aborts != nil, workload == .transact),
+            ("transactions", transactions != nil, workload == .transact),
             ("acks", acks != nil, workload == .produce || workload == .ingest),
             ("readers", readers != nil, workload == .fanout), ("rate", rate != nil, workload.takesRate),
             ("protocol", wireProtocol != nil, hasServers), ("endpoints", options.endpoints != nil, hasServers),

@@ -47,6 +47,8 @@ package struct WorkloadPlan: Hashable, Sendable {
     var settings: [String: String] = [:]
     /// Readers of each partition that must have a batch.
     var readers = 0
+    /// Set for `transact`.
+    var transactions: TransactPlan?
 
     static let keysMax: UInt32 = 10_000_000
     static let recordBytesMax = 1 << 20
@@ -73,6 +75,15 @@ package struct WorkloadPlan: Hashable, Sendable {
         var values: [(String, String?)] = [("workload", workload.row), ("protocol", wireProtocol?.rawValue)]
         func size(_ range: ClosedRange<Int>) -> String {
             range.count == 1 ? "\(range.lowerBound)" : "\(range.lowerBound)..\(range.upperBound)"
+        }
+        if let transactions {
+            let hasInterval = transactions.records == nil && transactions.isTransactional
+            values += [
+                ("transactions", transactions.isTransactional ? nil : "off"),
+                ("commit-interval", hasInterval ? "\(transactions.commitMilliseconds)ms" : nil),
+                ("transaction-records", transactions.records.map(String.init)),
+                ("aborts", transactions.isTransactional ? "\(transactions.abortPercent)" : nil),
+            ]
         }
         if workload.mix != nil {
             let shares = mix.shares.filter { $0.percent > 0 }.map { "\($0.kind)=\($0.percent)" }

@@ -1,0 +1,309 @@
+// The workload `transact`: producers that write as fast as they can, and commit after a time or a number of records.
+// Without transactions the same producers are only idempotent, which is the baseline.
+import Base
+import LabKit
+import LoadCore
+import Records
+import StrataClient
+import Synchronization
+
+/// The options of `transact`.
+struct TransactPlan: Hashable, Sendable {
+    /// Used unless `records` is set.
+    var commitMilliseconds: Int = 100
+    /// The records of each transaction.
+    var records: Int?
+    var abortPercent: Int = 5
+    /// False for the baseline. With `records` it still waits for each so many records; it ignores the interval.
+    var isTransactional: Bool = true
+
+    static let commitMillisecondsMax: Int = 60_000
+    static let recordsMax: Int = 1_000_000
+    static let producersMax: Int = 256
+    /// For each partition; the most that Kafka allows an idempotent producer.
+    static let batchesInFlight: Int = 5
+
+    /// The timeout of a transaction.
+    var timeoutMilliseconds: Int { commitMilliseconds + 30_000 }
+
+    /// For a result's title.
+    var text: String {
+        let size = records.map { NumberText.counted($0, "record") }
+        guard isTransactional else {
+            return "no transactions" + (size.map { ", \($0) at a time" } ?? "") + "; latency is a batch's"
+        }
+        return (size.map { "transactions of \($0)" } ?? "a commit every \(commitMilliseconds) ms")
+            + ", \(abortPercent) % aborted; latency is a transaction's"
+    }
+}
+
+/// One run of `transact`.
+final class TransactLoad: TransactionalWorkload {
+    /// What ended inside the window.
+    struct Tally {
+        var counts: OperationCounts = OperationCounts()
+        var latencies: LatencyHistogram = LatencyHistogram()
+    }
+
+    struct Outcome {
+        var records: Tally = Tally()
+        /// Timed from when a transaction's last batch was sent.
+        var commits: Tally = Tally()
+        var firstError: String?
+    }
+
+    let ledger: TransactionLedger
+    let plan: TransactPlan
+    let ingest: IngestPlan
+    let live: LiveCounters
+    let outcome: Mutex<Outcome> = Mutex(Outcome())
+
+    init(_ plan: TransactPlan, ingest: IngestPlan, live: LiveCounters) {
+        self.plan = plan
+        self.ingest = ingest
+        self.live = live
+        ledger = TransactionLedger(topics: [ingest.topic], partitions: ingest.partitions)
+    }
+
+    /// A producer ends at its first failure, which the outcome names.
+    func run(producers: Int) async throws {
+        let begin = MonotonicClock.now() + UInt64(ingest.warmupSeconds * 1e9)
+        let window = begin..<begin + UInt64(ingest.windowSeconds * 1e9)
+        await withDiscardingTaskGroup { group in
+            for number in 0..<producers {
+                group.addTask {
+                    do {
+                        try await TransactProducer(self, number: number, window: window).run()
+                    } catch {
+                        self.outcome.withLock {
+                            $0.firstError = $0.firstError ?? "\(error)"
+                            $0.records.counts.unknown += 1
+                        }
+                    }
+                }
+            }
+        }
+        try Interruption.check()
+    }
+
+    func readBack(_ client: StrataClient, live: LiveCounters) async throws -> String? {
+        let timeout = Double(plan.timeoutMilliseconds) / 1000
+        let open = try await ledger.waitForOpenTransactions(timeoutSeconds: timeout, client)
+        try await ledger.readToEnd(topic: 0, by: 0, client, live: live)
+        // Without transactions, a failure may leave a part of a batch.
+        if open == nil, plan.isTransactional || outcome.withLock({ $0.firstError == nil }) {
+            ledger.checker.withLock { $0.finish(0) }
+        }
+        return open
+    }
+
+    /// The row of the records, and with transactions that of the commits.
+    func rows(producers: Int) -> [ScenarioResult] {
+        func row(_ tally: Tally, _ name: String, _ operation: String, _ title: String, bytes: Int) -> ScenarioResult {
+            let rate = Double(tally.counts.ok) / ingest.windowSeconds
+            var row = ScenarioResult(
+                scenario: name, operation: operation, title: title, loop: .closed, clients: producers,
+                windowSeconds: ingest.windowSeconds, counts: tally.counts, operationsPerSecond: rate,
+                payloadBytesPerSecond: rate * Double(bytes))
+            row.service = LatencySummary(tally.latencies)
+            return row
+        }
+        let (outcome, shape) = (outcome.withLock { $0 }, ingest.shape)
+        let title =
+            "\(shape.recordBytes.sizeText) records, batches of \(min(shape.records, plan.records ?? .max)), "
+            + "\(NumberText.counted(Int(ingest.partitions), "partition")), "
+            + (ingest.client == .grpc ? "the Swift client, " : "Kafka's protocol, ") + plan.text
+        let records = row(outcome.records, "transact", "produce", title, bytes: shape.meanRecordBytes)
+        guard plan.isTransactional else { return [records] }
+        let commits = "the commits of transact; latency is from when the last batch was sent"
+        return [records, row(outcome.commits, "transact_commit", "commit", commits, bytes: 0)]
+    }
+}
+
+/// One producer of `transact`. Its batches go to the partitions in turn.
+private final class TransactProducer {
+    /// Waits for the acknowledgement of a batch.
+    private typealias Pending = @Sendable () async throws -> Void
+    private typealias Send = (_ values: [[UInt8]], _ partition: UInt32) async throws -> Pending
+    /// Runs a transaction on these partitions. It aborts if the body throws ``PlannedAbort``.
+    private typealias Transact = (_ partitions: [UInt32], _ body: (Send) async throws -> Void) async throws -> Void
+
+    private let load: TransactLoad
+    private let plan: TransactPlan
+    private let id: String
+    private let window: Range<UInt64>
+    private var random: SeededRandom
+    private var nextPartition: UInt32
+    /// The batches without an acknowledgement, the oldest first.
+    private var inFlight: [Pending] = []
+
+    init(_ load: TransactLoad, number: Int, window: Range<UInt64>) {
+        self.load = load
+        self.window = window
+        plan = load.plan
+        id = load.ledger.transactionalID(number)
+        random = SeededRandom(seed: load.ingest.seed, stream: 9300 + UInt64(number))
+        nextPartition = UInt32(number) % load.ingest.partitions
+    }
+
+    func run() async throws {
+        guard load.ingest.client == .grpc else { return try await runByKafka() }
+        let topic = load.ingest.topic
+        try await withStrataClient(load.ingest.endpoints) { client in
+            guard plan.isTransactional else {
+                return try await client.withProducer { producer in
+                    try await writePlainly { values, partition in
+                        try await Self.send(values) { try await producer.enqueue($0, to: topic, partition: partition) }
+                    }
+                }
+            }
+            let producer = try await client.transactionalProducer(
+                id: id, timeout: .milliseconds(plan.timeoutMilliseconds))
+            try await writeTransactions { _, body in
+                try await producer.withTransaction { open in
+                    try await body { values, partition in
+                        try await Self.send(values) { try await open.enqueue($0, to: topic, partition: partition) }
+                    }
+                }
+            }
+            await producer.close()
+        }
+    }
+
+    /// The Swift client forms its own batches, so each record has its receipt.
+    private static func send(
+        _ values: [[UInt8]], by enqueue: (OutgoingRecord) async throws -> PendingReceipt
+    ) async throws -> Pending {
+        var receipts: [PendingReceipt] = []
+        receipts.reserveCapacity(values.count)
+        for value in values { receipts.append(try await enqueue(OutgoingRecord(value: value))) }
+        return { [receipts] in
+            for pending in receipts { _ = try await pending.receipt }
+        }
+    }
+
+    private func runByKafka() async throws {
+        let producer = KafkaSequencedProducer(
+            topic: load.ingest.topic, transactionalID: plan.isTransactional ? id : nil)
+        try await producer.start(
+            by: try load.ingest.kafka(), partitions: load.ingest.partitions,
+            timeoutMilliseconds: Int32(plan.timeoutMilliseconds))
+        let timestamp = load.ingest.timestamp
+        let send: Send = { values, partition in
+            var batch = RecordBatch(reservingBytes: values.count * (values[0].count + 12))
+            for value in values { batch.append(key: nil, value: value, timestamp: timestamp) }
+            return try producer.send(batch, to: partition)
+        }
+        guard plan.isTransactional else { return try await writePlainly(send) }
+        try await writeTransactions { partitions, body in
+            try await producer.begin(partitions: partitions)
+            do {
+                try await body(send)
+            } catch let abort as PlannedAbort {
+                try await producer.end(commits: false)
+                throw abort
+            }
+            try await producer.end(commits: true)
+        }
+    }
+
+    private var isOver: Bool { MonotonicClock.now() >= window.upperBound || Interruption.isRequested }
+
+    /// The interval counts from one transaction's last batch to the next one's, so it includes the commit.
+    private func writeTransactions(_ transact: Transact) async throws {
+        var lastSent = MonotonicClock.now()
+        while !isOver {
+            let (start, due) = (MonotonicClock.now(), lastSent + UInt64(plan.commitMilliseconds) * 1_000_000)
+            let transaction = load.ledger.checker.withLock { $0.begin() }
+            let aborts = random.chance(plan.abortPercent, in: 100)
+            var records = 0
+            do {
+                try await transact(nextPartitions) { send in
+                    repeat {
+                        let count = min(load.ingest.shape.records, (plan.records ?? .max) - records)
+                        inFlight.append(try await write(count, in: transaction, send))
+                        records += count
+                    } while plan.records.map({ records < $0 }) ?? (MonotonicClock.now() < due && !isOver)
+                    lastSent = MonotonicClock.now()
+                    try await drain(to: 0)
+                    if aborts { throw PlannedAbort() }
+                    load.ledger.checker.withLock { $0.requestCommit(transaction) }
+                }
+                load.ledger.checker.withLock { $0.end(transaction, as: .committed) }
+                Self.count(records, from: start, commitFrom: lastSent, in: window, of: load)
+            } catch is PlannedAbort {
+                load.ledger.checker.withLock { $0.end(transaction, as: .aborted) }
+            }
+        }
+    }
+
+    /// The checker takes each batch for a transaction, which its acknowledgement commits.
+    private func writePlainly(_ send: Send) async throws {
+        while !isOver {
+            var rest = plan.records ?? load.ingest.shape.records
+            while rest > 0 {
+                let count = min(load.ingest.shape.records, rest)
+                rest -= count
+                try await drain(to: inFlightMax - 1)
+                let (start, batch) = (MonotonicClock.now(), load.ledger.checker.withLock { $0.begin() })
+                load.ledger.checker.withLock { $0.requestCommit(batch) }
+                let pending = try await write(count, in: batch, send)
+                inFlight.append { [load, window] in
+                    try await pending()
+                    load.ledger.checker.withLock { $0.end(batch, as: .committed) }
+                    Self.count(count, from: start, commitFrom: nil, in: window, of: load)
+                }
+            }
+            if plan.records != nil { try await drain(to: 0) }
+        }
+        try await drain(to: 0)
+    }
+
+    private var inFlightMax: Int { TransactPlan.batchesInFlight * Int(load.ingest.partitions) }
+
+    /// The partitions that the next transaction may write to.
+    private var nextPartitions: [UInt32] {
+        let all = load.ingest.partitions
+        let batches = plan.records.map { UInt32(($0 - 1) / load.ingest.shape.records + 1) } ?? all
+        return (0..<min(batches, all)).map { (nextPartition + $0) % all }
+    }
+
+    private func write(_ count: Int, in transaction: Int, _ send: Send) async throws -> Pending {
+        try await drain(to: inFlightMax - 1)
+        let first = load.ledger.checker.withLock { $0.write(count, in: transaction) }
+        let sizes = load.ingest.shape.recordBytes
+        let values = (first.index..<first.index + count).map { index in
+            TransactionValue.encode(
+                TransactionValue.Record(transaction: transaction, index: index),
+                bytes: sizes.lowerBound + (sizes.count > 1 ? random.below(sizes.count) : 0))
+        }
+        defer { nextPartition = (nextPartition + 1) % load.ingest.partitions }
+        return try await send(values, nextPartition)
+    }
+
+    private func drain(to count: Int) async throws {
+        while inFlight.count > count { try await inFlight.removeFirst()() }
+    }
+
+    /// Counts records that were just committed or acknowledged.
+    private static func count(
+        _ records: Int, from start: UInt64, commitFrom: UInt64?, in window: Range<UInt64>, of load: TransactLoad
+    ) {
+        let now = MonotonicClock.now()
+        load.live.add(ok: UInt64(records))
+        load.live.record(now - start)
+        guard now >= window.lowerBound else { return }
+        load.outcome.withLock { outcome in
+            // A stall across the window's end must show in the latencies.
+            outcome.records.latencies.record(now - start)
+            if let commitFrom { outcome.commits.latencies.record(now - commitFrom) }
+            load.live.show(outcome.records.latencies)
+            guard window.contains(now) else { return }
+            outcome.records.counts.ok += UInt64(records)
+            outcome.commits.counts.ok += 1
+        }
+    }
+}
+
+/// Thrown in the body of a transaction to abort it.
+struct PlannedAbort: Error {}
