@@ -173,7 +173,16 @@ extension Suite {
         report.checks.append(
             Check("transactions_ended", passed: open == nil, detail: open ?? "no transaction is left open"))
         if open != nil { target.cluster?.keepData() }
-        result.recordsChecked += judge(workload).reads
+        let verdict = judge(workload)
+        result.recordsChecked += verdict.reads
+        // Each anomaly is about one record at least.
+        for (anomaly, count) in verdict.anomalies {
+            switch anomaly {
+            case .lostCommit, .torn, .skippedInput: result.recordsLost += count
+            case .duplicate: result.recordsDuplicated += count
+            case .abortedRead, .earlyRead, .disorder, .unexplained: result.recordsCorrupt += count
+            }
+        }
     }
 
     /// Prints the checker's verdict and adds it to the report.
