@@ -19,13 +19,14 @@ from security_checks.part import Part
 
 from .scene import Program, cleaned, disturb, hasten
 
+QUIX_PACKAGES: list[str] = ["quixstreams==3.28.1"]
 KEYS: list[str] = [f"key-{number}" for number in range(10)]
 # Faust skips the event that it has in hand during a rebalance (its streams.py), so none is sent until it has recovered.
 FAUST_READY: str = "Worker ready"
 
 
 def quix(part: Part) -> None:
-    run(part, ["quixstreams==3.28.1"], "changelog__counter--events--default", ends_in_hole=True)
+    run(part, QUIX_PACKAGES, "changelog__counter--events--default", ends_in_hole=True)
 
 
 def faust(part: Part) -> None:

@@ -4,24 +4,39 @@ import os
 import pathlib
 import socket
 import threading
+from typing import Any
 
 from secured_cluster import HOST, Cluster, Node
 
+# Where the relays for clients listen, each on its node's port.
+CLIENT_HOST: str = "127.0.0.2"
+
 
 class Relays:
-    """One relay before each node's peer port. Make it before the nodes start."""
+    """One relay before each node's peer port. Make it before the nodes start.
 
-    def __init__(self, cluster: Cluster) -> None:
-        self._links: dict[Node, threading.Event] = {node: threading.Event() for node in cluster.nodes}
+    With `for_clients` the nodes also send their clients to relays, so that a client's process can be cut off.
+    """
+
+    def __init__(self, cluster: Cluster, for_clients: bool = False) -> None:
+        self._links: dict[Any, threading.Event] = {node: threading.Event() for node in cluster.nodes}
         self._listeners: list[socket.socket] = []
         self.heal()
         for node in cluster.nodes:
-            self._listeners.append(listener := socket.create_server((HOST, 0)))
-            node.flags += ["--advertise", f"{node.address('grpc')},peers={HOST}:{listener.getsockname()[1]}"]
-            threading.Thread(target=self._accept, args=[listener, node], daemon=True).start()
+            address, port = node.address("grpc"), node.ports["grpc"]
+            if for_clients:
+                address = self._listen((CLIENT_HOST, port), port, [])
+            node.flags += ["--advertise", f"{address},peers={self._listen((HOST, 0), node.ports['peers'], [node])}"]
 
-    def cut(self, node: Node) -> None:
-        self._links[node].clear()
+    def add(self, client: Any) -> None:
+        """Makes a client known before it starts. Like a node, it has `process` and `is_running`."""
+        link = threading.Event()
+        link.set()
+        self._links = self._links | {client: link}
+
+    def cut(self, end: Any) -> None:
+        """Holds back the bytes of a node or a client until `heal`."""
+        self._links[end].clear()
 
     def heal(self) -> None:
         for link in self._links.values():
@@ -33,37 +48,44 @@ class Relays:
             listener.shutdown(socket.SHUT_RDWR)
             listener.close()
 
-    def _dialer(self, connection: socket.socket) -> Node:
-        """The node whose process holds the other end."""
+    def _listen(self, address: tuple[str, int], port: int, ends: list[Node]) -> str:
+        self._listeners.append(listener := socket.create_server(address))
+        threading.Thread(target=self._accept, args=[listener, port, ends], daemon=True).start()
+        return "{}:{}".format(*listener.getsockname())
+
+    def _dialer(self, connection: socket.socket, is_peer: bool) -> list[Any]:
+        """The node or the known client whose process holds the other end."""
         ports = [f"{address[1]:04X}" for address in (connection.getpeername(), connection.getsockname())]
         rows = map(str.split, pathlib.Path("/proc/net/tcp").read_text().splitlines())
         names = {f"socket:[{row[9]}]" for row in rows if [row[1][-4:], row[2][-4:]] == ports}
-        for node in filter(Node.is_running, self._links):
-            for path in pathlib.Path(f"/proc/{node.process.pid}/fd").iterdir():
+        for end in [each for each in self._links if isinstance(each, Node) == is_peer and each.is_running()]:
+            for path in pathlib.Path(f"/proc/{end.process.pid}/fd").iterdir():
                 with contextlib.suppress(OSError):
                     if os.readlink(path) in names:
-                        return node
-        raise ConnectionError("no node holds the connection")
+                        return [end]
+        if is_peer:
+            raise ConnectionError("no node holds the connection")
+        return []
 
-    def _accept(self, listener: socket.socket, node: Node) -> None:
+    def _accept(self, listener: socket.socket, port: int, ends: list[Node]) -> None:
         with contextlib.suppress(OSError):
             while True:
-                threading.Thread(target=self._serve, args=[listener.accept()[0], node], daemon=True).start()
+                threading.Thread(target=self._serve, args=[listener.accept()[0], port, ends], daemon=True).start()
 
-    def _serve(self, near: socket.socket, node: Node) -> None:
-        with contextlib.suppress(OSError), near, socket.create_connection((HOST, node.ports["peers"])) as far:
-            ends = [self._dialer(near), node]
+    def _serve(self, near: socket.socket, port: int, ends: list[Node]) -> None:
+        with contextlib.suppress(OSError), near, socket.create_connection((HOST, port)) as far:
+            ends = self._dialer(near, is_peer=bool(ends)) + ends
             back = threading.Thread(target=self._copy, args=[far, near, ends], daemon=True)
             back.start()
             self._copy(near, far, ends)
             back.join()
 
-    def _copy(self, source: socket.socket, target: socket.socket, ends: list[Node]) -> None:
+    def _copy(self, source: socket.socket, target: socket.socket, ends: list[Any]) -> None:
         with contextlib.suppress(OSError):
             target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while chunk := source.recv(1 << 16):
-                for node in ends:
-                    self._links[node].wait()
+                for end in ends:
+                    self._links[end].wait()
                 target.sendall(chunk)
         with contextlib.suppress(OSError):
             target.shutdown(socket.SHUT_RDWR)
