@@ -93,7 +93,7 @@ def run(part: Part, chance: random.Random, stage: Stage, client: Client,
     with contextlib.closing(Relays(stage.cluster, for_clients=True)) as relays:
         stage.cluster.start()
         for topic in (INPUT, OUTPUT):
-            stage.add_topic(topic, len(PARTITIONS))
+            Observer(stage.cluster).add_topic(topic, len(PARTITIONS))
         source, live = Source(bootstrap), Reader(bootstrap, "read_committed")
         source.write_aborted()
         with Crew(stage.cluster.folder, [*client.words, bootstrap], relays) as crew, repeating(live.step):

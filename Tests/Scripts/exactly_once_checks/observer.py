@@ -33,6 +33,12 @@ class Observer:
             return next(([each] for each in answers if each is not None), [])
         return wait(f"an answer to {message}", attempt)[0]
 
+    def add_topic(self, topic: str, partitions: int, settings: dict[str, str] | None = None) -> None:
+        """An attempt that ends in an error may have made the topic."""
+        node = self.cluster.nodes[0]
+        wait(f"the topic {topic}", lambda: self.answer(node, messages.create_topic(topic, partitions, settings))
+             or self.answer(node, messages.metadata([topic])))
+
     def _node(self, find: Callable[[], int]) -> Node:
         return self.cluster.nodes[wait("a leader", lambda: max(find(), 0)) - 1]
 

@@ -30,8 +30,7 @@ class Scene:
                  settings: dict[str, str] | None = None) -> None:
         self.part, self.stage, self.name, self.observer = part, stage, name, Observer(stage.cluster)
         self.common: dict[str, Any] = {"bootstrap.servers": stage.settings.bootstrap, "logger": logging.getLogger()}
-        stage.command("topics", "create", name, "--partitions", partitions,
-                      *(f"--set={key}={value}" for key, value in (settings or {}).items()))
+        self.observer.add_topic(name, partitions, settings)
 
     def expect(self, case: str, found: object, wanted: object) -> None:
         self.part.check(f"{self.name}: {case}", found == wanted, f"{str(found)[:180]} instead of {wanted}")

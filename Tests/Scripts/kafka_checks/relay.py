@@ -3,6 +3,7 @@ import contextlib
 import os
 import pathlib
 import socket
+import struct
 import threading
 from typing import Any
 
@@ -10,6 +11,20 @@ from secured_cluster import HOST, Cluster, Node
 
 # Where the relays for clients listen, each on its node's port.
 CLIENT_HOST: str = "127.0.0.2"
+NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST = 4, 20, 1
+
+
+def _far_inode(connection: socket.socket) -> int:
+    """The inode of the other end's socket, by sock_diag(7). Reading /proc/net/tcp takes longer than a peer waits."""
+    (far_host, far_port), (host, port) = connection.getpeername(), connection.getsockname()
+    request = struct.pack("=BBxxi", socket.AF_INET, socket.IPPROTO_TCP, -1) + struct.pack(
+        "!HH16s16s4xq", far_port, port, socket.inet_aton(far_host), socket.inet_aton(host), -1)
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, NETLINK_SOCK_DIAG) as kernel:
+        kernel.send(struct.pack("=IHH8x", 16 + len(request), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST) + request)
+        answer = kernel.recv(1024)
+    if struct.unpack_from("=H", answer, 4)[0] != SOCK_DIAG_BY_FAMILY:
+        raise ConnectionError("the other end is gone")
+    return struct.unpack_from("=I", answer, 84)[0]
 
 
 class Relays:
@@ -55,13 +70,11 @@ class Relays:
 
     def _dialer(self, connection: socket.socket, is_peer: bool) -> list[Any]:
         """The node or the known client whose process holds the other end."""
-        ports = [f"{address[1]:04X}" for address in (connection.getpeername(), connection.getsockname())]
-        rows = map(str.split, pathlib.Path("/proc/net/tcp").read_text().splitlines())
-        names = {f"socket:[{row[9]}]" for row in rows if [row[1][-4:], row[2][-4:]] == ports}
+        name = f"socket:[{_far_inode(connection)}]"
         for end in [each for each in self._links if isinstance(each, Node) == is_peer and each.is_running()]:
             for path in pathlib.Path(f"/proc/{end.process.pid}/fd").iterdir():
                 with contextlib.suppress(OSError):
-                    if os.readlink(path) in names:
+                    if os.readlink(path) == name:
                         return [end]
         if is_peer:
             raise ConnectionError("no node holds the connection")
