@@ -276,7 +276,7 @@ final class CompactionRun {
                     completion: done)
             }
             let position = FetchPosition(topic: Self.topic, partition: 0, offset: offset, maxBytes: maxBytes)
-            broker.fetch([position], maxBytes: maxBytes) { done($0.parts[0].batches) }
+            broker.fetch([position], maxBytes: maxBytes, isolation: .uncommitted) { done($0.parts[0].batches) }
         }.get()
         // A Kafka client learns its next offset from the batches alone.
         let (records, next) =

@@ -2,6 +2,7 @@
 import Broker
 import Cluster
 import FileIO
+import GroupService
 import Raft
 import SimulatedIO
 import StrataNode
@@ -34,15 +35,23 @@ struct SimulatedBackup {
     private let disk = SimulatedFileSystem(seed: 1)
     private var groups: [GroupID: ClusterRestore.Group] = [:]
     private var controller: ControllerSnapshot?
+    private let cut: UInt64
 
     /// - Parameters:
     ///   - isInOldOrder: copies as release df83b4e2 could: the controller first, and the coordinators last.
+    ///   - cut: the number of the cut through the transactions; 0 for none.
     ///   - beforeReading: runs when a group's copy has begun, before its files are read.
     ///   - meanwhile: runs after each copy.
     init(
-        of cluster: SimulatedCluster, isInOldOrder: Bool, beforeReading: (GroupID) throws -> Void = { _ in },
-        meanwhile: () throws -> Void
+        of cluster: SimulatedCluster, isInOldOrder: Bool, cut: UInt64 = 0,
+        beforeReading: (GroupID) throws -> Void = { _ in }, meanwhile: () throws -> Void
     ) throws {
+        self.cut = cut
+        func step(_ step: CutStep) throws {
+            guard cut > 0 else { return }
+            try #require(try cluster.ask { $0.consumerGroups.cut(step, number: cut, completion: $1) })
+        }
+        var isHolding = false
         var plan = BackupPlan()
         var postponed: [BackupPlan.Part] = []
         while let part = plan.next() {
@@ -52,11 +61,15 @@ struct SimulatedBackup {
                 postponed.append(part)
                 continue
             }
+            if isCoordinator != isHolding { try step(isCoordinator ? .hold : .keep) }
+            isHolding = isCoordinator
             try copy(part, from: cluster, beforeReading)
             if part == .controller { plan.learn(try #require(controller).state) }
             if !isCoordinator { try meanwhile() }
         }
         for part in postponed { try copy(part, from: cluster, beforeReading) }
+        try step(.keep)
+        try step(.release)
     }
 
     private mutating func copy(
@@ -64,7 +77,8 @@ struct SimulatedBackup {
     ) throws {
         let copy: GroupBackup = try cluster.ask { node, completion in
             guard let executor = cluster.nodes.first(where: { $0.node === node })?.executor else { return }
-            NodeBackup(inbox: node.host.inbox, blocking: executor).backup(part.group, completion: completion)
+            NodeBackup(inbox: node.host.inbox, blocking: executor)
+                .backup(part.group, before: cut, completion: completion)
         }
         try beforeReading(part.group)
         var files: [String: [UInt8]] = [:]

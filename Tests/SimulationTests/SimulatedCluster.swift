@@ -32,6 +32,8 @@ final class SimulatedCluster {
     var syncTime: UInt64 = 0
     /// Nodes that can neither send nor receive.
     var isolated: [NodeID] = []
+    /// Sees each batch of messages that a node sends, and returns whether it may travel.
+    var admits: (_ messages: [UInt8], PeerLane, _ from: NodeID, _ to: NodeID) -> Bool = { _, _, _, _ in true }
     let isShortOfProcessors: Bool
     private(set) var bytesSent = 0
 
@@ -111,7 +113,7 @@ final class SimulatedCluster {
         bytesSent += messages.count
         let isLost = world.random.chance(lossProbability)
         guard !isolated.contains(from), !isolated.contains(to), !isLost || resendDelay > 0 else { return }
-        guard let target = nodes.first(where: { $0.member.id == to }) else { return }
+        guard admits(messages, lane, from, to), let target = nodes.first(where: { $0.member.id == to }) else { return }
         let epoch = target.epoch
         // One transport delivers snapshot chunks as `ReceivedChunk`, the other as plain batches.
         let chunk = lane == .snapshot && world.random.chance(0.5) ? ReceivedChunk(batch: messages, from: chunks) : nil
