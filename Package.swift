@@ -187,7 +187,13 @@ let package = Package(
             swiftSettings: engineSettings
                 + (Context.environment["KEYSPACE_MUTANTS"] == nil ? [] : [.define("KEYSPACE_MUTANTS")])),
         engine("AccessControl", ["Base"]),
-        engine("Broker", ["AccessControl", "Base", "Cluster", "Records", "SegmentedLog", "Raft", "FileIO", "CEngine"]),
+        .target(
+            name: "Broker",
+            dependencies: ["AccessControl", "Base", "Cluster", "Records", "SegmentedLog", "Raft", "FileIO", "CEngine"],
+            path: "Sources/Engine/Broker",
+            // `Scripts/mutants --transactions` builds with bugs that can be turned on.
+            swiftSettings: engineSettings
+                + (Context.environment["TRANSACTION_MUTANTS"] == nil ? [] : [.define("TRANSACTION_MUTANTS")])),
         engine("ConsumerGroups", ["Base"]),
         engine(
             "GroupService",

@@ -134,6 +134,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
             let isRepeated = partition.withGrants({ grants, table in table.map { grants.isRepeated(marker, in: $0) } })
         else { return .wait }
         if isRepeated { return .answer(.success(0)) }
+        if TransactionMutant.isOn(.lostMarker), place.index.isMultiple(of: 8) { return .answer(.success(0)) }
         markers[marker.producerID] = (place.index, marker)
         return .propose
     }

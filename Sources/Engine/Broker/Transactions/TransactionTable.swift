@@ -73,6 +73,7 @@ struct TransactionTable: Equatable, Sendable {
         close(marker, at: offset)
         guard let ended = open.removeValue(forKey: marker.producerID) else { return }
         if ended.firstOffset == firstOpenOffset { firstOpenOffset = open.values.map(\.firstOffset).min() }
+        if TransactionMutant.isOn(.earlyStableOffset) { firstOpenOffset = open.values.map(\.firstOffset).max() }
         guard !marker.commits else { return }
         if aborts.count == Self.abortsMax {
             aborts.removeFirst(Self.abortsMax / 2)
