@@ -14,10 +14,12 @@ import Testing
 private let (millisecond, second) = (TransactionRun.millisecond, TransactionRun.second)
 
 @Suite(.shared(minutes: 60)) struct TransactionChaosSimulationTests {
+    private static let isLong = ProcessInfo.processInfo.environment["TEST_TIER"] == "long"
+
     static var seeds: Range<UInt64> {
         let environment = ProcessInfo.processInfo.environment
         let first = environment["STRATA_TRANSACTION_FIRST"].flatMap { UInt64($0) } ?? 2
-        let usual: UInt64 = environment["TEST_TIER"] == "long" ? 200 : 3
+        let usual: UInt64 = isLong ? 200 : 3
         return first..<first + (environment["STRATA_TRANSACTION_SEEDS"].flatMap { UInt64($0) } ?? usual)
     }
 
@@ -70,9 +72,35 @@ private let (millisecond, second) = (TransactionRun.millisecond, TransactionRun.
         }
     }
 
+    /// A partition lists its newest 16,384 aborts. It must find the older ones in its log.
+    @Test(.enabled(if: isLong, "set TEST_TIER=long")) func abortsBeyondThePartitionsListStayHidden() throws {
+        let (run, left) = (try TransactionRun(seed: 1, size: 1), TransactionRun.left)
+        let producers = try (0..<128).map { try run.producer("writer\($0)") }
+        var (wanted, endedCount) = ([String](), 0)
+        func transact(_ producer: SimulatedTransactor, round: Int) {
+            guard round < 160 else { return endedCount += 1 }
+            let (key, commits) = ("\(producer.id).\(round)", run.world.random.chance(0.1))
+            if commits { wanted.append(key) }
+            run.start(steps: [
+                { producer.add([left]) }, { producer.write([key], to: left, bytes: 1) },
+                { producer.end(commits: commits) },
+            ]) { answer in
+                #expect(answer == .success(0))
+                transact(producer, round: round + 1)
+            }
+        }
+        for producer in producers { transact(producer, round: 0) }
+        try run.wait("the producers", seconds: 120) { endedCount == producers.count }
+        try #require(160 * producers.count - wanted.count > 16_384)
+        for maxBytes in [20_000, 1 << 20] {
+            #expect(try run.keys(of: left, maxBytes: maxBytes).sorted() == wanted.sorted())
+            try run.cutPower(of: run.nodes)
+        }
+    }
+
     /// Commits go on between the copies of the partitions. The restored chain must neither skip nor repeat an input.
     @Test(arguments: 0..<2 as Range<UInt64>) func aBackupHasEachTransactionWholeOrNotAtAll(seed: UInt64) throws {
-        let run = try TransactionRun(seed: seed)
+        let run = try TransactionRun(seed: seed, speed: seed == 0 ? 1 : 20)
         _ = try TransactionWorkload(in: run)
         run.world.run(for: 2 * second)
         let promised = run.oracle.transactions.filter(\.isCommitted)

@@ -251,7 +251,7 @@ private let (group, second) = (TransactionRun.group, TransactionRun.second)
         let producers = try ["aborted", "committed", "open"].map { try run.producer($0) }
         for producer in producers { try run.write(["deleted"], to: left, by: producer) }
         if isTrimmed { try trimAll(of: left, in: run) }
-        for producer in producers { try run.write([producer.id], to: left, by: producer) }
+        for producer in producers.reversed() { try run.write([producer.id], to: left, by: producer) }
         for producer in producers[..<2] { try run.perform(producer.end(commits: producer.id == "committed")) }
         return producers[2]
     }
@@ -260,7 +260,7 @@ private let (group, second) = (TransactionRun.group, TransactionRun.second)
         #expect(try run.keys(of: left) == [])
         try run.write(["open"], to: left, by: producer)
         try run.perform(producer.end(commits: true))
-        #expect(try run.keys(of: left).filter { $0 != "deleted" } == ["committed", "open", "open"])
+        #expect(try run.keys(of: left).filter { $0 != "deleted" } == ["open", "committed", "open"])
         try run.check()
     }
 
@@ -290,47 +290,23 @@ private let (group, second) = (TransactionRun.group, TransactionRun.second)
     }
 
     /// A replica must find its transactions again in its log or at its peers, and never take them for ended.
-    @Test(arguments: ["no table", "damaged table", "no folder"], [false, true])
-    func aReplicaThatLostItsProducersIsRebuilt(fault: String, isTrimmed: Bool) throws {
-        let run = try TransactionRun(seed: 35, speed: 20)
-        let (producer, node) = (try overlap(in: run, isTrimmed: isTrimmed), run.nodes[2])
+    @Test(
+        arguments: [("no table", 1), ("no table", 3), ("damaged table", 3), ("no folder", 3)], [false, true])
+    func aReplicaThatLostItsProducersIsRebuilt(fault: (name: String, size: Int), isTrimmed: Bool) throws {
+        let run = try TransactionRun(seed: 35, size: fault.size, speed: 20)
+        let (producer, node) = (try overlap(in: run, isTrimmed: isTrimmed), run.nodes[fault.size - 1])
         try run.make(run.nodes[0], lead: left)
         node.stop()
         let file = "data/\(left.name)/producers"
         try #require(try !isTrimmed || node.fileSystem.exists(file))
-        if fault == "damaged table", try node.fileSystem.exists(file) {
+        if fault.name == "damaged table", try node.fileSystem.exists(file) {
             try DiskImage.flip(file, at: 30, mask: 1, on: node.fileSystem)
         } else {
-            try DiskImage.delete(fault == "no folder" ? "data/\(left.name)" : file, on: node.fileSystem)
+            try DiskImage.delete(fault.name == "no folder" ? "data/\(left.name)" : file, on: node.fileSystem)
         }
         try node.start()
-        try run.wait("the replica to serve") {
-            try run.make(node, lead: left)
-            let reader = CommittedReader(.kafka, of: left, from: isTrimmed ? 23 : 0, oracle: run.oracle)
-            let fetch = reader.fetch(maxBytes: 1 << 20)
-            guard let engine = node.node, case .success(let found) = try run.cluster.answer({ fetch.send(engine, $0) })
-            else { return false }
-            fetch.succeeded(found)
-            return true
-        }
+        try run.make(node, lead: left)
         try commitAndCheck(producer, in: run)
-    }
-
-    /// Without peers, nothing can say whether the records that are left were committed.
-    @Test func aLoneReplicaThatLostItsProducersServesNoOpenRecord() throws {
-        let run = try TransactionRun(seed: 36, size: 1, speed: 20)
-        let node = run.nodes[0]
-        _ = try overlap(in: run, isTrimmed: true)
-        node.stop()
-        try DiskImage.delete("data/\(left.name)/producers", on: node.fileSystem)
-        try node.start()
-        for style in [.own, .kafka] as [CommittedReader.Style] {
-            let reader = CommittedReader(style, of: left, from: 23, oracle: run.oracle)
-            run.start(reader.fetch(maxBytes: 1 << 20), until: run.world.now + 2 * second) { _ in }
-        }
-        run.world.run(for: 3 * second)
-        #expect(run.oracle.problems == [])
-        #expect(node.refusal?.contains(left.name) == true)
     }
 
     /// The topic that gets the name next has no part in the transaction.
