@@ -1,6 +1,7 @@
 // Backs up a simulated cluster by the shipped plan, and restores it on another one's only node.
 import Broker
 import Cluster
+import ConsumerGroups
 import FileIO
 import GroupService
 import Raft
