@@ -28,6 +28,19 @@ import Testing
         #expect(try KafkaFrame.readRequest(MetadataRequest.self, version: version, from: frame) == request)
     }
 
+    @Test(arguments: [
+        (Int16(0), "000174 000167 0000000000000009 0002 00000001 000161 00000001 00000003 0000000000000004 ffff"),
+        (2, "000174 000167 0000000000000009 0002 00000001 000161 00000001 00000003 0000000000000004 ffffffff ffff"),
+        (3, "00 0274 0267 0000000000000009 0002 ffffffff 0100 020261 02 00000003 0000000000000004 ffffffff 00 000000"),
+    ])
+    func aTransactionsOffsetsHaveTheBytesOfTheSpecification(version: Int16, hex: String) throws {
+        var (request, offset) = (TxnOffsetCommitRequest(), TxnOffsetCommitRequest.Partition())
+        (request.transactionalID, request.groupID, request.producerID, request.producerEpoch) = ("t", "g", 9, 2)
+        (offset.index, offset.offset) = (3, 4)
+        request.topics = [.init(name: "a", partitions: [offset])]
+        #expect(try KafkaFrame.readRequest(TxnOffsetCommitRequest.self, version: version, from: bytes(hex)) == request)
+    }
+
     @Test func onlyTheHeaderOfApiVersionsNeverHasTaggedFields() throws {
         var versions = ApiVersionsResponse()
         versions.apis = [.init(.fetch, 4...12)]

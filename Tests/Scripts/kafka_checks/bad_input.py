@@ -137,7 +137,10 @@ def garbage(part: Part, node: Node) -> None:
                messages.fetch("garbage"),
                messages.list_offsets("garbage"), messages.epoch_end("garbage", 1), messages.commit("g", "garbage"),
                messages.committed("g", "garbage"), messages.sync("g", "m", 1), messages.describe_settings("garbage"),
-               messages.delete_records("garbage", 0), messages.find_coordinator("g"), messages.leave("g", "m")]
+               messages.delete_records("garbage", 0), messages.find_coordinator("g"), messages.leave("g", "m"),
+               messages.add_to_transaction(messages.Transactor("t"), "garbage"),
+               messages.commit_in_transaction(messages.Transactor("t"), "g", "garbage"),
+               messages.list_transactions(producer_id_filters=[1])]
     with Wire(node) as wire:
         seeds = [message.frame(version) for message in samples for version in wire.versions(message.api)]
     for _ in range(5000 if part.is_full else 300):

@@ -11,7 +11,7 @@ from .partitions import NO_SESSION
 from .stage import Stage, side_by_side
 from .wire import Wire
 
-INCONSISTENT_PROTOCOL, NO_TRANSACTIONS = 23, 53
+INCONSISTENT_PROTOCOL: int = 23
 BATCH_HEADER_BYTES: int = 61
 
 
@@ -44,7 +44,7 @@ def refusals(part: Part, stage: Stage) -> None:
     with Wire(stage.node) as wire:
         wire.must(messages.create_topic("plain"))
         for message, changes, code in (
-                (messages.produce("plain", messages.batch(b"x")), {"transactional_id": "pay"}, NO_TRANSACTIONS),
+                (messages.find_coordinator("plain"), {"key_type": 2}, INVALID_REQUEST),
                 (messages.fetch("plain"), {"isolation_level": 2}, INVALID_REQUEST),
                 (messages.list_offsets("plain"), {"isolation_level": -1}, INVALID_REQUEST),
                 (messages.fetch("plain"), {"session_id": 0, "session_epoch": 1}, NO_SESSION)):

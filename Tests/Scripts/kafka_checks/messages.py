@@ -1,7 +1,7 @@
 """A small valid request of each API. Where versions name a thing in different fields, it is in all of them."""
 import time
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, NamedTuple
 
 from kafka.protocol.consumer import ConsumerProtocolSubscription
 from kafka.record.default_records import DefaultRecordBatchBuilder
@@ -15,6 +15,17 @@ LATEST, EARLIEST = -1, -2
 TOPIC_RESOURCE: int = 2
 EVERY_ACL: dict[str, Any] = {"resource_type_filter": 1, "resource_name_filter": None, "pattern_type_filter": 1,
                              "principal_filter": None, "host_filter": None, "operation": 1, "permission_type": 1}
+
+
+class Transactor(NamedTuple):
+    """One instance of a transactional producer. With the defaults, no coordinator knows it."""
+    id: str
+    producer_id: int = 1 << 50
+    epoch: int = 0
+
+    @property
+    def fields(self) -> dict[str, Any]:
+        return {"transactional_id": self.id, "producer_id": self.producer_id, "producer_epoch": self.epoch}
 
 
 def batch(*values: bytes, times: Iterable[int] = (), producer: tuple[int, int, int] = (-1, -1, -1),
@@ -43,9 +54,11 @@ def metadata(topics: list[str] | None, create: bool = False) -> Message:
     return Message("Metadata", {"topics": named, "allow_auto_topic_creation": create})
 
 
-def produce(topic: str, records: bytes, acks: int = -1, partition: int = 0) -> Message:
+def produce(topic: str, records: bytes, acks: int = -1, partition: int = 0,
+            transaction: str | None = None) -> Message:
     data = [{"name": topic, "partition_data": [{"index": partition, "records": records}]}]
-    return Message("Produce", {"transactional_id": None, "acks": acks, "timeout_ms": TIMEOUT_MS, "topic_data": data})
+    return Message("Produce",
+                   {"transactional_id": transaction, "acks": acks, "timeout_ms": TIMEOUT_MS, "topic_data": data})
 
 
 def fetch(topic: str, offset: int = 0, partitions: Iterable[int] = (0,), bytes_max: int = 4 << 20,
@@ -55,9 +68,9 @@ def fetch(topic: str, offset: int = 0, partitions: Iterable[int] = (0,), bytes_m
                              "topics": [{"topic": topic, "partitions": wanted}], **fields})
 
 
-def list_offsets(topic: str, timestamp: int = LATEST) -> Message:
+def list_offsets(topic: str, timestamp: int = LATEST, **fields: int) -> Message:
     wanted = [{"name": topic, "partitions": [{"partition_index": 0, "timestamp": timestamp}]}]
-    return Message("ListOffsets", {"replica_id": -1, "topics": wanted})
+    return Message("ListOffsets", {"replica_id": -1, "topics": wanted, **fields})
 
 
 def epoch_end(topic: str, epoch: int) -> Message:
@@ -65,12 +78,46 @@ def epoch_end(topic: str, epoch: int) -> Message:
     return Message("OffsetForLeaderEpoch", {"replica_id": -1, "topics": wanted})
 
 
-def init_producer(transaction: str | None = None) -> Message:
-    return Message("InitProducerId", {"transactional_id": transaction, "transaction_timeout_ms": TIMEOUT_MS})
+def init_producer(transaction: str | None = None, **fields: int) -> Message:
+    return Message("InitProducerId", {"transactional_id": transaction, "transaction_timeout_ms": TIMEOUT_MS, **fields})
 
 
-def find_coordinator(group: str) -> Message:
-    return Message("FindCoordinator", {"key": group, "coordinator_keys": [group]})
+def add_to_transaction(producer: Transactor, *topics: str, partitions: Iterable[int] = (0,)) -> Message:
+    fields = producer.fields | {"topics": [{"name": name, "partitions": list(partitions)} for name in topics]}
+    return Message("AddPartitionsToTxn", {f"v3_and_below_{name}": value for name, value in fields.items()})
+
+
+def produce_in_transaction(producer: Transactor, topic: str, sequence: int, *values: bytes,
+                           times: Iterable[int] = ()) -> Message:
+    records = batch(*values, times=times, producer=(producer.producer_id, producer.epoch, sequence),
+                    is_transactional=True)
+    return produce(topic, records, transaction=producer.id)
+
+
+def add_group(producer: Transactor, group: str) -> Message:
+    return Message("AddOffsetsToTxn", producer.fields | {"group_id": group})
+
+
+def commit_in_transaction(producer: Transactor, group: str, topic: str, offset: int = 0, **fields: Any) -> Message:
+    topics = commit(group, topic, offset).fields["topics"]
+    return Message("TxnOffsetCommit", producer.fields | {"group_id": group, "topics": topics, **fields})
+
+
+def end_transaction(producer: Transactor, commits: bool = True) -> Message:
+    return Message("EndTxn", producer.fields | {"committed": commits})
+
+
+def describe_transaction(transaction: str) -> Message:
+    return Message("DescribeTransactions", {"transactional_ids": [transaction]})
+
+
+def list_transactions(**filters: Any) -> Message:
+    return Message("ListTransactions", {"state_filters": [], "producer_id_filters": [], **filters})
+
+
+def find_coordinator(key: str, key_type: int = 0) -> Message:
+    """The key is a group, or with type 1 a transactional id."""
+    return Message("FindCoordinator", {"key": key, "key_type": key_type, "coordinator_keys": [key]})
 
 
 def join(group: str, topic: str, member: str = "") -> Message:
@@ -100,11 +147,11 @@ def commit(group: str, topic: str, offset: int = 0, note: str = "") -> Message:
                                     "topics": [{"name": topic, "partitions": offsets}]})
 
 
-def committed(group: str, topic: str | None) -> Message:
+def committed(group: str, topic: str | None, **fields: bool) -> Message:
     """Without a topic it asks for all."""
     topics = [{"name": topic, "partition_indexes": [0]}] if topic else None
     return Message("OffsetFetch",
-                   {"group_id": group, "topics": topics, "groups": [{"group_id": group, "topics": topics}]})
+                   {"group_id": group, "topics": topics, "groups": [{"group_id": group, "topics": topics}], **fields})
 
 
 def delete_offsets(group: str, topic: str) -> Message:

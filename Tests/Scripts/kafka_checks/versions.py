@@ -4,6 +4,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from secured_cluster import wait
 from security_checks.part import Part
 
 from . import messages
@@ -47,13 +48,54 @@ def with_record(wire: Wire, topic: str) -> str:
     return topic
 
 
+def transactor(wire: Wire, name: str, version: int | None = None, **fields: int) -> messages.Transactor:
+    answer = wire.must(messages.init_producer(name, **fields), version)
+    return messages.Transactor(name, answer.producer_id, answer.producer_epoch)
+
+
+def transaction_state(wire: Wire, name: str) -> str:
+    return wire.must(messages.describe_transaction(name)).transaction_states[0].transaction_state
+
+
+def transaction_trials(wire: Wire, name: str, version: int) -> dict[str, Callable[[], Any]]:
+    def opened() -> messages.Transactor:
+        wire.must(messages.add_group(producer := transactor(wire, name), name))
+        return producer
+
+    def opens(make: Callable[[messages.Transactor, str], Message]) -> bool:
+        wire.must(make(transactor(wire, name), "fixed"), version)
+        return transaction_state(wire, name) == "Ongoing"
+
+    def commits() -> bool:
+        wire.must(messages.commit_in_transaction(producer := opened(), name, "fixed", 1), version)
+        wire.must(messages.end_transaction(producer))
+        return wait("the offset", lambda: first_partition(
+            wire.must(messages.committed(name, "fixed"))).committed_offset == 1)
+
+    def lists() -> bool:
+        found = wire.must(messages.list_transactions(producer_id_filters=[opened().producer_id]), version)
+        return [(each.transactional_id, each.transaction_state) for each in found.transaction_states] == [
+            (name, "Ongoing")]
+
+    return {
+        "AddPartitionsToTxn": lambda: opens(messages.add_to_transaction),
+        "AddOffsetsToTxn": lambda: opens(messages.add_group),
+        "EndTxn": lambda: wire.must(messages.end_transaction(opened()), version)
+        and transaction_state(wire, name) in ("PrepareCommit", "CompleteCommit"),
+        "TxnOffsetCommit": commits,
+        "DescribeTransactions": lambda: opened().producer_id
+        == wire.must(messages.describe_transaction(name), version).transaction_states[0].producer_id,
+        "ListTransactions": lists,
+    }
+
+
 def trials(wire: Wire, port: int, name: str, version: int) -> dict[str, Callable[[], Any]]:
     """For each API a trial of one version, which is true if the answer is right. `name` is not in use yet."""
     def ask(message: Message) -> Any:
         return wire.must(message, version)
 
-    def coordinator() -> Any:
-        answer = ask(messages.find_coordinator(name))
+    def coordinator(key_type: int) -> Any:
+        answer = ask(messages.find_coordinator(name, key_type))
         return (answer.coordinators or [answer])[0]
 
     def sync() -> Any:
@@ -91,7 +133,7 @@ def trials(wire: Wire, port: int, name: str, version: int) -> dict[str, Callable
         return [(each.producer_id, each.producer_epoch, each.last_sequence) for each in found] == [(producer, 0, 1)]
 
     software = {"client_software_name": "check-kafka", "client_software_version": "1"}
-    return {
+    return transaction_trials(wire, name, version) | {
         "ApiVersions": lambda: len(ask(Message("ApiVersions", software)).api_keys) == len(wire.ranges),
         "Metadata": lambda: (found := ask(messages.metadata(["fixed"]))).brokers[0].port == port
         and first_partition(found).isr_nodes == [first_partition(found).leader_id] == [found.brokers[0].node_id],
@@ -100,8 +142,9 @@ def trials(wire: Wire, port: int, name: str, version: int) -> dict[str, Callable
         "Fetch": lambda: [each.value for each in messages.batches(ask(messages.fetch("fixed")))[0]] == [b"one"],
         "ListOffsets": lambda: first_partition(ask(messages.list_offsets("fixed"))).offset == 1,
         "OffsetForLeaderEpoch": lambda: first_partition(ask(messages.epoch_end("fixed", epoch()))).end_offset == 1,
-        "InitProducerId": lambda: ask(messages.init_producer()).producer_id >= 0,
-        "FindCoordinator": lambda: coordinator().port == port,
+        "InitProducerId": lambda: ask(messages.init_producer()).producer_id >= 0
+        and transactor(wire, name, version).epoch < transactor(wire, name, version).epoch,
+        "FindCoordinator": lambda: coordinator(0).port == coordinator(1).port == port,
         "JoinGroup": lambda: (found := joined(wire, name, version)).leader == found.members[0].member_id,
         "SyncGroup": lambda: sync().assignment == b"",
         "Heartbeat": heartbeat,

@@ -12,8 +12,9 @@ from typing import Any
 from kafka.protocol import admin, consumer, metadata, producer, sasl
 from secured_cluster import HOST, WAIT_SECONDS, Failure, Node
 
-# The errors after which a client asks again: no leader or coordinator yet, another one, a time-out, too few replicas.
-RETRIABLE: set[int] = {5, 6, 7, 14, 15, 16, 19, 41, 74, 75, 78}
+# The errors after which a client asks again: no leader or coordinator yet, another one, a time-out, too few replicas,
+# a transaction that is still ending.
+RETRIABLE: set[int] = {5, 6, 7, 14, 15, 16, 19, 41, 51, 74, 75, 78}
 
 
 class Closed(Failure):
@@ -55,7 +56,8 @@ def codes(answer: Any) -> set[int]:
         return set().union(*map(codes, answer))
     if not hasattr(answer, "to_dict"):
         return set()
-    return {getattr(answer, "error_code", 0)}.union(*(codes(getattr(answer, name)) for name in answer.fields)) - {0}
+    own = {getattr(answer, name) for name in ("error_code", "partition_error_code") if name in answer.fields}
+    return own.union(*(codes(getattr(answer, name)) for name in answer.fields)) - {0}
 
 
 class Wire:

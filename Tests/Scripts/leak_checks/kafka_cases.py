@@ -9,6 +9,7 @@ from secured_cluster import Node
 from .client import GROUP, SINK, TOPIC, VALUE, Case, Client, case, fresh, named
 
 BATCH: bytes = messages.batch(VALUE.encode())
+STRANGER: messages.Transactor = messages.Transactor("missing")
 REQUESTS: list[Message] = [
     Message("ApiVersions", {"client_software_name": "check-leaks", "client_software_version": "1"}),
     messages.metadata(None), messages.produce(SINK, BATCH), messages.fetch(TOPIC), messages.list_offsets(TOPIC, 1),
@@ -16,7 +17,7 @@ REQUESTS: list[Message] = [
     messages.commit(GROUP, TOPIC), messages.committed(GROUP, TOPIC), messages.list_groups(),
     messages.describe_group(GROUP), messages.delete_records(SINK, -1), messages.describe_settings(TOPIC),
     messages.change_setting(SINK, "retention.ms", "9000000"), messages.replace_settings(TOPIC, "retention.ms", "-1"),
-    messages.describe_cluster(), messages.log_dirs(), messages.producers(TOPIC)]
+    messages.describe_cluster(), messages.log_dirs(), messages.producers(TOPIC), messages.list_transactions()]
 REFUSED: list[Message] = [
     messages.metadata([VALUE]), messages.produce(SINK, BATCH[:-1] + b"?"), messages.fetch(TOPIC, 9),
     messages.list_offsets(VALUE), messages.epoch_end(VALUE, 0), messages.init_producer(VALUE),
@@ -26,7 +27,9 @@ REFUSED: list[Message] = [
     messages.create_topic(TOPIC), messages.delete_topic("missing"), messages.add_partitions(TOPIC, 1),
     messages.delete_records(TOPIC, 9), messages.describe_settings(VALUE), messages.change_setting(SINK, VALUE, "1"),
     messages.replace_settings(SINK, "retention.ms", VALUE), messages.producers(VALUE), messages.create_acl(),
-    messages.delete_acls()]
+    messages.delete_acls(), messages.add_to_transaction(STRANGER, VALUE), messages.add_group(STRANGER, GROUP),
+    messages.commit_in_transaction(STRANGER, GROUP, TOPIC), messages.end_transaction(STRANGER),
+    messages.describe_transaction(VALUE)]
 
 
 @functools.cache
@@ -73,6 +76,18 @@ def group(client: Client) -> None:
         client.kafka(message)
 
 
+def transaction(client: Client) -> None:
+    """A coordinator keeps an id for a week, and a partition keeps an abort, so this commits with one id."""
+    found = client.kafka(messages.init_producer("kafka"))
+    producer = messages.Transactor("kafka", getattr(found, "producer_id", -1), getattr(found, "producer_epoch", -1))
+    for message in (messages.add_to_transaction(producer, SINK), messages.add_group(producer, GROUP),
+                    messages.produce_in_transaction(producer, SINK, 0, VALUE.encode()),
+                    messages.commit_in_transaction(producer, GROUP, TOPIC),
+                    messages.committed(GROUP, TOPIC, require_stable=True), messages.describe_transaction(producer.id),
+                    messages.end_transaction(producer)):
+        client.kafka(message)
+
+
 CASES: list[Case] = [
     *(case(message.api, Client.kafka, message) for message in REQUESTS),
     *(case(f"refused {message.api}", Client.kafka, message) for message in REFUSED),
@@ -80,6 +95,8 @@ CASES: list[Case] = [
       for api, message in {each.api: each for each in REFUSED + REQUESTS}.items()),
     *(case(f"Produce with {name}", Client.kafka, messages.produce(SINK, messages.batch(VALUE.encode(), codec=codec)))
       for name, codec in CODECS.items()),
+    case("refused transactional Produce", Client.kafka, messages.produce_in_transaction(STRANGER, SINK, 0, BATCH)),
     case("Fetch that waits", Client.kafka, messages.fetch(TOPIC, 1, max_wait_ms=1)),
-    case("dropped Fetch that waits", drop, messages.fetch(TOPIC, 1, max_wait_ms=300_000)), *named(topic, group)]
+    case("dropped Fetch that waits", drop, messages.fetch(TOPIC, 1, max_wait_ms=300_000)),
+    *named(topic, group, transaction)]
 USER_CASES: list[Case] = [case("DescribeAcls", Client.kafka, messages.describe_acls())]

@@ -5,8 +5,8 @@ from secured_cluster import Node
 
 from .clients import CLOSED, DENIED, INVALID, OK, UNAUTHENTICATED, UNAVAILABLE, Caller, Outcome, Request
 
-# Authorization failed for a topic, a group or the cluster.
-DENIALS: set[int] = {29, 30, 31}
+# Authorization failed for a topic, a group, the cluster or a transactional id.
+DENIALS: set[int] = {29, 30, 31, 53}
 
 
 class Kafka(Request):
@@ -78,10 +78,40 @@ def deletes_offsets(group: str, topic: str) -> list[Kafka]:
     return _requests(messages.delete_offsets(group, topic))
 
 
+def transacts(transaction: str) -> list[Kafka]:
+    return _requests(messages.init_producer(transaction), messages.end_transaction(messages.Transactor(transaction)))
+
+
+def produces_in(transaction: str, topic: str) -> list[Kafka]:
+    producer = messages.Transactor(transaction)
+    return _requests(messages.add_to_transaction(producer, topic),
+                     messages.produce_in_transaction(producer, topic, 0, b"1"))
+
+
+def commits_in(transaction: str, group: str, topic: str) -> list[Kafka]:
+    """Only the second request names the topic."""
+    producer = messages.Transactor(transaction)
+    return _requests(messages.add_group(producer, group), messages.commit_in_transaction(producer, group, topic))
+
+
+def describes_transaction(transaction: str) -> list[Kafka]:
+    return _requests(messages.find_coordinator(transaction, 1), messages.describe_transaction(transaction))
+
+
+def open_transaction(node: Node, transaction: str, *topics: str) -> None:
+    """As the administrator."""
+    with Wire(node, node.cluster.context()) as wire:
+        wire.sign_in("token", node.cluster.token)
+        found = wire.must(messages.init_producer(transaction, transaction_timeout_ms=900_000))
+        producer = messages.Transactor(transaction, found.producer_id, found.producer_epoch)
+        wire.must(messages.add_to_transaction(producer, *topics))
+
+
 INIT_PRODUCER, DESCRIBE_CLUSTER, TOPIC_LIST, GROUP_LIST, BROKER_SETTINGS = _requests(
     messages.init_producer(), messages.describe_cluster(), messages.metadata(None), messages.list_groups(),
     Message("DescribeConfigs", {"resources": [{"resource_type": 4, "resource_name": "1", "configuration_keys": None}]}))
 LOG_DIRS: Kafka = Kafka(messages.log_dirs())
+TRANSACTION_LIST: Kafka = Kafka(messages.list_transactions())
 ACLS: list[Kafka] = _requests(messages.describe_acls(), messages.create_acl(), messages.delete_acls())
 
 

@@ -13,7 +13,8 @@ USERS = {
     "reader": ["read:key:app/*", "read:key:exact", "read:topic:orders", "read:group:billing"],
     "writer": ["write:key:app/*", "write:key:exact", "write:topic:orders"],
     "owner": ["manage:topic:orders*", "manage:group:billing"],
-    "cleaner": ["manage:group:archive", "read:topic:ledger"],
+    "cleaner": ["manage:group:archive", "read:topic:ledger", "write:group:transfer*", "read:group:books",
+                "write:topic:journal"],
     "watcher": ["read:cluster"],
     "operator": ["manage:cluster"],
     "registrar": ["manage:users"],
@@ -124,7 +125,8 @@ CASES = [
                                 RPC("KeyValue.CloseSession", client=1)]),
     ("consume", "reader", consumes("orders")),
     ("consume another topic", "", consumes("salaries")),
-    ("produce", "writer", produces("orders") + [RPC("LogBroker.InitProducer"), kafka.INIT_PRODUCER]),
+    ("produce", "writer", produces("orders")),
+    ("get a producer id", "writer cleaner", [RPC("LogBroker.InitProducer"), kafka.INIT_PRODUCER]),
     ("produce to another topic", "", produces("salaries")),
     ("manage a topic", "owner", manages("orders2")),
     ("manage another topic", "", manages("order")),
@@ -142,6 +144,16 @@ CASES = [
      on_group("payroll", "DescribeGroup", "FetchOffsets", "LeaveGroup", "ResetOffsets", "DeleteGroup")
      + joins("payroll", "orders") + kafka.stays("payroll") + kafka.describes_group("payroll")
      + kafka.deletes_offsets("payroll", "orders") + kafka.deletes_group("payroll")),
+    ("transact by Kafka's protocol", "cleaner",
+     kafka.transacts("transfer") + kafka.produces_in("transfer", "journal")
+     + kafka.commits_in("transfer", "books", "ledger") + kafka.describes_transaction("transfer")),
+    ("transact with other topics and groups", "",
+     kafka.produces_in("transfer", "ledger") + kafka.commits_in("transfer", "transfer", "ledger")
+     + kafka.commits_in("transfer", "books", "journal")[1:]),
+    ("transact under a group's name", "",
+     kafka.transacts("billing") + kafka.produces_in("books", "journal") + kafka.commits_in("books", "books", "ledger")),
+    ("describe a transaction by Kafka's protocol", "reader owner", kafka.describes_transaction("billing")),
+    ("describe another transaction", "", kafka.describes_transaction("payroll")),
     ("look at the cluster", "watcher",
      [Curl("GET", path) for path in ("/status", "/metrics", "/cluster", "/console/reports")]
      + [Redis("INFO"), RPC("Admin.DescribeNode"), Command("cluster", "status"), kafka.BROKER_SETTINGS,
@@ -157,7 +169,7 @@ CASES = [
       Curl("DELETE", "/users/new"), Curl("DELETE", "/roles/new"), *kafka.ACLS]),
     ("copy everything", "", [RPC("Backup.CopyGroup", group="controller"), Curl("GET", "/hash")]),
     ("be signed in", " ".join(USERS), [Curl("GET", "/whoami"), Redis("PING"), RPC("Health.Check"),
-                                       kafka.DESCRIBE_CLUSTER, *etcd.DESCRIBES,
+                                       kafka.DESCRIBE_CLUSTER, kafka.TRANSACTION_LIST, *etcd.DESCRIBES,
                                        RPC("ServerReflection.ServerReflectionInfo", list_services="*")]),
 ]
 
@@ -193,6 +205,7 @@ def permissions(part):
         for key in ("exact", "exactly"):
             node.must("POST", "/set", {"key": key, "value": "1"})
         part.step(check_lists, node, callers)
+        part.step(check_kafka_transactions, node, callers)
         part.step(check_leases, node, callers)
         part.step(check_ways_to_sign_in, cluster)
         part.step(check_etcd_sign_in, cluster)
@@ -222,6 +235,17 @@ def check_lists(part, node, callers):
             part.eventually(f"{request} shows {hidden} to the admin", lambda: hidden in request(node, admin).text)
             text = request(node, callers["reader"]).text
             part.check(f"{request} shows {shown} and hides {hidden}", shown in text and hidden not in text, text)
+
+
+def check_kafka_transactions(part, node, callers):
+    for name in ("billing", "payroll"):
+        kafka.open_transaction(node, name, "orders", "salaries")
+    for request, shown, hidden in ((kafka.TRANSACTION_LIST, "billing", "payroll"),
+                                   (kafka.describes_transaction("billing")[1], "orders", "salaries")):
+        part.eventually(f"{request} shows {hidden} to the admin",
+                        lambda: hidden in request(node, callers["admin"]).text)
+        text = request(node, callers["reader"]).text
+        part.check(f"{request} shows {shown} and hides {hidden}", shown in text and hidden not in text, text)
 
 
 def check_leases(part, node, callers):

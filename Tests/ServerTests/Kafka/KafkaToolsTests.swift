@@ -14,7 +14,7 @@ import Testing
         let password = PasswordHash(rounds: 2, blockSize: 1, parallelism: 1, salt: filler, digest: filler)
         let texts = [
             "read:topic:shop-*", "write:topic:shop-*", "write:topic:orders", "read:group:*", "read:key:*",
-            "manage:group:%2A", "manage:group:%FF",
+            "manage:group:%2A", "manage:group:%FF", "write:group:pay-*",
         ]
         let changes: [AccessChange] = [
             .bootstrap(name: "root", password: password),
@@ -39,19 +39,23 @@ import Testing
 
     @Test func rolesAreShownAsBindings() throws {
         let ada = try bindings { $0.principal = "User:ada" }
-        #expect(ada == ["2 shop- 4: [3, 4, 8, 10]", "2 orders 3: [4, 8, 10]", "3 * 3: [3, 8]"])
+        let groups = ["3 * 3: [3, 8]", "3 pay- 4: [8]", "5 pay- 4: [4, 8]"]
+        #expect(ada == ["2 shop- 4: [3, 4, 8, 10]", "2 orders 3: [4, 8, 10]"] + groups)
         let root = try bindings { $0.principal = "User:root" }
-        #expect(root == ["2 * 3: [2]", "3 * 3: [2]", "4 kafka-cluster 3: [2]"])
+        #expect(root == ["2 * 3: [2]", "3 * 3: [2]", "5 * 3: [2]", "4 kafka-cluster 3: [2]"])
     }
 
     @Test func filtersFollowKafkasRules() throws {
         let (shop, all) = ("2 shop- 4: [3, 4, 8, 10]", "2 * 3: [2]")
         let cases: [((inout KafkaAclFilter) -> Void, [String])] = [
             ({ $0.resourceName = "shop-" }, [shop]), ({ $0.resourceName = "shop-1" }, []),
-            ({ $0.patternType = 4 }, [shop]), ({ ($0.patternType, $0.resourceName) = (3, "shop-") }, []),
+            ({ ($0.resourceType, $0.patternType) = (2, 4) }, [shop]),
+            ({ ($0.patternType, $0.resourceName) = (3, "shop-") }, []),
             ({ ($0.resourceType, $0.patternType, $0.resourceName) = (2, 2, "shop-1") }, [shop, all]),
-            ({ $0.resourceType = 3 }, ["3 * 3: [2, 3, 8]"]), ({ $0.resourceType = 5 }, []),
-            ({ $0.operation = 4 }, ["2 shop- 4: [4]", "2 orders 3: [4]"]), ({ $0.permissionType = 2 }, []),
+            ({ $0.resourceType = 3 }, ["3 * 3: [2, 3, 8]", "3 pay- 4: [8]"]), ({ $0.resourceType = 6 }, []),
+            ({ $0.resourceType = 5 }, ["5 pay- 4: [4, 8]", "5 * 3: [2]"]),
+            ({ $0.operation = 4 }, ["2 shop- 4: [4]", "2 orders 3: [4]", "5 pay- 4: [4]"]),
+            ({ $0.permissionType = 2 }, []),
             ({ $0.host = "10.0.0.7" }, []), ({ $0.principal = "ada" }, []),
         ]
         for (narrow, expected) in cases {

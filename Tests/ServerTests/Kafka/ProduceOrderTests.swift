@@ -108,6 +108,15 @@ import Testing
         #expect(run.refused == [0] && run.sent == [.max, 1])
     }
 
+    @Test func theFirstBatchOfAnEpochGoesAlone() throws {
+        let run = Run()
+        run.add(5)
+        try run.finish(5, Self.stored)
+        run.add(0, 1, epoch: 1)
+        try run.finish(0, Self.busy)
+        #expect(run.sent == [5, 0] && run.refused == [1])
+    }
+
     @Test func withoutIdempotenceAFailureStopsNothing() throws {
         let run = Run()
         run.add(0, 1, id: -1)

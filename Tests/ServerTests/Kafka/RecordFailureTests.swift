@@ -21,6 +21,11 @@ import Testing
         #expect(produced(.unavailable("starting"), isLeader: false) == .notLeaderOrFollower)
     }
 
+    @Test func aTransactionsBatchIsRefusedWithKafkasCodes() {
+        let kinds: [RequestError.Invalid] = [.outsideTransaction, .staleProducerEpoch, .tooManyTransactions]
+        #expect(kinds.map { produced(.invalid($0, "")).rawValue } == [48, 47, 44])
+    }
+
     @Test func oldVersionsDoNotKnowTheStorageError() {
         #expect(produced(.storage("disk"), version: 3) == .notLeaderOrFollower)
         #expect(produced(.storage("disk"), version: 4) == .kafkaStorageError)
