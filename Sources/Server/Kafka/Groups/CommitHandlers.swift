@@ -116,12 +116,11 @@ enum CommitHandlers {
         }
         response.topics = await commit(request.topics.map { .init($0) }, of: request.groupID, calls) { offsets in
             var commit = NamedCommit(group: request.groupID, offsets: offsets)
-            switch await isFromMember(request, context) {
-            case .failure(let failure): return failure.code
-            case .success(false): break
-            case .success(true):
+            if request.generationID >= 0 {
                 (commit.member, commit.epoch) = (request.memberID, request.generationID)
                 commit.instanceID = request.instanceID.unlessEmpty
+            } else if let code = await refusal(withoutGeneration: request, context) {
+                return code
             }
             let result = await calls.change(.transact(producer.id)) {
                 $0.groups.commit(commit, in: producer, completion: $1)
@@ -131,16 +130,20 @@ enum CommitHandlers {
         return response
     }
 
-    /// As in Kafka, a consumer that has lost its generation is checked unless its group is empty: it may be a zombie.
-    private static func isFromMember(
-        _ request: TxnOffsetCommitRequest, _ context: KafkaContext
-    ) async -> Result<Bool, KafkaFailure> {
-        if request.generationID >= 0 { return .success(true) }
-        if request.memberID.isEmpty, request.instanceID.unlessEmpty == nil { return .success(false) }
+    /// As in Kafka, a consumer that has lost its generation can't commit unless its group is empty: it may be a zombie.
+    private static func refusal(
+        withoutGeneration request: TxnOffsetCommitRequest, _ context: KafkaContext
+    ) async -> KafkaErrorCode? {
+        if request.memberID.isEmpty, request.instanceID.unlessEmpty == nil { return nil }
         let found = await KafkaCalls(context, .groups).read(.describeGroup(request.groupID)) {
             $0.groups.describe(request.groupID, completion: $1)
         }
-        return found.errorCode == .groupIDNotFound ? .success(false) : found.map { !$0.members.isEmpty }
+        switch found {
+        case .failure(let failure): return failure.code == .groupIDNotFound ? nil : failure.code
+        case .success(let group) where group.members.isEmpty: return nil
+        case .success(let group):
+            return group.members.contains { $0.id == request.memberID } ? .illegalGeneration : .unknownMemberID
+        }
     }
 
     /// Stores the offsets that are allowed and valid, and answers for each partition.
