@@ -1,5 +1,5 @@
 // A small event stream: makes a topic, sends events to it from several tasks, reads them back, and bills them as a
-// member of a consumer group.
+// member of a consumer group. Then it writes an invoice for each of them, exactly once.
 //
 //     swift run EventStream 127.0.0.1:9092
 import StrataClient
@@ -12,6 +12,8 @@ struct EventStream {
         try await produce(to: "orders", client)
         try await consume("orders", client)
         try await bill("orders", client)
+        try await client.createTopic("invoices", partitions: 1)
+        try await invoice(client)
         await client.close()
     }
 
@@ -47,5 +49,29 @@ struct EventStream {
                 print("billed \(String(decoding: order.value ?? [], as: UTF8.self))")
             }
         }
+    }
+
+    /// The invoices and the group's offsets are committed together. A service would loop without the count.
+    static func invoice(_ client: StrataClient) async throws {
+        let producer = try await client.transactionalProducer(id: "invoicing-1")
+        var options = ConsumerOptions()
+        options.commitInterval = nil
+        try await client.withConsumer(group: "invoicing", topics: ["orders"], options: options) { consumer in
+            var count = 0
+            while count < 9, let orders = try await consumer.nextRecords() {
+                do {
+                    try await producer.withTransaction(consuming: consumer) { transaction in
+                        for order in orders {
+                            let invoice = OutgoingRecord(key: order.key, value: order.value)
+                            try await transaction.enqueue(invoice, to: "invoices")
+                        }
+                    }
+                    count += orders.count
+                } catch let error as ClientError where error.reason == .aborted {
+                    print("these orders will be read again: \(error)")
+                }
+            }
+        }
+        await producer.close()
     }
 }

@@ -24,7 +24,7 @@ import Testing
     @Test func articlesShowCodeOfTheExamples() throws {
         let examples = try texts(in: "Examples", ".swift").values.map(lines)
         let articles = try texts(in: "Sources", ".md")
-        #expect(articles.count == 10)
+        #expect(articles.count == 11)
         for (name, article) in articles {
             let blocks = article.components(separatedBy: "```swift\n").dropFirst().map {
                 lines($0.components(separatedBy: "```")[0])
