@@ -11,6 +11,8 @@ final class FakeCoordinator: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
     let assigned = Mutex<[UInt32]>([0])
     /// The newest offset of each partition.
     let stored = Mutex<[UInt32: UInt64]>([:])
+    /// How many more requests for stable offsets find partition 0 held by a transaction.
+    let unstableFetches: Mutex<Int> = Mutex(0)
     private let offsets = Mutex<[UInt64]>([])
     private let firstFetchError: RPCError?
     private let answeredHeartbeats: Int
@@ -46,10 +48,20 @@ final class FakeCoordinator: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
     ) throws -> Strata_V1_FetchOffsetsResponse {
         fetches.add()
         if fetches.value == 1, let firstFetchError { throw firstFetchError }
+        if request.requireStable, takeUnstableFetch() {
+            return .with { $0.unstable = [.with { ($0.topic, $0.partitions) = ("events", [0]) }] }
+        }
         return .with { response in
             response.offsets = stored.withLock { $0 }.map { partition, offset in
                 .with { ($0.topic, $0.partition, $0.offset) = ("events", partition, offset) }
             }
+        }
+    }
+
+    private func takeUnstableFetch() -> Bool {
+        unstableFetches.withLock { count in
+            count -= 1
+            return count >= 0
         }
     }
 

@@ -35,6 +35,17 @@ import Testing
         try await consumer.first { _ in true }?.offset
     }
 
+    @Test func aMemberWaitsForAStableOffsetAndStaysInItsGroup() async throws {
+        coordinator.stored.withLock { $0 = [0: 1] }
+        coordinator.unstableFetches.withLock { $0 = 2 }
+        try await FakeCluster.with(nodes: 1, services: [coordinator]) { cluster, addresses in
+            cluster.state.withLock { $0.logs = [[Data([0]), Data([1])]] }
+            let offset = try await withMember(of: client(addresses), from: .earliest, Self.firstOffset).get()
+            #expect(offset == 1)
+            #expect(coordinator.fetches.value == 3 && coordinator.heartbeats.value >= 3)
+        }
+    }
+
     /// The member could crash at any time.
     @Test(arguments: [false, true])
     func theEndsAreStoredBeforeAnythingIsRead(isManual: Bool) async throws {

@@ -66,6 +66,50 @@ import Testing
         #expect(ownership.all == [second] && !ownership.hasRevoked)
     }
 
+    /// A member with `first`, whose reader has got the records 5 and 6 and commits them itself.
+    private func afterTwoRecords() async throws -> Ownership {
+        let ownership = Ownership(recordsMax: 10, clock: clock)
+        ownership.keepUncommitted()
+        _ = ownership.assign([first], until: later, revocationEnd: later)
+        ownership.place(first, committed: nil, start: 5)
+        for offset in UInt64(5)..<7 { #expect(await ownership.offer(record(offset, first), of: first)) }
+        for _ in 0..<2 { _ = try await ownership.next() }
+        return ownership
+    }
+
+    @Test func aCommitGoesPastHolesThatFollowItsRecords() async throws {
+        let ownership = try await afterTwoRecords()
+        for hole: Range<UInt64> in [7..<8, 8..<20] { ownership.noteHole(of: first, hole) }
+        #expect(ownership.uncommitted(includesCurrent: false) == [first: 6])
+        #expect(ownership.uncommitted(includesCurrent: true) == [first: 20])
+        ownership.noteCommitted([first: 20])
+        ownership.finishCurrent()
+        ownership.noteHole(of: first, 21..<30)
+        #expect(ownership.uncommitted(includesCurrent: true).isEmpty)
+    }
+
+    @Test(arguments: [false, true]) func aRevokedPartitionWaitsForItsTransaction(commits: Bool) async throws {
+        let ownership = try await afterTwoRecords()
+        ownership.finishCurrent()
+        _ = ownership.assign([], until: later, revocationEnd: later)
+        #expect(!ownership.hasRevoked)
+        if commits { ownership.noteCommitted([first: 7]) } else { ownership.rewind() }
+        #expect(ownership.hasRevoked && ownership.uncommitted(includesCurrent: true).isEmpty)
+        ownership.dropRevoked()
+        #expect(!ownership.takeLoss())
+    }
+
+    @Test(arguments: [nil, 7] as [UInt64?]) func aRewoundPartitionIsPlacedAgain(committed: UInt64?) async throws {
+        let ownership = try await afterTwoRecords()
+        ownership.rewind()
+        #expect(await !ownership.offer(record(7, first), of: first))
+        // A commit whose outcome is unknown must not be overwritten with the start.
+        #expect(ownership.unstoredStarts.isEmpty)
+        #expect(ownership.assign([first], until: later, revocationEnd: later) == [first])
+        #expect(ownership.place(first, committed: committed, start: nil) == committed ?? 5)
+        #expect(await ownership.offer(record(7, first), of: first))
+    }
+
     /// A reader whose value is the offset of its next record; -1 at the end, -2 after a failure.
     private func reader(_ ownership: Ownership) -> SteppedTask<Int> {
         SteppedTask {

@@ -50,8 +50,10 @@ import Testing
             let answers = try await Self.ask(questions, client, version: version)
             try #require(answers.count == 3 && answers.map(\.originalRequest) == questions)
             let services = answers[0].listServicesResponse.service.map(\.name)
-            for name in ["strata.v1.LogBroker", "strata.v1.ConsumerGroups", "grpc.health.v1.Health", "etcdserverpb.KV"]
-            {
+            for name in [
+                "strata.v1.LogBroker", "strata.v1.ConsumerGroups", "strata.v1.Transactions", "grpc.health.v1.Health",
+                "etcdserverpb.KV",
+            ] {
                 #expect(services.contains(name), "\(services)")
             }
             for (answer, name) in [(answers[1], "Produce"), (answers[2], "CommitOffsets")] {
