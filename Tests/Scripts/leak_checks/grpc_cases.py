@@ -1,5 +1,6 @@
 """The methods of Strata's own gRPC services, and the ways to refuse, cancel and drop any call."""
 import struct
+import time
 
 from secured_cluster import Failure, fresh_source
 from security_checks.clients import METHODS, RPC, connect
@@ -13,6 +14,8 @@ END_STREAM, END_HEADERS, CANCEL = 1, 4, 8
 PAIR: dict[str, bytes] = {"key": KEY.encode(), "value": VALUE.encode()}
 RECORDS: list[dict[str, bytes]] = [PAIR]
 COMMIT: dict[str, object] = {"group": GROUP, "member_epoch": -1, "offsets": [{"topic": TOPIC}]}
+# A node keeps a transactional id for days, so all transactions have the same.
+TRANSACTIONAL_ID: str = "grpc-transactions"
 REQUESTS: list[RPC] = [
     RPC("KeyValue.Put", **PAIR), RPC("KeyValue.Get", key=KEY.encode()), RPC("KeyValue.Increment", key=b"count"),
     RPC("KeyValue.Delete", key=VALUE.encode()),
@@ -26,6 +29,7 @@ REQUESTS: list[RPC] = [
     RPC("ConsumerGroups.CommitOffsets", **COMMIT), RPC("ConsumerGroups.CommitMany", commits=[COMMIT]),
     RPC("ConsumerGroups.ResetOffsets", group=GROUP, offsets=COMMIT["offsets"]), RPC("ConsumerGroups.ListGroups"),
     *(RPC(f"ConsumerGroups.{name}", group=GROUP) for name in ("FetchOffsets", "DescribeGroup")),
+    RPC("Transactions.ListTransactions"),
     RPC("Backup.CopyGroup", group="controller"), RPC("Health.Check"),
     RPC("ServerReflection.ServerReflectionInfo", file_containing_symbol="strata.v1.KeyValue")]
 REFUSED: list[RPC] = [
@@ -37,6 +41,9 @@ REFUSED: list[RPC] = [
     RPC("Admin.DeleteTopic", name="missing"), RPC("Backup.CopyGroup", group=VALUE),
     RPC("ConsumerGroups.Heartbeat", group=GROUP, member_id="missing", member_epoch=9),
     RPC("ConsumerGroups.LeaveGroup", group=GROUP, member_id="missing"),
+    RPC("Transactions.InitTransactions"), RPC("Transactions.DescribeTransaction", transactional_id="missing"),
+    *(RPC(f"Transactions.{name}", producer={"transactional_id": "missing"})
+      for name in ("AddParticipants", "CommitTransactionOffsets", "EndTransaction")), RPC("Backup.Cut"),
     RPC("ConsumerGroups.DeleteGroup", group="missing"), *(RPC(name) for name in METHODS if name.startswith("Peer."))]
 ENDLESS: list[RPC] = [
     RPC("Health.Watch"),
@@ -110,6 +117,24 @@ def group(client: Client) -> None:
     client.rpc("ConsumerGroups.DeleteGroup", group=member["group"])
 
 
+def transaction(client: Client) -> None:
+    producer = client.rpc("Transactions.InitTransactions", transactional_id=TRANSACTIONAL_ID).producer
+    for commit in (True, False):
+        number = client.rpc("Transactions.AddParticipants", producer=producer, groups=[TRANSACTIONAL_ID],
+                            topics=[{"topic": SINK, "partitions": [0]}]).number
+        client.rpc("Transactions.CommitTransactionOffsets", producer=producer,
+                   commit=COMMIT | {"group": TRANSACTIONAL_ID})
+        client.rpc("Transactions.DescribeTransaction", transactional_id=TRANSACTIONAL_ID)
+        client.rpc("ConsumerGroups.FetchOffsets", group=TRANSACTIONAL_ID, require_stable=True)
+        client.rpc("Transactions.EndTransaction", producer=producer, number=number, commit=commit)
+
+
+def cut(client: Client) -> None:
+    number = time.time_ns() * 65_536 // 1_000_000
+    for step in ("HOLD", "KEEP", "RELEASE"):
+        client.rpc("Backup.Cut", step=f"CUT_STEP_{step}", number=number)
+
+
 def forms(requests: list[RPC], refused: list[RPC], endless: list[RPC]) -> list[Case]:
     one_of_each = {request.method: request for request in refused + requests + endless}
     return [*(case(request.method, Client.send, request) for request in requests),
@@ -118,5 +143,5 @@ def forms(requests: list[RPC], refused: list[RPC], endless: list[RPC]) -> list[C
             *(case(f"malformed and abandoned {name}", refuse_and_abandon, one_of_each[name]) for name in one_of_each)]
 
 
-CASES: list[Case] = [*forms(REQUESTS, REFUSED, ENDLESS), *named(session, topic, group),
+CASES: list[Case] = [*forms(REQUESTS, REFUSED, ENDLESS), *named(session, topic, group, transaction, cut),
                      *(case(f"expired {request.method}", expire, request) for request in ENDLESS)]

@@ -11,7 +11,8 @@ from .clients import (DENIED, INVALID, METHODS, OK, RPC, STRANGER, UNAUTHENTICAT
 
 USERS = {
     "reader": ["read:key:app/*", "read:key:exact", "read:topic:orders", "read:group:billing"],
-    "writer": ["write:key:app/*", "write:key:exact", "write:topic:orders"],
+    "writer": ["write:key:app/*", "write:key:exact", "write:topic:orders", "write:group:job", "read:group:workers",
+               "read:topic:inputs"],
     "owner": ["manage:topic:orders*", "manage:group:billing"],
     "cleaner": ["manage:group:archive", "read:topic:ledger", "write:group:transfer*", "read:group:books",
                 "write:topic:journal"],
@@ -82,6 +83,23 @@ def joins(group, topic):
             *kafka.joins(group, topic)]
 
 
+def transacts(name):
+    producer = {"transactional_id": name}
+    return [RPC("Transactions.InitTransactions", **producer), RPC("Transactions.EndTransaction", producer=producer),
+            *adds(name, "orders"), *commits_in(name, "workers", "inputs")]
+
+
+def adds(name, topic):
+    return [RPC("Transactions.AddParticipants", producer={"transactional_id": name},
+                topics=[{"topic": each, "partitions": [0]} for each in ("orders", topic)])]
+
+
+def commits_in(name, group, topic):
+    producer, commit = {"transactional_id": name}, {"group": group, "offsets": [{"topic": topic}]}
+    return [RPC("Transactions.CommitTransactionOffsets", producer=producer, commit=commit),
+            RPC("Transactions.AddParticipants", producer=producer, groups=[group])]
+
+
 def on_group(group, *methods):
     return [RPC(f"ConsumerGroups.{method}", group=group) for method in methods]
 
@@ -133,6 +151,13 @@ CASES = [
     ("ask whether a topic exists", "", [RPC("LogBroker.FetchMetadata", topics=[name]) for name in ("salaries", "no")]),
     ("describe a topic", "reader writer owner", kafka.describes("orders")),
     ("describe another topic", "", kafka.describes("salaries") + kafka.describes("no")),
+    ("run a transaction by gRPC", "writer",
+     transacts("job") + [RPC("Transactions.DescribeTransaction", transactional_id="job")]),
+    ("use another transactional id by gRPC", "",
+     transacts("workers") + [RPC("Transactions.DescribeTransaction", transactional_id="jobs")]),
+    ("add another topic or group by gRPC", "", adds("job", "inputs") + commits_in("job", "payroll", "inputs")
+     + commits_in("job", "workers", "salaries")[:1]),
+    ("list transactions by gRPC", " ".join(USERS), [RPC("Transactions.ListTransactions")]),
     ("manage a group", "owner", on_group("billing", "ResetOffsets", "DeleteGroup") + kafka.deletes_group("billing")),
     ("delete offsets", "cleaner", kafka.deletes_offsets("archive", "ledger")),
     ("delete offsets of another topic", "", kafka.deletes_offsets("archive", "salaries")),
@@ -162,6 +187,7 @@ CASES = [
      [Curl("POST", "/cluster/members", {"name": "node1", "role": "voter"}), Curl("DELETE", "/cluster/members/no"),
       Command("cluster", "transfer", "node1"), RPC("Admin.BalanceReplicas", dry_run=True)]
      + [RPC(f"Admin.{name}", topic="orders", nodes=["node1"]) for name in ("PlacePartition", "CheckPlacement")]),
+    ("cut a backup", "", [RPC("Backup.Cut", step="CUT_STEP_RELEASE", number=1)]),
     ("manage users", "registrar",
      [Command("users", "list"), Curl("GET", "/roles"), Curl("PUT", "/roles/new", {"permissions": ["read:key:*"]}),
       Curl("POST", "/users", {"name": "new"}), Curl("PATCH", "/users/new", {"roles": ["new"]}),
@@ -227,7 +253,11 @@ def check_lists(part, node, callers):
         RPC("ConsumerGroups.LeaveGroup", group=group, member_id="m")(node, admin)
         commit = joins(group, topic)[0]
         part.eventually(f"{group} commits {topic}", lambda: commit(node, admin)[:2] == (OK, ""))
+    for name in ("billing", "payroll"):
+        init = transacts(name)[0]
+        part.eventually(f"{name} is a transactional id", lambda: "producer" in init(node, admin).text)
     for requests, shown, hidden in (
+            ([RPC("Transactions.ListTransactions")], "billing", "payroll"),
             (TOPIC_LISTS + on_group("billing", "DescribeGroup", "FetchOffsets") + kafka.describes_group("billing")[2:],
              "orders", "salaries"),
             (GROUP_LISTS, "billing", "payroll"), ([Curl("GET", "/console/keys?prefix=exact")], "exact", "exactly")):
