@@ -162,15 +162,14 @@ extension ClusterCopy {
     private func copy(coordinators: [BackupPlan.Part]) async throws {
         let deadline = ContinuousClock.now + Self.timeout
         for round in 1... {
-            // Every member has every coordinator. Once all nodes have failed, they take turns.
-            let addresses = sources(of: coordinators[0])
+            // Any node takes the steps of a cut.
+            let addresses = sources(of: .controller)
             let address = addresses.first { hasServed[$0] != false } ?? addresses[round % addresses.count]
             do {
-                try await copy(coordinators: coordinators, from: address, else: addresses.filter { $0 != address })
-                hasServed[address] = true
-                return
+                let sources = try await coordinatorSources(coordinators, round: round)
+                try await hold(at: address, else: addresses.filter { $0 != address })
+                return try await copyHeld(sources)
             } catch let error as ClientError where !error.deniesAccess {
-                hasServed[address] = false
                 await releaseCut()
                 guard error.code == .unavailable, round < Self.roundsMin || .now < deadline else {
                     throw CommandError.failed(
@@ -182,16 +181,56 @@ extension ClusterCopy {
         }
     }
 
-    private func copy(coordinators: [BackupPlan.Part], from address: String, else others: [String]) async throws {
-        let cut = BackupCut(
-            unixMilliseconds: try await time(at: address), addresses: [address] + others, client: client,
-            keepInterval: keepInterval)
-        self.cut = cut
-        if try await !cut.hold(at: address) { self.cut = nil }
-        // Commits wait only until every copy has begun, however long the files take to arrive.
+    /// Finds a node that answers for each coordinator, so that no silent one is asked while commits wait. With each
+    /// round another of its holders comes first.
+    private func coordinatorSources(
+        _ coordinators: [BackupPlan.Part], round: Int
+    ) async throws -> [(part: BackupPlan.Part, address: String)] {
+        var answers: [String: Bool] = [:]
+        var found: [(part: BackupPlan.Part, address: String)] = []
+        for part in coordinators {
+            let holders = plan.holders(of: part.group).filter { plan.members != [$0] }.map(\.address)
+            let first = (round - 1) % max(holders.count, 1)
+            // An endpoint may be the only way to a member.
+            for address in holders[first...] + holders[..<first] + client.endpoints {
+                if answers[address] == nil { answers[address] = try await isAnswering(address) }
+                guard answers[address] == true else { continue }
+                found.append((part, address))
+                break
+            }
+            guard found.last?.part == part else { throw ClientError(.unavailable, "no node with \(part.name) answers") }
+        }
+        return found
+    }
+
+    private func isAnswering(_ address: String) async throws -> Bool {
+        do {
+            _ = try await time(at: address)
+            return true
+        } catch let error as ClientError where !error.deniesAccess {
+            hasServed[address] = false
+            return false
+        }
+    }
+
+    private func hold(at address: String, else others: [String]) async throws {
+        do {
+            let cut = BackupCut(
+                unixMilliseconds: try await time(at: address), addresses: [address] + others, client: client,
+                keepInterval: keepInterval)
+            self.cut = cut
+            if try await !cut.hold(at: address) { self.cut = nil }
+        } catch {
+            hasServed[address] = false
+            throw error
+        }
+    }
+
+    /// Commits wait only until every copy has begun, however long the files take to arrive.
+    private func copyHeld(_ coordinators: [(part: BackupPlan.Part, address: String)]) async throws {
         let (begun, signal) = AsyncThrowingStream<GroupID, any Error>.makeStream()
         try await withThrowingTaskGroup(of: (GroupID, BackupManifest.Group).self) { [copier] tasks in
-            for part in coordinators {
+            for (part, address) in coordinators {
                 tasks.addTask {
                     do {
                         let group = try await copier.copy(part, from: address, before: 0) { signal.yield(part.group) }
@@ -203,13 +242,13 @@ extension ClusterCopy {
                     }
                 }
             }
-            var waiting = Set(coordinators.map(\.group))
+            var waiting = Set(coordinators.map(\.part.group))
             for try await group in begun {
                 waiting.remove(group)
                 if waiting.isEmpty { signal.finish() }
             }
             try Task.checkCancellation()
-            try await self.cut?.endHold()
+            try await cut?.endHold()
             for try await (id, group) in tasks { copied[id] = group }
         }
     }
