@@ -16,6 +16,9 @@ enum TopicConfigs {
     /// What a request does with a setting, with Kafka's numbers.
     private enum Operation: Int8 { case set, reset, append, remove }
 
+    /// Sizes of segments that Kafka 3 takes, and that test suites use. They become our smallest.
+    private static let smallSegments: Range<Int> = 14..<65_536
+
     /// All settings of a topic whose partitions have this many replicas, with the defaults.
     static func described(_ settings: TopicSettings, replicas: Int) -> [Config] {
         TopicSettings.Key.allCases.map { key in
@@ -82,6 +85,11 @@ enum TopicConfigs {
                 ? present + given.filter { !present.contains($0) } : present.filter { !given.contains($0) }
             guard !items.isEmpty else { throw .invalid(.invalidSetting, "\(name) needs delete, compact or both") }
             return try TopicSettings.Change(name: name, value: items.joined(separator: ","))
+        }
+        if operation == .set, name == TopicSettings.Key.segmentBytes.name,
+            Int(value).map(smallSegments.contains) == true
+        {
+            return try TopicSettings.Change(name: name, value: "\(smallSegments.upperBound)")
         }
         let change = try TopicSettings.Change(name: name, value: operation == .set ? value : "")
         if operation == .set, value.isEmpty { throw .invalid(.invalidSetting, "\(name) needs a value") }
