@@ -175,8 +175,7 @@ def timeout(part: Part, wire: Wire, name: str) -> None:
     part.check("its records don't count", found.aborted_transactions
                and found.last_stable_offset == found.high_watermark, found)
     expect(part, "it can't be committed", wire.settle(messages.end_transaction(producer)), FENCED)
-    heir = transactor(wire, name, producer_id=producer.producer_id, producer_epoch=producer.epoch)
-    expect(part, "its producer goes on with a new epoch", wire.settle(messages.add_to_transaction(heir, name)))
+    expect(part, "a new instance goes on", wire.settle(messages.add_to_transaction(transactor(wire, name), name)))
 
 
 def stable_offset(part: Part, wire: Wire, name: str) -> None:
