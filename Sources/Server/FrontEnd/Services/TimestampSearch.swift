@@ -121,7 +121,7 @@ package struct TimestampSearch: Sendable {
         return (batches, offset)
     }
 
-    /// Looks at a batch's records from `start` on. The match is the first of them if only the batch's header can be read.
+    /// Looks at a batch's records from `start` on. The first of them matches if only the batch's header can be read.
     private static func match(
         in batch: RecordBatchView, from start: UInt64, at time: Int64, findsNewest: Bool
     ) -> Match? {
