@@ -16,10 +16,9 @@ extension ReplicatedGroups: ClassicGroupService {
             guard case .failure(.notLeader(let leader?)) = result else { return completion(result) }
             completion(.success(leader))
         }
-        lead(group, refuse) { _, _ -> Result<Void, RequestError> in
-            .success(())
-        } then: { _, _, _ in
-            completion(.success(nil))
+        // The name may be a transactional id, which must find its coordinator on a full disk too.
+        whenLeading(group, refuse) { coordinator, term, postpone in
+            coordinator.isCurrent(in: term) ? completion(.success(nil)) : postpone()
         }
     }
 
