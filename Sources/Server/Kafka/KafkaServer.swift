@@ -39,6 +39,7 @@ package struct KafkaServices: Sendable {
     let pending: PendingRequests = .shared
     let admission: ServiceAdmission<KafkaEngine>
     private let engine: KafkaEngine
+    private let inbox: HostInbox?
 
     /// - Parameter inbox: of the broker's host; with nil each batch goes alone.
     package init(
@@ -51,6 +52,7 @@ package struct KafkaServices: Sendable {
         self.members = members
         self.settings = settings
         self.metrics = metrics
+        self.inbox = inbox
         let batches = ProduceRequests.Service(
             broker: broker, inbox: inbox, metrics: metrics.operation("Produce", of: .kafka))
         engine = KafkaEngine(broker: broker, groups: groups, topics: topics, batches: batches)
@@ -59,6 +61,9 @@ package struct KafkaServices: Sendable {
 
     /// Show its topics only with their permissions.
     var cluster: ClusterDescription { engine.broker.describe() }
+
+    /// Whether this node did not hear some member at its last check.
+    var isAnyMemberAway: Bool { inbox?.counters.missingReplicas.withLock { !$0.silent.isEmpty } ?? false }
 
     func topicName(_ id: UInt64) -> String? { engine.groups.topicName(id) }
 

@@ -38,6 +38,7 @@ final class KafkaConnection: StreamHandler {
     private var mailbox: KafkaMailbox?
     private var clearance: Clearance = .unasked
     private var throttle: KafkaThrottle = KafkaThrottle()
+    private var offsetsWatch: OffsetsWatch = OffsetsWatch()
     /// A request waits.
     private var isStalled: Bool = false
 
@@ -80,6 +81,7 @@ extension KafkaConnection {
         }
         (isStalled, input) = (false, ByteBuffer())
         answers.exclusive?.end.reach()
+        offsetsWatch.stop()
         guard stage == .closed else { return }
         handle = nil
         if isAnswered { mailbox = nil }
@@ -158,7 +160,12 @@ extension KafkaConnection {
         let request = KafkaContext(header, session, admission)
         let started = StartedRequest(isPipelined: entry.api.isPipelined, handling: (request, entry))
         let slot = KafkaAnswerSlot(number: answers.expect(started, bytes: bytes), mailbox: mailbox)
-        if entry.api.key == .fetch { server.fetches.add(1, ordering: .relaxed) }
+        switch entry.api.key {
+        case .fetch: server.fetches.add(1, ordering: .relaxed)
+        case .addOffsetsToTxn: watchOffsets()
+        case .endTxn, .initProducerID: offsetsWatch.stop()
+        default: break
+        }
         if flow.isInputClosed { request.end.reach() }
         do {
             try entry.api.start(rest, request, slot, executor)
@@ -168,6 +175,17 @@ extension KafkaConnection {
             finish(because: "version \(header.version) of \(entry.api.key.name) can't be read: \(error)")
         }
         return true
+    }
+
+    private func watchOffsets() {
+        guard let handle else { return }
+        offsetsWatch.schedule(on: handle.eventLoop) { handle.value.checkOffsets() }
+    }
+
+    private func checkOffsets() {
+        guard offsetsWatch.check(isAnyMemberAway: server.services.isAnyMemberAway) else { return watchOffsets() }
+        finish(because: "its producer may be waiting for a group's lost coordinator")
+        flow.proceed()
     }
 
     /// Deals with an API or a version that is not served. Returns false if the request must wait.
