@@ -127,6 +127,10 @@ def backups(part: Part) -> None:
             taken = take_backups(part, stage, workers)
         part.notes.append(f"{sum(worker.committed for worker in workers)} transactions")
         part.check("no worker has failed", not any(worker.error for worker in workers), [w.error for w in workers])
+        acknowledged = {worker.name: worker.committed for worker in workers}
+        # This ends the producers.
+        workers.clear()
+        taken.append(outlast_node(part, stage, acknowledged))
         for node in cluster.nodes:
             node.kill()
         for backup in taken:
@@ -159,14 +163,18 @@ def take_backups(part: Part, stage: Stage, workers: list[Worker]) -> list[Backup
     killed.end()
     finish(Backup(stage, "after a killed one", progress(workers)))
 
-    # The first node gives most groups, and is asked first for each step of the cut.
-    outlasting = Backup(stage, "without a node", progress(workers), node=1)
-    outlasting.signal_in_hold(signal.SIGSTOP)
-    stage.node.kill()
-    outlasting.process.send_signal(signal.SIGCONT)
-    finish(outlasting)
     progress(workers)
     return taken
+
+
+def outlast_node(part: Part, stage: Stage, acknowledged: dict[str, int]) -> Backup:
+    """No worker runs meanwhile: librdkafka can wait for ever for a group's coordinator whose node has died."""
+    backup = Backup(stage, "without a node", acknowledged, node=1)
+    backup.signal_in_hold(signal.SIGSTOP)
+    stage.node.kill()
+    backup.process.send_signal(signal.SIGCONT)
+    part.check("a backup outlasts the death of a node", backup.end() == 0, backup.said)
+    return backup
 
 
 def check_restored(part: Part, backup: Backup) -> None:
