@@ -5,10 +5,12 @@ Before each fault one worker is held inside a transaction, so every fault meets 
 import collections
 import contextlib
 import dataclasses
+import itertools
 import pathlib
 import random
 import re
 import signal
+import sys
 import time
 from collections.abc import Callable
 from typing import Any, NamedTuple
@@ -18,20 +20,27 @@ import kafka_packages
 from application_checks.connectors import JAVA_OPTIONS, java_with, tool
 from application_checks.counters import QUIX_PACKAGES
 from application_checks.scene import hasten
+from kafka_checks import messages
+from kafka_checks.coordination import but
 from kafka_checks.relay import CLIENT_HOST, Relays
 from kafka_checks.stage import Stage
-from secured_cluster import HOST, Node, wait
+from kafka_checks.wire import Wire
+from secured_cluster import HOST, Failure, Node, wait
 from security_checks.part import Part
 
 from .crew import GROUP, INPUT, KEY_COUNT, OUTPUT, PARTITIONS, TIMEOUTS_MS, Crew, Reader, Source, Worker, repeating
-from .observer import COMMITTED, UNCOMMITTED, Observer
+from .observer import COMMITTED, UNCOMMITTED, Observer, description
 
 WORKERS: pathlib.Path = pathlib.Path(__file__).resolve().with_name("workers")
+# The relays are threads of this script, and on a busy machine too slow for the default timing.
+FLAGS: list[str] = ["--heartbeat-interval", "200", "--election-timeout", "800"]
 JARS: list[str] = ["kafka-clients-*", "slf4j-api-*", "log4j-*"]
 FENCED_BY_ID: str = r"_FENCED|ProducerFenced|InvalidProducerEpoch"
 FENCED_BY_GROUP: str = r"ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|CommitFailed"
 # What faults may cause besides. Any other error, such as INVALID_TXN_STATE or a wrong sequence number, fails the check.
-OUTAGE: str = r"TIMED_OUT|Timeout|TimedOut|_TRANSPORT|KafkaConnection|NodeNotReady"
+# aiokafka names the missing leader when a batch has timed out.
+OUTAGE: str = (r"TIMED_OUT|Timeout|TimedOut|_TRANSPORT|KafkaConnection|NodeNotReady|LeaderNotAvailable|"
+               r"NotLeaderForPartition|librdkafka-5511")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -57,18 +66,18 @@ def python(system: str, packages: list[str], program: str) -> list[object]:
 
 
 def confluent(part: Part, chance: random.Random) -> None:
-    with part.cluster(3, start=False, tls="off") as cluster:
+    with part.cluster(3, FLAGS, start=False, tls="off") as cluster:
         run(part, chance, Stage(cluster), Client(python("Kafka", kafka_packages.PACKAGES, "with_confluent.py")))
 
 
 def aiokafka(part: Part, chance: random.Random) -> None:
-    with part.cluster(3, start=False, tls="off") as cluster:
+    with part.cluster(3, FLAGS, start=False, tls="off") as cluster:
         words = python("Kafka", kafka_packages.PACKAGES, "with_aiokafka.py")
         run(part, chance, Stage(cluster), Client(words, joins_group=False))
 
 
 def quix(part: Part, chance: random.Random) -> None:
-    with part.cluster(3, start=False, tls="off") as cluster:
+    with part.cluster(3, FLAGS, start=False, tls="off") as cluster:
         words = python("Quix", QUIX_PACKAGES, "with_quix.py")
         run(part, chance, Stage(cluster), Client(words, changelog=f"changelog__{GROUP}--{INPUT}--default"))
 
@@ -82,7 +91,7 @@ def java(part: Part, chance: random.Random) -> None:
 
     program, path = java_with(JARS)
     words = [program, *JAVA_OPTIONS, "-Dlog4j2.level=WARN", "-cp", path]
-    with part.cluster(3, start=False, tls="off") as cluster:
+    with part.cluster(3, FLAGS, start=False, tls="off") as cluster:
         tool("javac", "-proc:none", "-cp", path, "-d", "classes", *WORKERS.glob("*.java"), cwd=cluster.folder)
         run(part, chance, stage := Stage(cluster), Client([*words, "Counter"], changelog="counts"), administer)
 
@@ -158,8 +167,19 @@ class Chain:
                 faults[name]()
                 self.goes_on()
                 times.append(f"{name} {time.monotonic() - begin:.0f} s")
+        except Failure:
+            self.show_state()
+            raise
         finally:
             self.part.notes.append(", ".join(times))
+
+    def show_state(self) -> None:
+        questions = [messages.describe_group(GROUP), but(messages.committed(GROUP, None), require_stable=True),
+                     messages.producers(OUTPUT, PARTITIONS), *map(description, TIMEOUTS_MS)]
+        for node, message in itertools.product(self.stage.cluster.nodes, questions):
+            if node is not self.observer.absent:
+                with contextlib.suppress(OSError, Failure), Wire(node) as wire:
+                    print(f"--- {node.name} answers {wire.ask(message)}", file=sys.stderr)
 
     def doom(self, held: Held) -> None:
         self.doomed |= dict.fromkeys(held.offsets.items(), self.moment)

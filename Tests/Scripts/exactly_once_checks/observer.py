@@ -14,6 +14,10 @@ ENDED_STATES: set[str] = {"Empty", "CompleteCommit", "CompleteAbort"}
 ANSWER_SECONDS: int = 5
 
 
+def description(name: str) -> Message:
+    return Message("DescribeTransactions", {"transactional_ids": [name]})
+
+
 class Observer:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster: Cluster = cluster
@@ -54,7 +58,7 @@ class Observer:
         return self.ask(messages.metadata([topic])).topics[0].partitions
 
     def transaction(self, name: str) -> Any:
-        return self.ask(Message("DescribeTransactions", {"transactional_ids": [name]})).transaction_states[0]
+        return self.ask(description(name)).transaction_states[0]
 
     def unfinished(self) -> list[Any]:
         """The transactions that any node lists as not ended."""

@@ -17,6 +17,10 @@ def retrying(call: Callable[..., Any], *arguments: object) -> Any:
                 raise
 
 
+def send_offsets_to_transaction(ends: dict[int, int], group: bytes) -> None:
+    producer.send_offsets_to_transaction([TopicPartition("input", *each) for each in ends.items()], group)
+
+
 def abort(positions: dict[int, int]) -> None:
     retrying(producer.abort_transaction)
     for each in consumer.assignment():
@@ -33,7 +37,7 @@ def copy(records: list[Any], should_commit: bool) -> bool:
     if should_commit:
         orders.hold()
         ends = {record.partition(): record.offset() + 1 for record in records}
-        retrying(producer.send_offsets_to_transaction, [TopicPartition("input", *each) for each in ends.items()], group)
+        retrying(send_offsets_to_transaction, ends, group)
         retrying(producer.commit_transaction)
     return should_commit
 
@@ -68,6 +72,7 @@ def work() -> None:
 producer = Producer({"bootstrap.servers": orders.BOOTSTRAP, **orders.PRODUCER})
 consumer = Consumer({"bootstrap.servers": orders.BOOTSTRAP, "group.id": "chain", "enable.auto.commit": False,
                      "auto.offset.reset": "earliest", **orders.CONSUMER})
+orders.watch_for_hang()
 try:
     work()
 except KafkaException as failure:

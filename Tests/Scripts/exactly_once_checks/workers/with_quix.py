@@ -16,6 +16,7 @@ application = Application(
 counts = application.dataframe(application.topic("input", value_deserializer="str")).apply(count, stateful=True)
 counts = counts.to_topic(application.topic("output", value_serializer="str"), key=str.encode)
 counts.update(lambda _: orders.hold())
+orders.watch_for_hang()
 try:
     application.run()
 except Exception as failure:
