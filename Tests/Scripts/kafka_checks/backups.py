@@ -116,7 +116,8 @@ class Backup:
 
 
 def backups(part: Part) -> None:
-    with part.cluster(3, tls="off") as cluster:
+    # With four nodes, none has all coordinators or all partitions.
+    with part.cluster(4, tls="off") as cluster:
         stage = Stage(cluster)
         for topic, count in (("debits", 3), ("credits", 3), ("input", 1)):
             stage.add_topic(topic, count)
