@@ -209,11 +209,13 @@ private final class TransactProducer {
 
     private var isOver: Bool { MonotonicClock.now() >= window.upperBound || Interruption.isRequested }
 
-    /// The interval counts from one transaction's last batch to the next one's, so it includes the commit.
+    /// The interval counts from one transaction's last batch to the next one's, so it includes the commit. After a
+    /// slow commit, a transaction still gets half of the interval.
     private func writeTransactions(_ transact: Transact) async throws {
         var lastSent = MonotonicClock.now()
         while !isOver {
-            let (start, due) = (MonotonicClock.now(), lastSent + UInt64(plan.commitMilliseconds) * 1_000_000)
+            let (start, interval) = (MonotonicClock.now(), UInt64(plan.commitMilliseconds) * 1_000_000)
+            let due = max(lastSent + interval, start + interval / 2)
             let transaction = load.ledger.checker.withLock { $0.begin() }
             let aborts = random.chance(plan.abortPercent, in: 100)
             var records = 0
