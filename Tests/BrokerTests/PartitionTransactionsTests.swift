@@ -124,7 +124,9 @@ import Testing
         try before.log.trim(before: before.log.lastIndex)
         try #require(!before.log.hasCommands)
         try before.write(batch(1))
-        #expect(try Node(fileSystem).partition.readOffsets().stableOffset == 2000)
+        let after = try Node(fileSystem)
+        let offsets = try after.partition.readOffsets()
+        #expect(offsets.stableOffset == 2000 && after.machine.startOffset > 0)
     }
 
     @Test func aPartitionWithoutTransactionsDoesNotReadItsProducersForAReader() throws {

@@ -66,7 +66,8 @@ final class CommittedReader {
         }
         position = max(position, next)
         records += new
-        oracle.observe(new, stableOffset: stable, in: partition)
+        // Retention may remove the first records of an open transaction. The stable offset is then the log's start.
+        oracle.observe(new, stableOffset: stable > found.logStartOffset ? stable : 0, in: partition)
     }
 
     /// Decodes as released clients do, which refuse holes in a batch. A marker has no label, so it is unknown.

@@ -285,6 +285,7 @@ final class SimulatedNode: HostEnvironment {
         if cluster.world.now >= nextPoll {
             nextPoll = cluster.world.now + Self.pollInterval
             node.consumerGroups.poll()
+            node.topics.expireWaiting(now: cluster.world.now)
             node.broker.maintainLogs(now: cluster.world.now * cluster.maintenanceSpeed, time: cluster.date)
             for work in executor.takeAll() { work() }
         }

@@ -257,7 +257,8 @@ private let (group, second) = (TransactionRun.group, TransactionRun.second)
     }
 
     private func commitAndCheck(_ producer: SimulatedTransactor, in run: TransactionRun) throws {
-        #expect(try run.keys(of: left) == [])
+        // The committed transaction's first record lies before the open one's, unless it was trimmed.
+        #expect(try [[], ["deleted"]].contains(run.keys(of: left)))
         try run.write(["open"], to: left, by: producer)
         try run.perform(producer.end(commits: true))
         #expect(try run.keys(of: left).filter { $0 != "deleted" } == ["open", "committed", "open"])

@@ -318,7 +318,8 @@ private let (millisecond, second) = (TransactionRun.millisecond, TransactionRun.
         try run.commit(offset: 1, by: zombie)
         let heir = try run.producer()
         #expect(heir.identity.producerID == zombie.identity.producerID && heir.identity.epoch > zombie.identity.epoch)
-        #expect(try run.openParts() == [])
+        // A node's statistics follow at its next poll.
+        #expect(try Set(run.openParts()).subtracting(run.nodes.map(\.member.name)) == [])
         // The heir's transaction has the same participants, which have not seen its epoch yet.
         try run.perform(heir.add([left, right], groups: [group]))
         if cutsPower { try run.cutPower(of: run.nodes) }

@@ -49,7 +49,8 @@ private final class ScriptedNode: Strata_V1_Backup.SimpleServiceProtocol {
     func createCoordinators() throws { try create(TopicRecord.consumerGroups, partitions: 2) }
 
     func replaceTopic() throws {
-        try apply(.topics(.delete(id: 1)))
+        let topic = try #require(state.withLock { $0.controller }.records.first { $0.name == "t" })
+        try apply(.topics(.delete(id: topic.id)))
         try create("t", partitions: 1)
     }
 
@@ -188,7 +189,10 @@ private struct FixedClock: RegistrableRPCService {
             throw Self.lapsed
         }
         try await backUp(node)
-        #expect(node.calls.drop { $0 != "release" } == ["release"] + Self.cut[...] + Self.rest + Self.end)
+        let (later, expected) = (
+            Array(node.calls.drop { $0 != "release" }), ["release"] + Self.cut + Self.rest + Self.end
+        )
+        #expect(later == expected)
         #expect(node.cuts(of: "release") == node.cuts(of: "hold"))
         #expect(node.cuts(of: "t-0") == node.cuts(of: "hold").suffix(1))
     }
