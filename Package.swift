@@ -30,8 +30,11 @@ func disk(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
     module(name, in: "IOBackends/", dependencies)
 }
 
-func engine(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
-    module(name, in: "Engine/", dependencies)
+/// - Parameter mutants: the variable by which `Scripts/mutants` builds the module with bugs that can be turned on.
+func engine(_ name: String, _ dependencies: [Target.Dependency] = [], mutants: String? = nil) -> Target {
+    let target = module(name, in: "Engine/", dependencies)
+    if let mutants, Context.environment[mutants] != nil { target.swiftSettings?.append(.define(mutants)) }
+    return target
 }
 
 /// A library below Sources/Server or Sources/LoadGen.
@@ -179,21 +182,13 @@ let package = Package(
         engine("Raft"),
         engine("Cluster", ["Base", "Raft", "SegmentedLog", "FileIO", "Memory", "CEngine"]),
         engine("ReplicatedStore", ["Cluster", "Storage", "SegmentedLog", "Raft", "FileIO"]),
-        .target(
-            name: "KeyValue",
-            dependencies: ["Base", "Cluster", "ReplicatedStore", "Storage", "SegmentedLog", "Raft", "FileIO"],
-            path: "Sources/Engine/KeyValue",
-            // `Scripts/mutants --keys` builds with bugs that can be turned on.
-            swiftSettings: engineSettings
-                + (Context.environment["KEYSPACE_MUTANTS"] == nil ? [] : [.define("KEYSPACE_MUTANTS")])),
+        engine(
+            "KeyValue", ["Base", "Cluster", "ReplicatedStore", "Storage", "SegmentedLog", "Raft", "FileIO"],
+            mutants: "KEYSPACE_MUTANTS"),
         engine("AccessControl", ["Base"]),
-        .target(
-            name: "Broker",
-            dependencies: ["AccessControl", "Base", "Cluster", "Records", "SegmentedLog", "Raft", "FileIO", "CEngine"],
-            path: "Sources/Engine/Broker",
-            // `Scripts/mutants --transactions` builds with bugs that can be turned on.
-            swiftSettings: engineSettings
-                + (Context.environment["TRANSACTION_MUTANTS"] == nil ? [] : [.define("TRANSACTION_MUTANTS")])),
+        engine(
+            "Broker", ["AccessControl", "Base", "Cluster", "Records", "SegmentedLog", "Raft", "FileIO", "CEngine"],
+            mutants: "TRANSACTION_MUTANTS"),
         engine("ConsumerGroups", ["Base"]),
         engine(
             "GroupService",

@@ -1,5 +1,5 @@
-// What a partition's readers see of transactions, after restarts, with a lost table, and with more aborts than the table
-// lists. A partition without transactions is served without a search of its log.
+// What a partition's readers see of transactions, after restarts, with a lost table, and with more aborts than the
+// table lists. A partition without transactions is served without a search of its log.
 import Base
 import Cluster
 import FileIO

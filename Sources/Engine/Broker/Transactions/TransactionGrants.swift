@@ -1,5 +1,5 @@
-// What a partition's leader has learned from coordinators, and the check of a transaction's batches and markers. It must
-// never admit a batch that no marker will follow, nor a marker that ends another transaction than its own.
+// What a partition's leader has learned from coordinators, and the check of a transaction's batches and markers. It
+// must never admit a batch that no marker will follow, nor a marker that ends another transaction than its own.
 import Cluster
 import Raft
 import Records

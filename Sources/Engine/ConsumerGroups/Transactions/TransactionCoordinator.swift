@@ -146,7 +146,7 @@ package struct TransactionCoordinator: Sendable {
         guard ids.count < TransactionLimits.idsMax else {
             return .refused(
                 .policyViolation,
-                "this coordinator has \(TransactionLimits.idsMax) transactional ids; reuse ids, which expire after a week"
+                "this coordinator has \(TransactionLimits.idsMax) transactional ids; reuse ids, or wait a week"
             )
         }
         guard spareID >= 0 else { return .refused(.concurrent, "the transactional id has just expired; try again") }

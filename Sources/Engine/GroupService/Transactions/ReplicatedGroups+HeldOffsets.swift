@@ -1,5 +1,5 @@
-// A group's coordinator as a participant of transactions. Like a partition, it asks the transaction's coordinator before
-// it takes offsets, and again about those that it holds for long.
+// A group's coordinator as a participant of transactions. Like a partition, it asks the transaction's coordinator
+// before it takes offsets, and again about those that it holds for long.
 package import Cluster
 package import ConsumerGroups
 
@@ -49,7 +49,7 @@ extension ReplicatedGroups {
         }
     }
 
-    /// Drops a transaction's offsets if no marker will come, as after a restore. After a failure the next check asks again.
+    /// Drops a transaction's offsets if no marker will come, as after a restore. Each check asks again.
     func check(_ held: HeldTransaction, at coordinator: Coordinator) {
         ask(about: held.transaction.producerID, from: coordinator) {
             .awaitsMarker(producerID: held.transaction.producerID, epoch: held.epoch, $0)

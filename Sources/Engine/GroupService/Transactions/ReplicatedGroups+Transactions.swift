@@ -1,5 +1,5 @@
-// Turns requests about transactions into commands of their coordinators, and sends the markers. A command is judged when
-// it is applied, so a deposed leader refuses nothing for good. Requests about ids use no blocking thread.
+// Turns requests about transactions into commands of their coordinators, and sends the markers. A command is judged
+// when it is applied, so a deposed leader refuses nothing for good. Requests about ids use no blocking thread.
 package import Cluster
 package import ConsumerGroups
 import Synchronization
@@ -280,14 +280,5 @@ extension TransactionDesk {
             producer: id.producer, state: id.state(isMarked: isMarked(id)), timeoutMs: id.timeoutMs,
             ageMs: isUnfinished ? time - min(id.openedAt, time) : nil,
             partitions: partitions.sorted { ($0.topic, $0.partition) < ($1.topic, $1.partition) })
-    }
-}
-
-extension TransactionStatistics {
-    mutating func add(_ other: TransactionStatistics) {
-        (idCount, openCount) = (idCount + other.idCount, openCount + other.openCount)
-        oldestAgeMs = max(oldestAgeMs, other.oldestAgeMs)
-        (commitCount, abortCount) = (commitCount + other.commitCount, abortCount + other.abortCount)
-        timeoutCount += other.timeoutCount
     }
 }

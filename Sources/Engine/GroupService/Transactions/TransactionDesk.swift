@@ -24,7 +24,7 @@ struct TransactionDesk: Sendable {
     /// All times are milliseconds. A request waits this long for markers.
     private static let markerWait: UInt64 = 1_000
     private static let waitersMax: Int = 64
-    /// A new leader goes on from the log's newest time. So while a transaction is open, the log gets the time this often.
+    /// A new leader goes on from the log's newest time. With an open transaction, the log gets the time this often.
     private static let openTimeInterval: UInt64 = 500
     private static let idleTimeInterval: UInt64 = 3_600_000
     private static let expiryInterval: UInt64 = 60_000

@@ -78,6 +78,13 @@ package struct TransactionStatistics: Hashable, Sendable {
     package var timeoutCount: UInt64 = 0
 
     package init() {}
+
+    mutating func add(_ other: TransactionStatistics) {
+        (idCount, openCount) = (idCount + other.idCount, openCount + other.openCount)
+        oldestAgeMs = max(oldestAgeMs, other.oldestAgeMs)
+        (commitCount, abortCount) = (commitCount + other.commitCount, abortCount + other.abortCount)
+        timeoutCount += other.timeoutCount
+    }
 }
 
 /// The transactions of a cluster.

@@ -103,8 +103,9 @@ extension DescribeLogDirsResponse.Folder {
 extension DescribeProducersResponse.Producer {
     /// The table keeps no times, and markers need no coordinator's epoch, so those fields stay -1.
     fileprivate init(_ producer: ProducerProgress) {
-        self.init()
-        (id, epoch, lastSequence) = (producer.id, Int32(producer.epoch), producer.lastSequence)
-        transactionStartOffset = producer.transactionStart.map { Int64(clamping: $0) } ?? -1
+        var entry: Self = Self()
+        (entry.id, entry.epoch, entry.lastSequence) = (producer.id, Int32(producer.epoch), producer.lastSequence)
+        entry.transactionStartOffset = producer.transactionStart.map { Int64(clamping: $0) } ?? -1
+        self = entry
     }
 }

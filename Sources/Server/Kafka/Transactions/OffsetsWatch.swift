@@ -1,6 +1,6 @@
-// librdkafka waits for ever in `send_offsets_to_transaction` if its group's coordinator has left the metadata: it asks for
-// a new one only when one of its connections changes state (its issue 5511). So while a member is away, a connection
-// that has added a group and then does not end its transaction is closed once. Every client connects again.
+// librdkafka waits for ever in `send_offsets_to_transaction` if its group's coordinator has left the metadata: it asks
+// for a new one only when one of its connections changes state (its issue 5511). So while a member is away, a
+// connection that has added a group and then does not end its transaction is closed once. Every client connects again.
 import NIOCore
 
 /// The timer of one connection. Use it on the connection's event loop.
