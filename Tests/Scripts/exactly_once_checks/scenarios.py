@@ -313,7 +313,7 @@ def unstable_offsets(part: Part, stage: Stage) -> None:
 
 def only_aborted(part: Part, stage: Stage) -> None:
     """Many fetches in a row bring nothing but aborted records."""
-    scene = Scene(part, stage, "aborted", settings={"max.message.bytes": "10000", "segment.bytes": "65536"})
+    scene = Scene(part, stage, "aborted", settings={"max.message.bytes": "10000", "segment.bytes": "20000"})
     scene.transact(scene.producer({"message.max.bytes": 10_000}), ["x" * 1000] * 1000, should_commit=False)
     scene.settle()
     for settings in ({}, {"max.partition.fetch.bytes": 10_000}):
