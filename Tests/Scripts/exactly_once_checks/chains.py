@@ -177,6 +177,8 @@ class Chain:
     def show_state(self) -> None:
         questions = [messages.describe_group(GROUP), but(messages.committed(GROUP, None), require_stable=True),
                      messages.producers(OUTPUT, PARTITIONS), *map(description, TIMEOUTS_MS)]
+        if self.client.changelog:
+            questions.append(messages.producers(self.client.changelog, PARTITIONS))
         for node, message in itertools.product(self.stage.cluster.nodes, questions):
             if node is not self.observer.absent:
                 with contextlib.suppress(OSError, Failure), Wire(node) as wire:

@@ -145,12 +145,14 @@ public final class Counter implements ConsumerRebalanceListener {
         var options = new ListOffsetsOptions(IsolationLevel.READ_UNCOMMITTED);
         var end = admin.listOffsets(Map.of(partition, OffsetSpec.latest()), options).partitionResult(partition).get();
         var store = new HashMap<String, Integer>();
+        System.out.println("restoring " + partition + " up to " + end.offset());
         restorer.assign(List.of(partition));
         restorer.seekToBeginning(List.of(partition));
         while (restorer.position(partition) < end.offset()) {
             restorer.poll(Duration.ofMillis(50)).forEach(each -> store.put(each.key(), Integer.valueOf(each.value())));
         }
         restorer.unsubscribe();
+        System.out.println("restored");
         return store;
     }
 
