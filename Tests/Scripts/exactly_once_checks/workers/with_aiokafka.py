@@ -1,6 +1,7 @@
 """Copies one partition with aiokafka, which can't send a group's generation with its offsets. See ../crew.py."""
 import asyncio
 import itertools
+import logging
 import os
 
 import orders
@@ -36,10 +37,18 @@ async def work() -> None:
 
 
 async def main() -> None:
+    # Only its log has the reason for a general error of aiokafka's sender.
+    logged: list[object] = []
+
+    def note(record: logging.LogRecord) -> bool:
+        logged.extend(record.exc_info[1:2] if record.exc_info else ())
+        return True
+
+    logging.getLogger("aiokafka.producer.sender").addFilter(note)
     try:
         await work()
     except Exception as error:
-        orders.report(type(error.__cause__ or error).__name__, error)
+        orders.report(type(error.__cause__ or error).__name__, [error, *logged[-1:]])
         # The clients' own tasks would keep the process alive.
         os._exit(1)
 
