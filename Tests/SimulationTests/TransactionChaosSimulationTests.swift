@@ -1,4 +1,4 @@
-// Transactional producers, a consume-transform-produce chain and tailing readers, while nodes and clients crash, freeze
+// Transactional producers, a consume-transform-produce chain and tailing readers, while nodes and clients crash, pause
 // and are cut off. The seed's lowest bits choose the store, the speed of maintenance, and three nodes or five.
 import Base
 import Broker

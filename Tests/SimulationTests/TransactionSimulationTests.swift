@@ -157,7 +157,7 @@ private let (millisecond, second) = (TransactionRun.millisecond, TransactionRun.
         try run.check()
     }
 
-    /// K19446. The coordinator freezes at some moment of a commit, and thaws inside the next transaction.
+    /// K19446. The coordinator pauses at some moment of a commit, and goes on inside the next transaction.
     @Test func aFrozenCoordinatorEndsNoLaterTransaction() throws {
         let (run, producer) = try spreadRun(seed: 6)
         let frozen = run.nodes[0]

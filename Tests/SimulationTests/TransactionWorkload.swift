@@ -155,7 +155,7 @@ final class TransactionWorkload {
         workers = ["first", "second", "third", "chain"].map { TransactionWorker($0, isChain: $0 == "chain", in: run) }
     }
 
-    /// Freezes a worker, or replaces it. The old instance is then dead, or a zombie.
+    /// Pauses a worker, or replaces it. The old instance is then dead, or a zombie.
     func disturb() {
         let place = Int.random(in: workers.indices, using: &run.world.random)
         let old = workers[place]

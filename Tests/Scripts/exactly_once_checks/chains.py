@@ -156,7 +156,7 @@ class Chain:
         if self.client.changelog:
             hasten(self.stage, self.client.changelog)
         faults: dict[str, Callable[[], None]] = {
-            "worker killed": self.kill_worker, "worker frozen": self.freeze_worker, "worker cut off": self.cut_worker,
+            "worker killed": self.kill_worker, "worker frozen": self.pause_worker, "worker cut off": self.cut_worker,
             "all nodes restarted": self.restart_nodes}
         for role in ("coordinator", "leader"):
             for harm in ("killed", "frozen", "cut off"):
@@ -207,7 +207,7 @@ class Chain:
         held.worker.process.kill()
         self.until_aborted(held)
 
-    def freeze_worker(self) -> None:
+    def pause_worker(self) -> None:
         """It wakes up after its successor has taken over."""
         self.doom(held := self.hold("worker-1"))
         held.worker.process.send_signal(signal.SIGSTOP)

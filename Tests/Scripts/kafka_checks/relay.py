@@ -50,7 +50,7 @@ class Relays:
         self._links = self._links | {client: link}
 
     def cut(self, end: Any) -> None:
-        """Holds back the bytes of a node or a client until `heal`."""
+        """Keeps the bytes of a node or a client until `heal`."""
         self._links[end].clear()
 
     def heal(self) -> None:

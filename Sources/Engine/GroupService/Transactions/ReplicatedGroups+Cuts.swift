@@ -19,7 +19,7 @@ extension ReplicatedGroups {
                 }
                 let (command, end) = (TransactionCommand.cut(step, number: number).encoded, clock() + Self.quietTimeout)
                 let question = TransactionQuestion.commitsUnderWay(cut: number).encoded
-                gather(count) { [self] coordinator, done in
+                fanOut(count) { [self] coordinator, done in
                     send(command, to: UInt32(coordinator), participants, until: end) { [self] result in
                         guard step == .hold, case .success = result else { return done(result) }
                         send(question, to: UInt32(coordinator), participants, until: end, done)

@@ -193,7 +193,7 @@ extension ReplicatedGroups: TransactionService {
         guard serving.allSatisfy({ statuses.leader(of: $0.group) != nil }),
             led.allSatisfy({ $0.coordinator.isCurrent(in: $0.term) })
         else { return completion(.failure(Self.electing)) }
-        gather(led.count) { [self] position, done in
+        fanOut(led.count) { [self] position, done in
             confirm(led[position].coordinator, term: led[position].term) { done($0.mapError { _ in Self.electing }) }
         } completion: { [self] result in
             blocking.run { [self] in
@@ -242,7 +242,7 @@ extension ReplicatedGroups: TransactionService {
     }
 
     /// Starts `count` steps together. Completes once all have ended, with the first failure if there is one.
-    func gather(
+    func fanOut(
         _ count: Int, step: (Int, @escaping @Sendable (Result<Void, RequestError>) -> Void) -> Void,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
