@@ -256,9 +256,9 @@ private let (group, second) = (TransactionRun.group, TransactionRun.second)
         return producers[2]
     }
 
-    private func commitAndCheck(_ producer: SimulatedTransactor, in run: TransactionRun) throws {
+    private func commitAndCheck(_ producer: SimulatedTransactor, in run: TransactionRun, isTrimmed: Bool) throws {
         // The committed transaction's first record lies before the open one's, unless it was trimmed.
-        #expect(try [[], ["deleted"]].contains(run.keys(of: left)))
+        #expect(try run.keys(of: left) == (isTrimmed ? [] : ["deleted"]))
         try run.write(["open"], to: left, by: producer)
         try run.perform(producer.end(commits: true))
         #expect(try run.keys(of: left).filter { $0 != "deleted" } == ["open", "committed", "open"])
@@ -277,7 +277,7 @@ private let (group, second) = (TransactionRun.group, TransactionRun.second)
         try run.cutPower(of: run.nodes)
         try run.write(["first batch"], to: right, by: producer)
         try run.make(far[1], lead: left, right)
-        try commitAndCheck(producer, in: run)
+        try commitAndCheck(producer, in: run, isTrimmed: isTrimmed)
         #expect(try run.stableOffset() == 1)
     }
 
@@ -287,7 +287,7 @@ private let (group, second) = (TransactionRun.group, TransactionRun.second)
         let coordinator = run.coordinator(of: producer.id)
         try trimCoordinator(of: producer.id, in: run)
         try run.place(coordinator, on: run.nodes.filter { run.status(of: coordinator, on: $0) == nil })
-        try commitAndCheck(producer, in: run)
+        try commitAndCheck(producer, in: run, isTrimmed: false)
     }
 
     /// A replica must find its transactions again in its log or at its peers, and never take them for ended.
@@ -307,7 +307,7 @@ private let (group, second) = (TransactionRun.group, TransactionRun.second)
         }
         try node.start()
         try run.make(node, lead: left)
-        try commitAndCheck(producer, in: run)
+        try commitAndCheck(producer, in: run, isTrimmed: isTrimmed)
     }
 
     /// The topic that gets the name next has no part in the transaction.
