@@ -23,6 +23,7 @@ public final class StrataClient: Sendable {
     let pool: ConnectionPool
     let pipelines: KeyPipelines
     let produceStreams: ProduceStreams = ProduceStreams()
+    let transactionStreams: TransactionStreams
     let routing = PartitionRouting()
     /// Caches each consumer group's coordinator, under the group's name and partition 0.
     let coordinators = PartitionRouting()
@@ -54,6 +55,7 @@ public final class StrataClient: Sendable {
         commits = CommitQueue(clock: self.clock)
         sessions = WriteSessions(clock: self.clock)
         servers = ServerChoice(endpoints: endpoints, clock: self.clock)
+        transactionStreams = TransactionStreams(idleMax: options.requestTimeout)
         pool = ConnectionPool(options, names: names)
         pipelines = KeyPipelines(pool, clock: self.clock)
     }
@@ -62,6 +64,7 @@ public final class StrataClient: Sendable {
     /// are still unfinished then fail.
     public func close() async {
         await closeSessions()
+        transactionStreams.close()
         await pool.close()
     }
 

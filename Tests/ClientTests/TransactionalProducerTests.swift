@@ -13,6 +13,9 @@ import Testing
 private final class FakeTransactions: Strata_V1_Transactions.SimpleServiceProtocol {
     /// The errors of the next calls, by the first word of the call.
     let errors: Mutex<[String: [Strata_V1_GroupError]]> = Mutex([:])
+    /// Each ends the stream of the next step, in place of its answer.
+    let breaks: Mutex<[RPCError]> = Mutex([])
+    let streamCount: Mutex<Int> = Mutex(0)
     private let log: Mutex<[String]> = Mutex([])
 
     var calls: [String] { log.withLock { $0 } }
@@ -35,23 +38,43 @@ private final class FakeTransactions: Strata_V1_Transactions.SimpleServiceProtoc
     }
 
     func addParticipants(
-        request: Strata_V1_AddParticipantsRequest, context: ServerContext
-    ) -> Strata_V1_AddParticipantsResponse {
-        .with { if let error = refusal(of: "add") { $0.error = error } else { $0.number = 7 } }
+        request: RPCAsyncSequence<Strata_V1_AddParticipantsRequest, any Error>,
+        response: RPCWriter<Strata_V1_AddParticipantsResponse>, context: ServerContext
+    ) async throws {
+        try await serve(request, response) { _ in
+            .with { if let error = refusal(of: "add") { $0.error = error } else { $0.number = 7 } }
+        }
     }
 
     func commitTransactionOffsets(
-        request: Strata_V1_CommitTransactionOffsetsRequest, context: ServerContext
-    ) -> Strata_V1_CommitTransactionOffsetsResponse {
-        let detail = " \(request.commit.offsets.map(\.offset)) epoch \(request.commit.memberEpoch)"
-        return .with { if let error = refusal(of: "offsets", detail) { $0.error = error } }
+        request: RPCAsyncSequence<Strata_V1_CommitTransactionOffsetsRequest, any Error>,
+        response: RPCWriter<Strata_V1_CommitTransactionOffsetsResponse>, context: ServerContext
+    ) async throws {
+        try await serve(request, response) { request in
+            let detail = " \(request.commit.offsets.map(\.offset)) epoch \(request.commit.memberEpoch)"
+            return .with { if let error = refusal(of: "offsets", detail) { $0.error = error } }
+        }
     }
 
     func endTransaction(
-        request: Strata_V1_EndTransactionRequest, context: ServerContext
-    ) -> Strata_V1_EndTransactionResponse {
-        #expect(request.number == 7)
-        return .with { if let error = refusal(of: request.commit ? "commit" : "abort") { $0.error = error } }
+        request: RPCAsyncSequence<Strata_V1_EndTransactionRequest, any Error>,
+        response: RPCWriter<Strata_V1_EndTransactionResponse>, context: ServerContext
+    ) async throws {
+        try await serve(request, response) { request in
+            #expect(request.number == 7)
+            return .with { if let error = refusal(of: request.commit ? "commit" : "abort") { $0.error = error } }
+        }
+    }
+
+    private func serve<Request: Sendable, Response: Sendable>(
+        _ requests: RPCAsyncSequence<Request, any Error>, _ writer: RPCWriter<Response>, _ answer: (Request) -> Response
+    ) async throws {
+        streamCount.withLock { $0 += 1 }
+        for try await request in requests {
+            let response = answer(request)
+            if let status = breaks.withLock({ $0.popLast() }) { throw status }
+            try await writer.write(response)
+        }
     }
 
     func listTransactions(
@@ -120,6 +143,29 @@ private final class FakeTransactions: Strata_V1_Transactions.SimpleServiceProtoc
             #expect(value == 5)
             #expect(coordinator.calls == ["init", "add", "commit", "add", "commit"])
             #expect(Self.numbers(cluster) == [[0, 0], [0, 1]])
+        }
+    }
+
+    @Test func transactionsShareTheirCalls() async throws {
+        try await withProducer { producer, _, _ in
+            for _ in 0..<20 { #expect(await Self.write(producer) == nil) }
+            #expect(coordinator.streamCount.withLock { $0 } == 2)
+        }
+    }
+
+    /// Only a broken call leaves a doubt. The others say that the request was not carried out.
+    @Test(arguments: [
+        (RPCError(code: .unavailable, message: "broken"), true),
+        (RPCError(code: .unavailable, message: "stopping", metadata: ["strata-error": "19"]), false),
+        (RPCError(code: .unauthenticated, message: "signed in long ago"), false),
+    ])
+    func aStepIsRepeatedWhenItsCallEnds(status: RPCError, isInDoubt: Bool) async throws {
+        try await withProducer { producer, _, _ in
+            #expect(await Self.write(producer) == nil)
+            coordinator.breaks.withLock { $0 = [status] }
+            for _ in 0..<2 { #expect(await Self.write(producer) == nil) }
+            let calls = ["init", "add", "commit", "add", "add", "commit"] + (isInDoubt ? ["raise"] : [])
+            #expect(coordinator.calls == calls + ["add", "commit"])
         }
     }
 

@@ -227,23 +227,19 @@ extension StrataClient {
     }
 
     /// Sends a request to the coordinator of a group or of a transactional id.
-    /// - Parameter doubt: set if an attempt was repeated that may still be carried out.
     func send<Request: Message, Response: Message>(
         _ request: Request, _ method: MethodDescriptor, toCoordinatorOf group: String,
         until deadline: ClientClock.Instant? = nil, isRepeatable: Bool = true, effect: RequestEffect = .write,
-        doubt: SentFlag? = nil,
         error: @escaping @Sendable (Response) -> Strata_V1_GroupError?
     ) async throws(ClientError) -> Response {
         try await atCoordinator(of: group, until: deadline, isRepeatable: isRepeatable, effect: effect, error: error) {
             (address, options) async -> Attempt<Response> in
             let sent = SentFlag()
-            let result = await self.attempt(at: address, isRepeatable: isRepeatable, sent: sent) { _ -> Response in
+            return await self.attempt(at: address, isRepeatable: isRepeatable, sent: sent) { _ -> Response in
                 try await self.pool.connection(to: address).once(request, method, options: options, sent: sent)
             } error: {
                 error($0)
             }
-            if case .retry(let failure, _) = result, failure.code == .unknown { doubt?.set() }
-            return result
         }
     }
 
@@ -268,7 +264,7 @@ extension StrataClient {
 
     /// Runs attempts until one reaches the coordinator of a group.
     /// - Throws: also the error in the coordinator's response.
-    private func atCoordinator<Response: Sendable>(
+    func atCoordinator<Response: Sendable>(
         of group: String, until deadline: ClientClock.Instant?, isRepeatable: Bool = true, effect: RequestEffect,
         error: @escaping @Sendable (Response) -> Strata_V1_GroupError?,
         _ attempt: @escaping @Sendable (_ address: String, _ options: CallOptions) async -> Attempt<Response>

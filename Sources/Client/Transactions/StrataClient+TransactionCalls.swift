@@ -61,7 +61,7 @@ extension StrataClient {
         _ request: Strata_V1_AddParticipantsRequest, doubt: SentFlag
     ) async throws(ClientError) -> UInt64 {
         let response: Strata_V1_AddParticipantsResponse = try await send(
-            request, Method.AddParticipants.descriptor, toCoordinatorOf: request.producer.transactionalID,
+            request, over: transactionStreams.additions, toCoordinatorOf: request.producer.transactionalID,
             effect: .none, doubt: doubt
         ) { $0.hasError ? $0.error : nil }
         return response.number
@@ -71,7 +71,7 @@ extension StrataClient {
         _ request: Strata_V1_CommitTransactionOffsetsRequest, doubt: SentFlag
     ) async throws(ClientError) {
         let _: Strata_V1_CommitTransactionOffsetsResponse = try await send(
-            request, Method.CommitTransactionOffsets.descriptor, toCoordinatorOf: request.commit.group, effect: .none,
+            request, over: transactionStreams.offsets, toCoordinatorOf: request.commit.group, effect: .none,
             doubt: doubt
         ) { $0.hasError ? $0.error : nil }
     }
@@ -80,9 +80,51 @@ extension StrataClient {
         _ request: Strata_V1_EndTransactionRequest, until deadline: ClientClock.Instant, doubt: SentFlag
     ) async throws(ClientError) {
         let _: Strata_V1_EndTransactionResponse = try await send(
-            request, Method.EndTransaction.descriptor, toCoordinatorOf: request.producer.transactionalID,
-            until: deadline, doubt: doubt
+            request, over: transactionStreams.ends, toCoordinatorOf: request.producer.transactionalID,
+            until: deadline, effect: .write, doubt: doubt
         ) { $0.hasError ? $0.error : nil }
+    }
+
+    /// Sends a step of a transaction.
+    /// - Parameter doubt: set if an attempt was repeated that may still be carried out.
+    private func send<Request: Message, Response: Message>(
+        _ request: Request, over streams: RequestStreams<Request, Response>, toCoordinatorOf name: String,
+        until deadline: ClientClock.Instant? = nil, effect: RequestEffect, doubt: SentFlag,
+        error: @escaping @Sendable (Response) -> Strata_V1_GroupError?
+    ) async throws(ClientError) -> Response {
+        try await atCoordinator(of: name, until: deadline, effect: effect, error: error) {
+            (address, options) async -> Attempt<Response> in
+            let sent = SentFlag()
+            let result = await self.attempt(at: address, sent: sent) { _ -> Response in
+                try await streams.send(
+                    request, over: self.pool.connection(to: address), to: address, options: options, sent: sent)
+            } error: {
+                error($0)
+            }
+            if case .retry(let failure, _) = result, failure.code == .unknown { doubt.set() }
+            return result
+        }
+    }
+}
+
+/// The calls that carry the steps of a client's transactions.
+struct TransactionStreams: Sendable {
+    typealias Method = Strata_V1_Transactions.Method
+
+    let additions: RequestStreams<Method.AddParticipants.Input, Method.AddParticipants.Output>
+    let offsets: RequestStreams<Method.CommitTransactionOffsets.Input, Method.CommitTransactionOffsets.Output>
+    let ends: RequestStreams<Method.EndTransaction.Input, Method.EndTransaction.Output>
+
+    init(idleMax: Duration) {
+        additions = RequestStreams(Method.AddParticipants.descriptor, idleMax: idleMax)
+        offsets = RequestStreams(Method.CommitTransactionOffsets.descriptor, idleMax: idleMax)
+        ends = RequestStreams(Method.EndTransaction.descriptor, idleMax: idleMax)
+    }
+
+    func close() {
+        additions.close()
+        offsets.close()
+        ends.close()
     }
 }
 

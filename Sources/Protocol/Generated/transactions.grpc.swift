@@ -6,6 +6,9 @@
 ///
 /// An id belongs to the coordinator that a group of the same name would have; other nodes answer NOT_COORDINATOR.
 /// Every request may be repeated after any failure. UNIMPLEMENTED means that the cluster has no transactions yet.
+///
+/// The three steps of a transaction are streams, so that a producer can keep their calls open. A call answers its
+/// requests one after another, each once. A refusal of access ends it. It may also carry just one request.
 
 // DO NOT EDIT.
 // swift-format-ignore-file
@@ -52,7 +55,7 @@ public enum Strata_V1_Transactions: Sendable {
             public static let descriptor = GRPCCore.MethodDescriptor(
                 service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "strata.v1.Transactions"),
                 method: "AddParticipants",
-                type: .unary
+                type: .bidirectionalStreaming
             )
         }
         /// Namespace for "CommitTransactionOffsets" metadata.
@@ -65,7 +68,7 @@ public enum Strata_V1_Transactions: Sendable {
             public static let descriptor = GRPCCore.MethodDescriptor(
                 service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "strata.v1.Transactions"),
                 method: "CommitTransactionOffsets",
-                type: .unary
+                type: .bidirectionalStreaming
             )
         }
         /// Namespace for "EndTransaction" metadata.
@@ -78,7 +81,7 @@ public enum Strata_V1_Transactions: Sendable {
             public static let descriptor = GRPCCore.MethodDescriptor(
                 service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "strata.v1.Transactions"),
                 method: "EndTransaction",
-                type: .unary
+                type: .bidirectionalStreaming
             )
         }
         /// Namespace for "ListTransactions" metadata.
@@ -279,16 +282,16 @@ extension Strata_V1_Transactions {
         /// > Adds all these participants or none, and opens a transaction if none is open.
         ///
         /// - Parameters:
-        ///   - request: A request containing a single `Strata_V1_AddParticipantsRequest` message.
+        ///   - request: A streaming request of `Strata_V1_AddParticipantsRequest` messages.
         ///   - context: Context providing information about the RPC.
         /// - Throws: Any error which occurred during the processing of the request. Thrown errors
         ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
         ///     to an internal error.
-        /// - Returns: A response containing a single `Strata_V1_AddParticipantsResponse` message.
+        /// - Returns: A streaming response of `Strata_V1_AddParticipantsResponse` messages.
         func addParticipants(
-            request: GRPCCore.ServerRequest<Strata_V1_AddParticipantsRequest>,
+            request: GRPCCore.StreamingServerRequest<Strata_V1_AddParticipantsRequest>,
             context: GRPCCore.ServerContext
-        ) async throws -> GRPCCore.ServerResponse<Strata_V1_AddParticipantsResponse>
+        ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_AddParticipantsResponse>
 
         /// Handle the "CommitTransactionOffsets" method.
         ///
@@ -297,16 +300,16 @@ extension Strata_V1_Transactions {
         /// > Offsets that count if the transaction commits. The coordinator of the group answers.
         ///
         /// - Parameters:
-        ///   - request: A request containing a single `Strata_V1_CommitTransactionOffsetsRequest` message.
+        ///   - request: A streaming request of `Strata_V1_CommitTransactionOffsetsRequest` messages.
         ///   - context: Context providing information about the RPC.
         /// - Throws: Any error which occurred during the processing of the request. Thrown errors
         ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
         ///     to an internal error.
-        /// - Returns: A response containing a single `Strata_V1_CommitTransactionOffsetsResponse` message.
+        /// - Returns: A streaming response of `Strata_V1_CommitTransactionOffsetsResponse` messages.
         func commitTransactionOffsets(
-            request: GRPCCore.ServerRequest<Strata_V1_CommitTransactionOffsetsRequest>,
+            request: GRPCCore.StreamingServerRequest<Strata_V1_CommitTransactionOffsetsRequest>,
             context: GRPCCore.ServerContext
-        ) async throws -> GRPCCore.ServerResponse<Strata_V1_CommitTransactionOffsetsResponse>
+        ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_CommitTransactionOffsetsResponse>
 
         /// Handle the "EndTransaction" method.
         ///
@@ -315,16 +318,16 @@ extension Strata_V1_Transactions {
         /// > Commit only after every write of the transaction was acknowledged.
         ///
         /// - Parameters:
-        ///   - request: A request containing a single `Strata_V1_EndTransactionRequest` message.
+        ///   - request: A streaming request of `Strata_V1_EndTransactionRequest` messages.
         ///   - context: Context providing information about the RPC.
         /// - Throws: Any error which occurred during the processing of the request. Thrown errors
         ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
         ///     to an internal error.
-        /// - Returns: A response containing a single `Strata_V1_EndTransactionResponse` message.
+        /// - Returns: A streaming response of `Strata_V1_EndTransactionResponse` messages.
         func endTransaction(
-            request: GRPCCore.ServerRequest<Strata_V1_EndTransactionRequest>,
+            request: GRPCCore.StreamingServerRequest<Strata_V1_EndTransactionRequest>,
             context: GRPCCore.ServerContext
-        ) async throws -> GRPCCore.ServerResponse<Strata_V1_EndTransactionResponse>
+        ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_EndTransactionResponse>
 
         /// Handle the "ListTransactions" method.
         ///
@@ -390,16 +393,17 @@ extension Strata_V1_Transactions {
         /// > Adds all these participants or none, and opens a transaction if none is open.
         ///
         /// - Parameters:
-        ///   - request: A `Strata_V1_AddParticipantsRequest` message.
+        ///   - request: A stream of `Strata_V1_AddParticipantsRequest` messages.
+        ///   - response: A response stream of `Strata_V1_AddParticipantsResponse` messages.
         ///   - context: Context providing information about the RPC.
         /// - Throws: Any error which occurred during the processing of the request. Thrown errors
         ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
         ///     to an internal error.
-        /// - Returns: A `Strata_V1_AddParticipantsResponse` to respond with.
         func addParticipants(
-            request: Strata_V1_AddParticipantsRequest,
+            request: GRPCCore.RPCAsyncSequence<Strata_V1_AddParticipantsRequest, any Swift.Error>,
+            response: GRPCCore.RPCWriter<Strata_V1_AddParticipantsResponse>,
             context: GRPCCore.ServerContext
-        ) async throws -> Strata_V1_AddParticipantsResponse
+        ) async throws
 
         /// Handle the "CommitTransactionOffsets" method.
         ///
@@ -408,16 +412,17 @@ extension Strata_V1_Transactions {
         /// > Offsets that count if the transaction commits. The coordinator of the group answers.
         ///
         /// - Parameters:
-        ///   - request: A `Strata_V1_CommitTransactionOffsetsRequest` message.
+        ///   - request: A stream of `Strata_V1_CommitTransactionOffsetsRequest` messages.
+        ///   - response: A response stream of `Strata_V1_CommitTransactionOffsetsResponse` messages.
         ///   - context: Context providing information about the RPC.
         /// - Throws: Any error which occurred during the processing of the request. Thrown errors
         ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
         ///     to an internal error.
-        /// - Returns: A `Strata_V1_CommitTransactionOffsetsResponse` to respond with.
         func commitTransactionOffsets(
-            request: Strata_V1_CommitTransactionOffsetsRequest,
+            request: GRPCCore.RPCAsyncSequence<Strata_V1_CommitTransactionOffsetsRequest, any Swift.Error>,
+            response: GRPCCore.RPCWriter<Strata_V1_CommitTransactionOffsetsResponse>,
             context: GRPCCore.ServerContext
-        ) async throws -> Strata_V1_CommitTransactionOffsetsResponse
+        ) async throws
 
         /// Handle the "EndTransaction" method.
         ///
@@ -426,16 +431,17 @@ extension Strata_V1_Transactions {
         /// > Commit only after every write of the transaction was acknowledged.
         ///
         /// - Parameters:
-        ///   - request: A `Strata_V1_EndTransactionRequest` message.
+        ///   - request: A stream of `Strata_V1_EndTransactionRequest` messages.
+        ///   - response: A response stream of `Strata_V1_EndTransactionResponse` messages.
         ///   - context: Context providing information about the RPC.
         /// - Throws: Any error which occurred during the processing of the request. Thrown errors
         ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
         ///     to an internal error.
-        /// - Returns: A `Strata_V1_EndTransactionResponse` to respond with.
         func endTransaction(
-            request: Strata_V1_EndTransactionRequest,
+            request: GRPCCore.RPCAsyncSequence<Strata_V1_EndTransactionRequest, any Swift.Error>,
+            response: GRPCCore.RPCWriter<Strata_V1_EndTransactionResponse>,
             context: GRPCCore.ServerContext
-        ) async throws -> Strata_V1_EndTransactionResponse
+        ) async throws
 
         /// Handle the "ListTransactions" method.
         ///
@@ -558,39 +564,6 @@ extension Strata_V1_Transactions.ServiceProtocol {
         return GRPCCore.StreamingServerResponse(single: response)
     }
 
-    public func addParticipants(
-        request: GRPCCore.StreamingServerRequest<Strata_V1_AddParticipantsRequest>,
-        context: GRPCCore.ServerContext
-    ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_AddParticipantsResponse> {
-        let response = try await self.addParticipants(
-            request: GRPCCore.ServerRequest(stream: request),
-            context: context
-        )
-        return GRPCCore.StreamingServerResponse(single: response)
-    }
-
-    public func commitTransactionOffsets(
-        request: GRPCCore.StreamingServerRequest<Strata_V1_CommitTransactionOffsetsRequest>,
-        context: GRPCCore.ServerContext
-    ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_CommitTransactionOffsetsResponse> {
-        let response = try await self.commitTransactionOffsets(
-            request: GRPCCore.ServerRequest(stream: request),
-            context: context
-        )
-        return GRPCCore.StreamingServerResponse(single: response)
-    }
-
-    public func endTransaction(
-        request: GRPCCore.StreamingServerRequest<Strata_V1_EndTransactionRequest>,
-        context: GRPCCore.ServerContext
-    ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_EndTransactionResponse> {
-        let response = try await self.endTransaction(
-            request: GRPCCore.ServerRequest(stream: request),
-            context: context
-        )
-        return GRPCCore.StreamingServerResponse(single: response)
-    }
-
     public func listTransactions(
         request: GRPCCore.StreamingServerRequest<Strata_V1_ListTransactionsRequest>,
         context: GRPCCore.ServerContext
@@ -631,41 +604,53 @@ extension Strata_V1_Transactions.SimpleServiceProtocol {
     }
 
     public func addParticipants(
-        request: GRPCCore.ServerRequest<Strata_V1_AddParticipantsRequest>,
+        request: GRPCCore.StreamingServerRequest<Strata_V1_AddParticipantsRequest>,
         context: GRPCCore.ServerContext
-    ) async throws -> GRPCCore.ServerResponse<Strata_V1_AddParticipantsResponse> {
-        return GRPCCore.ServerResponse<Strata_V1_AddParticipantsResponse>(
-            message: try await self.addParticipants(
-                request: request.message,
-                context: context
-            ),
-            metadata: [:]
+    ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_AddParticipantsResponse> {
+        return GRPCCore.StreamingServerResponse<Strata_V1_AddParticipantsResponse>(
+            metadata: [:],
+            producer: { writer in
+                try await self.addParticipants(
+                    request: request.messages,
+                    response: writer,
+                    context: context
+                )
+                return [:]
+            }
         )
     }
 
     public func commitTransactionOffsets(
-        request: GRPCCore.ServerRequest<Strata_V1_CommitTransactionOffsetsRequest>,
+        request: GRPCCore.StreamingServerRequest<Strata_V1_CommitTransactionOffsetsRequest>,
         context: GRPCCore.ServerContext
-    ) async throws -> GRPCCore.ServerResponse<Strata_V1_CommitTransactionOffsetsResponse> {
-        return GRPCCore.ServerResponse<Strata_V1_CommitTransactionOffsetsResponse>(
-            message: try await self.commitTransactionOffsets(
-                request: request.message,
-                context: context
-            ),
-            metadata: [:]
+    ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_CommitTransactionOffsetsResponse> {
+        return GRPCCore.StreamingServerResponse<Strata_V1_CommitTransactionOffsetsResponse>(
+            metadata: [:],
+            producer: { writer in
+                try await self.commitTransactionOffsets(
+                    request: request.messages,
+                    response: writer,
+                    context: context
+                )
+                return [:]
+            }
         )
     }
 
     public func endTransaction(
-        request: GRPCCore.ServerRequest<Strata_V1_EndTransactionRequest>,
+        request: GRPCCore.StreamingServerRequest<Strata_V1_EndTransactionRequest>,
         context: GRPCCore.ServerContext
-    ) async throws -> GRPCCore.ServerResponse<Strata_V1_EndTransactionResponse> {
-        return GRPCCore.ServerResponse<Strata_V1_EndTransactionResponse>(
-            message: try await self.endTransaction(
-                request: request.message,
-                context: context
-            ),
-            metadata: [:]
+    ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_EndTransactionResponse> {
+        return GRPCCore.StreamingServerResponse<Strata_V1_EndTransactionResponse>(
+            metadata: [:],
+            producer: { writer in
+                try await self.endTransaction(
+                    request: request.messages,
+                    response: writer,
+                    context: context
+                )
+                return [:]
+            }
         )
     }
 
@@ -735,7 +720,7 @@ extension Strata_V1_Transactions {
         /// > Adds all these participants or none, and opens a transaction if none is open.
         ///
         /// - Parameters:
-        ///   - request: A request containing a single `Strata_V1_AddParticipantsRequest` message.
+        ///   - request: A streaming request producing `Strata_V1_AddParticipantsRequest` messages.
         ///   - serializer: A serializer for `Strata_V1_AddParticipantsRequest` messages.
         ///   - deserializer: A deserializer for `Strata_V1_AddParticipantsResponse` messages.
         ///   - options: Options to apply to this RPC.
@@ -744,11 +729,11 @@ extension Strata_V1_Transactions {
         ///       already finished.
         /// - Returns: The result of `handleResponse`.
         func addParticipants<Result>(
-            request: GRPCCore.ClientRequest<Strata_V1_AddParticipantsRequest>,
+            request: GRPCCore.StreamingClientRequest<Strata_V1_AddParticipantsRequest>,
             serializer: some GRPCCore.MessageSerializer<Strata_V1_AddParticipantsRequest>,
             deserializer: some GRPCCore.MessageDeserializer<Strata_V1_AddParticipantsResponse>,
             options: GRPCCore.CallOptions,
-            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_AddParticipantsResponse>) async throws -> Result
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_AddParticipantsResponse>) async throws -> Result
         ) async throws -> Result where Result: Sendable
 
         /// Call the "CommitTransactionOffsets" method.
@@ -758,7 +743,7 @@ extension Strata_V1_Transactions {
         /// > Offsets that count if the transaction commits. The coordinator of the group answers.
         ///
         /// - Parameters:
-        ///   - request: A request containing a single `Strata_V1_CommitTransactionOffsetsRequest` message.
+        ///   - request: A streaming request producing `Strata_V1_CommitTransactionOffsetsRequest` messages.
         ///   - serializer: A serializer for `Strata_V1_CommitTransactionOffsetsRequest` messages.
         ///   - deserializer: A deserializer for `Strata_V1_CommitTransactionOffsetsResponse` messages.
         ///   - options: Options to apply to this RPC.
@@ -767,11 +752,11 @@ extension Strata_V1_Transactions {
         ///       already finished.
         /// - Returns: The result of `handleResponse`.
         func commitTransactionOffsets<Result>(
-            request: GRPCCore.ClientRequest<Strata_V1_CommitTransactionOffsetsRequest>,
+            request: GRPCCore.StreamingClientRequest<Strata_V1_CommitTransactionOffsetsRequest>,
             serializer: some GRPCCore.MessageSerializer<Strata_V1_CommitTransactionOffsetsRequest>,
             deserializer: some GRPCCore.MessageDeserializer<Strata_V1_CommitTransactionOffsetsResponse>,
             options: GRPCCore.CallOptions,
-            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_CommitTransactionOffsetsResponse>) async throws -> Result
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_CommitTransactionOffsetsResponse>) async throws -> Result
         ) async throws -> Result where Result: Sendable
 
         /// Call the "EndTransaction" method.
@@ -781,7 +766,7 @@ extension Strata_V1_Transactions {
         /// > Commit only after every write of the transaction was acknowledged.
         ///
         /// - Parameters:
-        ///   - request: A request containing a single `Strata_V1_EndTransactionRequest` message.
+        ///   - request: A streaming request producing `Strata_V1_EndTransactionRequest` messages.
         ///   - serializer: A serializer for `Strata_V1_EndTransactionRequest` messages.
         ///   - deserializer: A deserializer for `Strata_V1_EndTransactionResponse` messages.
         ///   - options: Options to apply to this RPC.
@@ -790,11 +775,11 @@ extension Strata_V1_Transactions {
         ///       already finished.
         /// - Returns: The result of `handleResponse`.
         func endTransaction<Result>(
-            request: GRPCCore.ClientRequest<Strata_V1_EndTransactionRequest>,
+            request: GRPCCore.StreamingClientRequest<Strata_V1_EndTransactionRequest>,
             serializer: some GRPCCore.MessageSerializer<Strata_V1_EndTransactionRequest>,
             deserializer: some GRPCCore.MessageDeserializer<Strata_V1_EndTransactionResponse>,
             options: GRPCCore.CallOptions,
-            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_EndTransactionResponse>) async throws -> Result
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_EndTransactionResponse>) async throws -> Result
         ) async throws -> Result where Result: Sendable
 
         /// Call the "ListTransactions" method.
@@ -897,7 +882,7 @@ extension Strata_V1_Transactions {
         /// > Adds all these participants or none, and opens a transaction if none is open.
         ///
         /// - Parameters:
-        ///   - request: A request containing a single `Strata_V1_AddParticipantsRequest` message.
+        ///   - request: A streaming request producing `Strata_V1_AddParticipantsRequest` messages.
         ///   - serializer: A serializer for `Strata_V1_AddParticipantsRequest` messages.
         ///   - deserializer: A deserializer for `Strata_V1_AddParticipantsResponse` messages.
         ///   - options: Options to apply to this RPC.
@@ -906,15 +891,13 @@ extension Strata_V1_Transactions {
         ///       already finished.
         /// - Returns: The result of `handleResponse`.
         public func addParticipants<Result>(
-            request: GRPCCore.ClientRequest<Strata_V1_AddParticipantsRequest>,
+            request: GRPCCore.StreamingClientRequest<Strata_V1_AddParticipantsRequest>,
             serializer: some GRPCCore.MessageSerializer<Strata_V1_AddParticipantsRequest>,
             deserializer: some GRPCCore.MessageDeserializer<Strata_V1_AddParticipantsResponse>,
             options: GRPCCore.CallOptions = .defaults,
-            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_AddParticipantsResponse>) async throws -> Result = { response in
-                try response.message
-            }
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_AddParticipantsResponse>) async throws -> Result
         ) async throws -> Result where Result: Sendable {
-            try await self.client.unary(
+            try await self.client.bidirectionalStreaming(
                 request: request,
                 descriptor: Strata_V1_Transactions.Method.AddParticipants.descriptor,
                 serializer: serializer,
@@ -931,7 +914,7 @@ extension Strata_V1_Transactions {
         /// > Offsets that count if the transaction commits. The coordinator of the group answers.
         ///
         /// - Parameters:
-        ///   - request: A request containing a single `Strata_V1_CommitTransactionOffsetsRequest` message.
+        ///   - request: A streaming request producing `Strata_V1_CommitTransactionOffsetsRequest` messages.
         ///   - serializer: A serializer for `Strata_V1_CommitTransactionOffsetsRequest` messages.
         ///   - deserializer: A deserializer for `Strata_V1_CommitTransactionOffsetsResponse` messages.
         ///   - options: Options to apply to this RPC.
@@ -940,15 +923,13 @@ extension Strata_V1_Transactions {
         ///       already finished.
         /// - Returns: The result of `handleResponse`.
         public func commitTransactionOffsets<Result>(
-            request: GRPCCore.ClientRequest<Strata_V1_CommitTransactionOffsetsRequest>,
+            request: GRPCCore.StreamingClientRequest<Strata_V1_CommitTransactionOffsetsRequest>,
             serializer: some GRPCCore.MessageSerializer<Strata_V1_CommitTransactionOffsetsRequest>,
             deserializer: some GRPCCore.MessageDeserializer<Strata_V1_CommitTransactionOffsetsResponse>,
             options: GRPCCore.CallOptions = .defaults,
-            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_CommitTransactionOffsetsResponse>) async throws -> Result = { response in
-                try response.message
-            }
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_CommitTransactionOffsetsResponse>) async throws -> Result
         ) async throws -> Result where Result: Sendable {
-            try await self.client.unary(
+            try await self.client.bidirectionalStreaming(
                 request: request,
                 descriptor: Strata_V1_Transactions.Method.CommitTransactionOffsets.descriptor,
                 serializer: serializer,
@@ -965,7 +946,7 @@ extension Strata_V1_Transactions {
         /// > Commit only after every write of the transaction was acknowledged.
         ///
         /// - Parameters:
-        ///   - request: A request containing a single `Strata_V1_EndTransactionRequest` message.
+        ///   - request: A streaming request producing `Strata_V1_EndTransactionRequest` messages.
         ///   - serializer: A serializer for `Strata_V1_EndTransactionRequest` messages.
         ///   - deserializer: A deserializer for `Strata_V1_EndTransactionResponse` messages.
         ///   - options: Options to apply to this RPC.
@@ -974,15 +955,13 @@ extension Strata_V1_Transactions {
         ///       already finished.
         /// - Returns: The result of `handleResponse`.
         public func endTransaction<Result>(
-            request: GRPCCore.ClientRequest<Strata_V1_EndTransactionRequest>,
+            request: GRPCCore.StreamingClientRequest<Strata_V1_EndTransactionRequest>,
             serializer: some GRPCCore.MessageSerializer<Strata_V1_EndTransactionRequest>,
             deserializer: some GRPCCore.MessageDeserializer<Strata_V1_EndTransactionResponse>,
             options: GRPCCore.CallOptions = .defaults,
-            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_EndTransactionResponse>) async throws -> Result = { response in
-                try response.message
-            }
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_EndTransactionResponse>) async throws -> Result
         ) async throws -> Result where Result: Sendable {
-            try await self.client.unary(
+            try await self.client.bidirectionalStreaming(
                 request: request,
                 descriptor: Strata_V1_Transactions.Method.EndTransaction.descriptor,
                 serializer: serializer,
@@ -1097,18 +1076,16 @@ extension Strata_V1_Transactions.ClientProtocol {
     /// > Adds all these participants or none, and opens a transaction if none is open.
     ///
     /// - Parameters:
-    ///   - request: A request containing a single `Strata_V1_AddParticipantsRequest` message.
+    ///   - request: A streaming request producing `Strata_V1_AddParticipantsRequest` messages.
     ///   - options: Options to apply to this RPC.
     ///   - handleResponse: A closure which handles the response and returns its result to
     ///       the caller. Returning from the closure will cancel the RPC if it hasn't
     ///       already finished.
     /// - Returns: The result of `handleResponse`.
     public func addParticipants<Result>(
-        request: GRPCCore.ClientRequest<Strata_V1_AddParticipantsRequest>,
+        request: GRPCCore.StreamingClientRequest<Strata_V1_AddParticipantsRequest>,
         options: GRPCCore.CallOptions = .defaults,
-        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_AddParticipantsResponse>) async throws -> Result = { response in
-            try response.message
-        }
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_AddParticipantsResponse>) async throws -> Result
     ) async throws -> Result where Result: Sendable {
         try await self.addParticipants(
             request: request,
@@ -1126,18 +1103,16 @@ extension Strata_V1_Transactions.ClientProtocol {
     /// > Offsets that count if the transaction commits. The coordinator of the group answers.
     ///
     /// - Parameters:
-    ///   - request: A request containing a single `Strata_V1_CommitTransactionOffsetsRequest` message.
+    ///   - request: A streaming request producing `Strata_V1_CommitTransactionOffsetsRequest` messages.
     ///   - options: Options to apply to this RPC.
     ///   - handleResponse: A closure which handles the response and returns its result to
     ///       the caller. Returning from the closure will cancel the RPC if it hasn't
     ///       already finished.
     /// - Returns: The result of `handleResponse`.
     public func commitTransactionOffsets<Result>(
-        request: GRPCCore.ClientRequest<Strata_V1_CommitTransactionOffsetsRequest>,
+        request: GRPCCore.StreamingClientRequest<Strata_V1_CommitTransactionOffsetsRequest>,
         options: GRPCCore.CallOptions = .defaults,
-        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_CommitTransactionOffsetsResponse>) async throws -> Result = { response in
-            try response.message
-        }
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_CommitTransactionOffsetsResponse>) async throws -> Result
     ) async throws -> Result where Result: Sendable {
         try await self.commitTransactionOffsets(
             request: request,
@@ -1155,18 +1130,16 @@ extension Strata_V1_Transactions.ClientProtocol {
     /// > Commit only after every write of the transaction was acknowledged.
     ///
     /// - Parameters:
-    ///   - request: A request containing a single `Strata_V1_EndTransactionRequest` message.
+    ///   - request: A streaming request producing `Strata_V1_EndTransactionRequest` messages.
     ///   - options: Options to apply to this RPC.
     ///   - handleResponse: A closure which handles the response and returns its result to
     ///       the caller. Returning from the closure will cancel the RPC if it hasn't
     ///       already finished.
     /// - Returns: The result of `handleResponse`.
     public func endTransaction<Result>(
-        request: GRPCCore.ClientRequest<Strata_V1_EndTransactionRequest>,
+        request: GRPCCore.StreamingClientRequest<Strata_V1_EndTransactionRequest>,
         options: GRPCCore.CallOptions = .defaults,
-        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_EndTransactionResponse>) async throws -> Result = { response in
-            try response.message
-        }
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_EndTransactionResponse>) async throws -> Result
     ) async throws -> Result where Result: Sendable {
         try await self.endTransaction(
             request: request,
@@ -1275,24 +1248,23 @@ extension Strata_V1_Transactions.ClientProtocol {
     /// > Adds all these participants or none, and opens a transaction if none is open.
     ///
     /// - Parameters:
-    ///   - message: request message to send.
     ///   - metadata: Additional metadata to send, defaults to empty.
     ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - producer: A closure producing request messages to send to the server. Returning
+    ///       from the closure closes the request stream.
     ///   - handleResponse: A closure which handles the response and returns its result to
     ///       the caller. Returning from the closure will cancel the RPC if it hasn't
     ///       already finished.
     /// - Returns: The result of `handleResponse`.
     public func addParticipants<Result>(
-        _ message: Strata_V1_AddParticipantsRequest,
         metadata: GRPCCore.Metadata = [:],
         options: GRPCCore.CallOptions = .defaults,
-        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_AddParticipantsResponse>) async throws -> Result = { response in
-            try response.message
-        }
+        requestProducer producer: @Sendable @escaping (GRPCCore.RPCWriter<Strata_V1_AddParticipantsRequest>) async throws -> Void,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_AddParticipantsResponse>) async throws -> Result
     ) async throws -> Result where Result: Sendable {
-        let request = GRPCCore.ClientRequest<Strata_V1_AddParticipantsRequest>(
-            message: message,
-            metadata: metadata
+        let request = GRPCCore.StreamingClientRequest<Strata_V1_AddParticipantsRequest>(
+            metadata: metadata,
+            producer: producer
         )
         return try await self.addParticipants(
             request: request,
@@ -1308,24 +1280,23 @@ extension Strata_V1_Transactions.ClientProtocol {
     /// > Offsets that count if the transaction commits. The coordinator of the group answers.
     ///
     /// - Parameters:
-    ///   - message: request message to send.
     ///   - metadata: Additional metadata to send, defaults to empty.
     ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - producer: A closure producing request messages to send to the server. Returning
+    ///       from the closure closes the request stream.
     ///   - handleResponse: A closure which handles the response and returns its result to
     ///       the caller. Returning from the closure will cancel the RPC if it hasn't
     ///       already finished.
     /// - Returns: The result of `handleResponse`.
     public func commitTransactionOffsets<Result>(
-        _ message: Strata_V1_CommitTransactionOffsetsRequest,
         metadata: GRPCCore.Metadata = [:],
         options: GRPCCore.CallOptions = .defaults,
-        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_CommitTransactionOffsetsResponse>) async throws -> Result = { response in
-            try response.message
-        }
+        requestProducer producer: @Sendable @escaping (GRPCCore.RPCWriter<Strata_V1_CommitTransactionOffsetsRequest>) async throws -> Void,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_CommitTransactionOffsetsResponse>) async throws -> Result
     ) async throws -> Result where Result: Sendable {
-        let request = GRPCCore.ClientRequest<Strata_V1_CommitTransactionOffsetsRequest>(
-            message: message,
-            metadata: metadata
+        let request = GRPCCore.StreamingClientRequest<Strata_V1_CommitTransactionOffsetsRequest>(
+            metadata: metadata,
+            producer: producer
         )
         return try await self.commitTransactionOffsets(
             request: request,
@@ -1341,24 +1312,23 @@ extension Strata_V1_Transactions.ClientProtocol {
     /// > Commit only after every write of the transaction was acknowledged.
     ///
     /// - Parameters:
-    ///   - message: request message to send.
     ///   - metadata: Additional metadata to send, defaults to empty.
     ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - producer: A closure producing request messages to send to the server. Returning
+    ///       from the closure closes the request stream.
     ///   - handleResponse: A closure which handles the response and returns its result to
     ///       the caller. Returning from the closure will cancel the RPC if it hasn't
     ///       already finished.
     /// - Returns: The result of `handleResponse`.
     public func endTransaction<Result>(
-        _ message: Strata_V1_EndTransactionRequest,
         metadata: GRPCCore.Metadata = [:],
         options: GRPCCore.CallOptions = .defaults,
-        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_EndTransactionResponse>) async throws -> Result = { response in
-            try response.message
-        }
+        requestProducer producer: @Sendable @escaping (GRPCCore.RPCWriter<Strata_V1_EndTransactionRequest>) async throws -> Void,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_EndTransactionResponse>) async throws -> Result
     ) async throws -> Result where Result: Sendable {
-        let request = GRPCCore.ClientRequest<Strata_V1_EndTransactionRequest>(
-            message: message,
-            metadata: metadata
+        let request = GRPCCore.StreamingClientRequest<Strata_V1_EndTransactionRequest>(
+            metadata: metadata,
+            producer: producer
         )
         return try await self.endTransaction(
             request: request,

@@ -16,6 +16,9 @@
 ///
 /// An id belongs to the coordinator that a group of the same name would have; other nodes answer NOT_COORDINATOR.
 /// Every request may be repeated after any failure. UNIMPLEMENTED means that the cluster has no transactions yet.
+///
+/// The three steps of a transaction are streams, so that a producer can keep their calls open. A call answers its
+/// requests one after another, each once. A refusal of access ends it. It may also carry just one request.
 
 public import SwiftProtobuf
 

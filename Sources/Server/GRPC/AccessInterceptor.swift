@@ -44,16 +44,14 @@ package struct AccessInterceptor: ServerInterceptor {
         guard let rule = rules[method] else {
             throw caller.refuse(GRPCRule.missing, "call", method.fullyQualifiedMethod)
         }
-        if rule.shape == .upload {
-            var checked = request
-            checked.messages = RPCAsyncSequence(
-                wrapping: request.messages.map { (message: Input) async throws -> Input in
-                    try await requests.perform(rule.operation(message), from: caller, rates: .request(bytes: 0)) {
-                        message
-                    }
-                })
-            return Self.answer(try await Caller.$ofCall.withValue(caller) { try await next(checked, context) }, caller)
-            { $0 }
+        if rule.shape == .upload || rule.shape == .exchange {
+            let checked = checking(request, by: rule, from: caller)
+            let response = try await Caller.$ofCall.withValue(caller) { try await next(checked, context) }
+            return Self.answer(response, caller) { writer in
+                guard rule.shape == .exchange, authenticator.limits.countsBytes else { return writer }
+                return RPCWriter(
+                    wrapping: WatchedWriter(writer: writer) { caller.count(bytes: caller.countedBytes(ofAll: $0)) })
+            }
         }
         let single = try await ServerRequest(stream: request)
         let message = single.message
@@ -79,6 +77,22 @@ package struct AccessInterceptor: ServerInterceptor {
                     }
                 })
         }
+    }
+
+    /// Admits each request of a stream when the service reads it.
+    private func checking<Input: Sendable>(
+        _ request: StreamingServerRequest<Input>, by rule: GRPCRule, from caller: Caller
+    ) -> StreamingServerRequest<Input> {
+        var checked = request
+        checked.messages = RPCAsyncSequence(
+            wrapping: request.messages.map { (message: Input) async throws -> Input in
+                let rates = RateCharge.request(bytes: rule.shape == .exchange ? caller.countedBytes(of: message) : 0)
+                return try await requests.perform(rule.operation(message), from: caller, rates: rates) { _ -> Input in
+                    for part in rule.parts(message) { try requests.admit(part, from: caller, rates: .paid) }
+                    return message
+                }
+            })
+        return checked
     }
 
     /// A streaming method runs while its answers are written, after the interceptor has returned.

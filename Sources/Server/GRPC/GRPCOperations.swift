@@ -16,6 +16,8 @@ package struct GRPCOperations: Sendable {
     let joinGroup: OperationMetrics
     /// Any other heartbeat.
     let heartbeat: OperationMetrics
+    /// The steps of a transaction. Its offsets count as those of a group do.
+    let addParticipants, commitOffsets, endTransaction: OperationMetrics
     /// The operation of each method that the interceptor counts.
     private let calls: [MethodDescriptor: OperationMetrics]
     let keys: KeyMetrics
@@ -35,12 +37,12 @@ package struct GRPCOperations: Sendable {
         let commit = operation("CommitOffsets")
         let status = operation("Status")
         let initProducer = operation("InitProducer")
+        addParticipants = operation("AddParticipants")
+        endTransaction = operation("EndTransaction")
+        commitOffsets = commit
         var calls = [
             Broker.FetchMetadata.descriptor: operation("FetchMetadata"),
             Broker.InitProducer.descriptor: initProducer, Transactions.InitTransactions.descriptor: initProducer,
-            Transactions.AddParticipants.descriptor: operation("AddParticipants"),
-            Transactions.EndTransaction.descriptor: operation("EndTransaction"),
-            Transactions.CommitTransactionOffsets.descriptor: commit,
             Groups.CommitOffsets.descriptor: commit, Groups.CommitMany.descriptor: commit,
             Groups.FetchOffsets.descriptor: operation("FetchOffsets"),
             Groups.LeaveGroup.descriptor: operation("LeaveGroup"),

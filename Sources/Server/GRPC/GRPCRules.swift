@@ -13,11 +13,13 @@ struct GRPCRule: Sendable {
         case download
         /// For each request of the stream.
         case upload
+        /// For each request of the stream, which has one answer. Both count as those of a unary call do.
+        case exchange
     }
 
     let shape: Shape
     let operation: @Sendable (any Sendable) throws -> ServiceOperation
-    /// What a unary request must be allowed besides its operation.
+    /// What a request must be allowed besides its operation.
     let parts: @Sendable (any Sendable) -> [ServiceOperation]
 
     static let missing = AccessRefusal(.denied, "no permission allows this method; report it as a defect of Strata")
@@ -111,17 +113,19 @@ struct GRPCRules: Sendable {
         rules[Method.InitTransactions.descriptor] = GRPCRule(Method.InitTransactions.Input.self) {
             .transact($0.transactionalID)
         }
-        rules[Method.AddParticipants.descriptor] = GRPCRule(Method.AddParticipants.Input.self) {
+        rules[Method.AddParticipants.descriptor] = GRPCRule(Method.AddParticipants.Input.self, .exchange) {
             .transact($0.producer.transactionalID)
         } parts: {
             $0.topics.map { .produce($0.topic) } + $0.groups.map { .commitOffsets(.init($0, [])) }
         }
-        rules[Method.CommitTransactionOffsets.descriptor] = GRPCRule(Method.CommitTransactionOffsets.Input.self) {
+        rules[Method.CommitTransactionOffsets.descriptor] = GRPCRule(
+            Method.CommitTransactionOffsets.Input.self, .exchange
+        ) {
             .transact($0.producer.transactionalID)
         } parts: {
             [.commitOffsets(.init($0.commit.group, $0.commit.offsets))]
         }
-        rules[Method.EndTransaction.descriptor] = GRPCRule(Method.EndTransaction.Input.self) {
+        rules[Method.EndTransaction.descriptor] = GRPCRule(Method.EndTransaction.Input.self, .exchange) {
             .transact($0.producer.transactionalID)
         }
         rules[Method.ListTransactions.descriptor] = GRPCRule(Method.ListTransactions.Input.self) { _ in

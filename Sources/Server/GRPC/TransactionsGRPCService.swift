@@ -15,9 +15,13 @@ package struct TransactionsGRPCService: Strata_V1_Transactions.SimpleServiceProt
 
     private let transactions: any TransactionService
     private let pending: PendingRequests
+    private let operations: GRPCOperations
 
-    package init(transactions: any TransactionService, pending: PendingRequests = .shared) {
-        (self.transactions, self.pending) = (transactions, pending)
+    package init(
+        transactions: any TransactionService, pending: PendingRequests = .shared,
+        operations: GRPCOperations = GRPCOperations()
+    ) {
+        (self.transactions, self.pending, self.operations) = (transactions, pending, operations)
     }
 
     func initTransactions(
@@ -34,35 +38,46 @@ package struct TransactionsGRPCService: Strata_V1_Transactions.SimpleServiceProt
     }
 
     func addParticipants(
-        request: Strata_V1_AddParticipantsRequest, context: ServerContext
-    ) async throws -> Strata_V1_AddParticipantsResponse {
-        let producer = try TransactionalProducer(request.producer)
-        let partitions = request.topics.flatMap { topic in
-            topic.partitions.map { NamedPartition(topic: topic.topic, partition: $0) }
+        request: RPCAsyncSequence<Strata_V1_AddParticipantsRequest, any Error>,
+        response: RPCWriter<Strata_V1_AddParticipantsResponse>, context: ServerContext
+    ) async throws {
+        try await response.answerEach(of: request, as: operations.addParticipants, context) { request in
+            let producer = try TransactionalProducer(request.producer)
+            let partitions = request.topics.flatMap { topic in
+                topic.partitions.map { NamedPartition(topic: topic.topic, partition: $0) }
+            }
+            let result = await pending.run(.write) {
+                transactions.add(partitions, groups: request.groups, to: producer, completion: $0)
+            }
+            return try .answering(result) { $0.number = $1 }
         }
-        let result = await pending.run(.write) {
-            transactions.add(partitions, groups: request.groups, to: producer, completion: $0)
-        }
-        return try .answering(result) { $0.number = $1 }
     }
 
     func commitTransactionOffsets(
-        request: Strata_V1_CommitTransactionOffsetsRequest, context: ServerContext
-    ) async throws -> Strata_V1_CommitTransactionOffsetsResponse {
-        let producer = try TransactionalProducer(request.producer)
-        return try .answering(
-            await pending.run(.write) { transactions.commit(NamedCommit(request.commit), in: producer, completion: $0) }
-        )
+        request: RPCAsyncSequence<Strata_V1_CommitTransactionOffsetsRequest, any Error>,
+        response: RPCWriter<Strata_V1_CommitTransactionOffsetsResponse>, context: ServerContext
+    ) async throws {
+        try await response.answerEach(of: request, as: operations.commitOffsets, context) { request in
+            let producer = try TransactionalProducer(request.producer)
+            let result = await pending.run(.write) {
+                transactions.commit(NamedCommit(request.commit), in: producer, completion: $0)
+            }
+            return try .answering(result)
+        }
     }
 
     func endTransaction(
-        request: Strata_V1_EndTransactionRequest, context: ServerContext
-    ) async throws -> Strata_V1_EndTransactionResponse {
-        let (producer, proof) = (try TransactionalProducer(request.producer), TransactionProof(number: request.number))
-        return try .answering(
-            await pending.run(.write) {
+        request: RPCAsyncSequence<Strata_V1_EndTransactionRequest, any Error>,
+        response: RPCWriter<Strata_V1_EndTransactionResponse>, context: ServerContext
+    ) async throws {
+        try await response.answerEach(of: request, as: operations.endTransaction, context) { request in
+            let producer = try TransactionalProducer(request.producer)
+            let proof = TransactionProof(number: request.number)
+            let result = await pending.run(.write) {
                 transactions.end(producer, commits: request.commit, proof: proof, completion: $0)
-            })
+            }
+            return try .answering(result)
+        }
     }
 
     func listTransactions(

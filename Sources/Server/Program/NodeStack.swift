@@ -138,7 +138,7 @@ struct NodeStack {
                 AdminGRPCService(
                     topics: gate, cluster: gate, broker: gate, requests: requests,
                     node: { gate.details(of: configuration) }),
-                TransactionsGRPCService(transactions: gate),
+                TransactionsGRPCService(transactions: gate, operations: operations),
                 GroupsGRPCService(groups: gate, operations: operations),
                 BackupGRPCService(backups: gate, transactions: gate),
                 HealthGRPCService(node: gate, services: descriptors.services),

@@ -175,7 +175,8 @@ def revocation(part):
 def revoke(part, cluster, name):
     """Opens connections and streams at one node, and takes the right away at the other."""
     token = cluster.add_user(name, ["write:key:*", "read:key:*", "read:topic:orders", "write:topic:orders",
-                                    "read:cluster"], password=PASSWORD if name == "password" else None)
+                                    "write:group:job", "read:cluster"],
+                             password=PASSWORD if name == "password" else None)
     dev_certs(cluster.certificates, "--user", name)
     caller, change, verdict = {
         "token": (Caller(token), ("DELETE", f"/users/{name}/tokens/{token.split('_')[1]}"), UNAUTHENTICATED),
@@ -206,8 +207,11 @@ def revoke(part, cluster, name):
             part.eventually(f"{front_end} serves with the {name}", lambda: write() == OK)
         batches, produce = queue.Queue(), RPC("LogBroker.ProduceStream", topic="orders", records=[{"value": b"1"}])
         batches.put(produce.message)
+        steps, end = queue.Queue(), RPC("Transactions.EndTransaction", producer={"transactional_id": "job"})
+        steps.put(end.message)
         follow = RPC("LogBroker.Consume", topic="orders", allow_follower=True, follow=True)
         streams = {"producer": produce.stream(opened, caller, iter(batches.get, None)),
+                   "transactional producer": end.stream(opened, caller, iter(steps.get, None)),
                    "consumer": follow.stream(opened, caller)}
         for stream in streams.values():
             next(stream)
@@ -231,6 +235,8 @@ def revoke(part, cluster, name):
             part.check(f"an open {front_end} connection loses the {name}", (found := write()) == verdict, found)
         batches.put(produce.message)
         batches.put(None)
+        steps.put(end.message)
+        steps.put(None)
         for role, stream in streams.items():
             part.expect(f"a running {role} without the {name}", RPC.outcome(stream), verdict)
         part.eventually(f"the console's events end with the {name}", lambda: feed.status == 200 and not feed.read1())

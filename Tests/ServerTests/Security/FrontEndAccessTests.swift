@@ -34,8 +34,9 @@ import Testing
                     let found = ([nil] + MethodDescriptor.RPCType.allCases.map(Optional.some)).compactMap {
                         rules[MethodDescriptor(fullyQualifiedService: name, method: method.name, type: $0)]?.shape
                     }
+                    let stream: GRPCRule.Shape = service.name == "Transactions" ? .exchange : .upload
                     let shape: GRPCRule.Shape =
-                        method.clientStreaming ? .upload : method.serverStreaming ? .download : .unary
+                        method.clientStreaming ? stream : method.serverStreaming ? .download : .unary
                     #expect(found == [shape], "\(name)/\(method.name)")
                 }
             }
