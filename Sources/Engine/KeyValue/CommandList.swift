@@ -40,6 +40,7 @@ struct KeyValueCommand {
         case .write, .increment, .openSession, .closeSession: 0
         case .deleteCounting: FeatureLevel.countingDelete
         case .openOwnedSession: FeatureLevel.accessControl
+        case .request(.transaction(let transaction)) where transaction.namesDatabases: FeatureLevel.databases
         case .request, .conditionalPut, .maintenance, .expiringWrite: FeatureLevel.keyspace
         }
     }
@@ -59,7 +60,8 @@ struct KeyValueCommand {
         case .write(let batch), .expiringWrite(let batch, _): return KeyValueLimits.check(batch)
         case .increment(let key, _): return KeyValueLimits.check(key: key)
         case .deleteCounting(let keys): return KeyValueLimits.check(deleting: keys)
-        case .maintenance(.expire(let keys)): return keys.lazy.compactMap { KeyValueLimits.check(key: $0.key) }.first
+        case .maintenance(.expire(let keys)):
+            return keys.lazy.compactMap { KeyValueLimits.check(key: KeyDatabase.key(ofRow: $0.key)) }.first
         // An invalid request is refused when it is applied, so that it does not fail the others of its proposal.
         case .openSession, .openOwnedSession, .closeSession, .request, .conditionalPut, .maintenance: return nil
         }

@@ -51,9 +51,17 @@ package protocol KeyValueBatchService: AnyObject, Sendable {
 
     /// Whether history is on, as far as this node has applied the log.
     var keepsHistory: Bool { get }
+
+    /// Whether the cluster's feature level is known to have transactions, but not ``FeatureLevel/databases``.
+    var hasOneDatabase: Bool { get }
+
+    /// The numbers of keys on this node; nil if the store could not be opened.
+    var census: KeyCensus? { get }
 }
 
 extension KeyValueBatchService {
     package var allowsChains: Bool { false }
     package var keepsHistory: Bool { false }
+    package var hasOneDatabase: Bool { false }
+    package var census: KeyCensus? { nil }
 }

@@ -129,12 +129,17 @@ package struct KeyValueWrites {
         }
         var command = try KeyValueCommand(operation, countsNet: countsNet)
         command.chain = chain
-        guard command.requiredLevel >= FeatureLevel.keyspace else {
+        let level = command.requiredLevel
+        guard level >= FeatureLevel.keyspace else {
             endRun()
             return runs.append(WriteRun(command))
         }
+        // A cluster that lacks the level refuses the whole run.
+        let standsAlone = level > FeatureLevel.keyspace && !countsNet && chain == nil
+        if standsAlone { endRun() }
         beginCommand(addsData: command.grows, bytes: operation.byteCount)
         list.append(command)
+        if standsAlone { endRun() }
     }
 
     /// Removes and returns all runs.

@@ -19,6 +19,7 @@ public final class ReplicatedKeyValue: KeyValueService {
     private let followsMachine: Bool
     let wallClock: @Sendable () -> Int64
     package let watches: WatchHub?
+    package let census: KeyCensus?
 
     /// Creates the service. `store` is nil if the group's files could not be opened on this node.
     public convenience init(inbox: HostInbox, store: (any KeyValueStore)?, blocking: any BlockingExecutor) {
@@ -41,6 +42,7 @@ public final class ReplicatedKeyValue: KeyValueService {
         self.status = status ?? KeyspaceStatus(clock: { 0 })
         followsMachine = status != nil
         self.watches = watches
+        census = store.map { KeyCensus(of: $0, on: scanning, wallClock: wallClock) }
         counts = RangeCounts(following: watches?.ring)
         self.blocking = blocking
         self.scanning = scanning
@@ -129,6 +131,7 @@ public final class ReplicatedKeyValue: KeyValueService {
 extension ReplicatedKeyValue: KeyValueBatchService {
     package var allowsChains: Bool { inbox.allows(FeatureLevel.writeChains) }
     package var keepsHistory: Bool { status.state?.hasHistory == true }
+    package var hasOneDatabase: Bool { !inbox.allows(FeatureLevel.databases) && inbox.allows(FeatureLevel.keyspace) }
 
     package func propose(
         _ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void

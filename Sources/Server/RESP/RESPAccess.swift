@@ -80,7 +80,7 @@ struct RESPAccess {
         case .get, .put, .change: return
         // The request layer counts those that reach the store.
         case .plan(let plan) where plan.needsStore: return
-        case .scan, .transaction(.exec), .transaction(.watch): return try caller.requireAuthenticated()
+        case .scan, .between, .transaction(.exec), .transaction(.watch): return try caller.requireAuthenticated()
         case .info: try caller.require(.read, .cluster)
         case .plan, .reply, .refusal, .hello, .client, .transaction, .reset, .crossProtocol, .signIn:
             try caller.requireAuthenticated()

@@ -1,8 +1,10 @@
-// The ID and the self-reported names of a connection's client, for CLIENT and HELLO. They don't affect other requests.
+// What a connection's client has said of itself with CLIENT, HELLO and SELECT.
+import KeyValue
 import NIOCore
 
-/// What `CLIENT` asks of the connection.
+/// What `CLIENT` and `SELECT` ask of the connection.
 enum RESPClientRequest {
+    case select(KeyDatabase)
     case id
     case info
     case getName
@@ -15,6 +17,7 @@ enum RESPClientRequest {
 final class RESPClient {
     /// Unique within the listener, counted from 1.
     let id: UInt64
+    private(set) var database: KeyDatabase = .zero
     private var name: [UInt8] = []
     private var libraryName: [UInt8] = []
     private var libraryVersion: [UInt8] = []
@@ -25,6 +28,8 @@ final class RESPClient {
 
     func rename(to name: [UInt8]) { self.name = name }
 
+    func reset() { (name, database) = ([], .zero) }
+
     /// Carries out the request when the plan is answered: at once, or as a part of EXEC.
     func plan(_ request: RESPClientRequest, version: Int, channel: (any Channel)?) -> RESPPlan {
         var plan = RESPPlan(steps: []) { _ in self.answer(request, version: version, channel: channel) }
@@ -34,6 +39,7 @@ final class RESPClient {
 
     private func answer(_ request: RESPClientRequest, version: Int, channel: (any Channel)?) -> RESPReply {
         switch request {
+        case .select(let other): database = other
         case .id: return .integer(Int(truncatingIfNeeded: id))
         case .getName: return name.isEmpty ? .null : .bulk(name)
         case .setName(let name): self.name = name
@@ -47,8 +53,8 @@ final class RESPClient {
             }
             let fields = [
                 "id=\(id)", "addr=\(text(channel?.remoteAddress))", "laddr=\(text(channel?.localAddress))",
-                "name=\(text(name))", "db=0", "resp=\(version)", "lib-name=\(text(libraryName))",
-                "lib-ver=\(text(libraryVersion))",
+                "name=\(text(name))", "db=\(database.rawValue)", "resp=\(version)",
+                "lib-name=\(text(libraryName))", "lib-ver=\(text(libraryVersion))",
             ]
             return .verbatim(Array((fields.joined(separator: " ") + "\n").utf8))
         }

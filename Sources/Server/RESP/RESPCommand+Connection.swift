@@ -22,8 +22,8 @@ extension RESPCommand {
         RESPCommand("echo", 2, "fast", .noKey, "Answers its argument.") { .reply(.bulk($0.argument(1))) },
         RESPCommand("auth", -2, "fast no_auth no_multi", .noKey, "Signs in.") { .authentication($0) },
         RESPCommand("hello", -1, "fast no_auth no_multi", .noKey, "Chooses the protocol's version.") { .greeting($0) },
-        RESPCommand("select", 2, "fast", .noKey, "Accepts the only database, number 0.") {
-            databaseError($0, at: 1) ?? .reply(.ok)
+        RESPCommand("select", 2, "fast", .noKey, "Chooses the connection's database.") { parser in
+            database(parser, at: 1).map { .client(.select($0)) } ?? noDatabase(parser, at: 1)
         },
         RESPCommand("readonly", 1, "fast", .noKey, "Does nothing; every node serves reads.") { _ in .reply(.ok) },
         RESPCommand("readwrite", 1, "fast", .noKey, "Does nothing; every node takes writes.") { _ in .reply(.ok) },

@@ -19,14 +19,17 @@ extension RESPCommand {
             .plan(.number(.copy(from: $0.argument(1), to: $0.argument(2), replaces: false, deletesSource: true)))
         },
         RESPCommand("copy", -3, "write denyoom", .two, "Copies a value and its deadline to another key.", read: copy),
+        RESPCommand("move", 3, "write fast", .one, "Moves a key to another database.", read: move),
         RESPCommand("randomkey", 1, "readonly", .noKey, "Gives some key.") { _ in randomKey() },
         RESPCommand("scan", -2, "readonly", .noKey, "Lists keys, a page at a time.", read: RESPScan.request),
         RESPCommand("keys", 2, "readonly", .noKey, "Lists the keys that match a pattern.", read: RESPScan.allKeys),
-        RESPCommand("dbsize", 1, "readonly", .noKey, "Counts all keys.") { _ in
+        RESPCommand("dbsize", 1, "readonly", .noKey, "Counts the keys of the database.") { _ in
             .plan(.number(.range(RangeQuery(.all, content: .count))))
         },
-        RESPCommand("flushdb", -1, "write", .noKey, "Deletes all keys.", read: flush),
-        RESPCommand("flushall", -1, "write", .noKey, "Deletes all keys, as FLUSHDB does.", read: flush),
+        RESPCommand("flushdb", -1, "write", .noKey, "Deletes all keys of the database.") { flush($0, .deleteAll) },
+        RESPCommand("flushall", -1, "write", .noKey, "Deletes the keys of all databases.") {
+            flush($0, .deleteEveryDatabase)
+        },
     ]
 
     private static func delete(_ parser: RESPParser) -> RESPRequest {
@@ -47,32 +50,53 @@ extension RESPCommand {
 
     private static func copy(_ parser: RESPParser) -> RESPRequest {
         var replaces = false
+        var other: KeyDatabase?
         var index = 3
         while index < parser.argumentCount {
             switch parser.word(index) {
             case CommandName.replace: replaces = true
             case CommandName.database where index + 1 < parser.argumentCount:
                 index += 1
-                if let error = databaseError(parser, at: index) { return error }
+                other = database(parser, at: index)
+                if other == nil { return noDatabase(parser, at: index) }
             default: return .syntaxError
             }
             index += 1
         }
-        let (source, target): ([UInt8], [UInt8]) = (parser.argument(1), parser.argument(2))
-        guard source != target else { return .reply(.error("ERR source and destination objects are the same")) }
-        return .plan(
-            RESPPlan(.copy(from: source, to: target, replaces: replaces, deletesSource: false)) { result in
-                result == .failed(.noSuchKey) ? RESPReply.integer(0) : result.number.map(RESPReply.integer)
-            })
+        return transfer(parser.argument(1), to: parser.argument(2), in: other, replaces: replaces, moves: false)
     }
 
-    /// Nil if an argument names the only database, number 0.
-    static func databaseError(_ parser: RESPParser, at index: Int) -> RESPRequest? {
+    private static func move(_ parser: RESPParser) -> RESPRequest {
+        guard let other = database(parser, at: 2) else { return noDatabase(parser, at: 2) }
+        return transfer(parser.argument(1), to: parser.argument(1), in: other, replaces: false, moves: true)
+    }
+
+    /// - Parameter other: nil for the selected database.
+    private static func transfer(
+        _ source: [UInt8], to target: [UInt8], in other: KeyDatabase?, replaces: Bool, moves: Bool
+    ) -> RESPRequest {
+        .between { selected in
+            var step: TransactionStep = .copy(from: source, to: target, replaces: replaces, deletesSource: moves)
+            if let other, other != selected {
+                step = .copyToDatabase(other, from: source, to: target, replaces: replaces, deletesSource: moves)
+            } else if source == target {
+                return RESPPlan(.error("ERR source and destination objects are the same"))
+            }
+            return RESPPlan(step) { $0 == .failed(.noSuchKey) ? .integer(0) : $0.number.map(RESPReply.integer) }
+        }
+    }
+
+    static func database(_ parser: RESPParser, at index: Int) -> KeyDatabase? {
+        parser.integer(index).flatMap(UInt8.init(exactly:)).flatMap(KeyDatabase.init(rawValue:))
+    }
+
+    /// Why an argument names no database.
+    static func noDatabase(_ parser: RESPParser, at index: Int) -> RESPRequest {
         guard let number = parser.integer(index) else { return .notAnInteger }
         guard Int32(exactly: number) != nil else {
             return .reply(.error("ERR value is out of range, value must between \(Int32.min) and \(Int32.max)"))
         }
-        return number == 0 ? nil : .reply(.error("ERR DB index is out of range"))
+        return .reply(.error("ERR DB index is out of range"))
     }
 
     private static func randomKey() -> RESPRequest {
@@ -84,11 +108,11 @@ extension RESPCommand {
     }
 
     /// SYNC and ASYNC mean the same: the keys are gone when the answer comes.
-    private static func flush(_ parser: RESPParser) -> RESPRequest {
+    private static func flush(_ parser: RESPParser, _ step: TransactionStep) -> RESPRequest {
         let count = parser.argumentCount
         guard count == 1 || count == 2 && [CommandName.sync, CommandName.async].contains(parser.word(1)) else {
             return .syntaxError
         }
-        return .plan(RESPPlan(steps: [.deleteAll]) { _ in .ok })
+        return .plan(RESPPlan(steps: [step]) { _ in .ok })
     }
 }

@@ -136,8 +136,9 @@ extension RESPCommand {
     ]
 
     private static let settings: [(String, String)] = [
-        ("appendonly", "yes"), ("databases", "1"), ("maxmemory", "0"), ("maxmemory-policy", "noeviction"),
-        ("proto-max-bulk-len", "\(KeyValueLimits.valueBytesMax)"), ("save", ""), ("timeout", "0"),
+        ("appendonly", "yes"), ("databases", "\(KeyDatabase.all.count)"), ("maxmemory", "0"),
+        ("maxmemory-policy", "noeviction"), ("proto-max-bulk-len", "\(KeyValueLimits.valueBytesMax)"), ("save", ""),
+        ("timeout", "0"),
     ]
 
     private static func configuration(_ parser: RESPParser) -> RESPRequest {

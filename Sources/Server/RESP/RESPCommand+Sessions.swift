@@ -48,8 +48,14 @@ extension RESPRequest {
         case .put(let put) where put.isPlain:
             return .change(.write(.put(key: parser.argument(1), value: parser.argument(2)), session: session))
         case .change(.write(let write, _)): return .change(.write(write, session: session))
+        case .between(let make):
+            return .between { selected in
+                var plan = make(selected)
+                plan.session = session
+                return plan
+            }
         default:
-            guard var plan = request.asPlan(parser) else { return request }
+            guard var plan = request.asPlan(parser, in: .zero) else { return request }
             plan.session = session
             return .plan(plan)
         }

@@ -33,6 +33,8 @@ final class RESPConnection: StreamHandler {
     /// Reads wait in the request layer until their answers have room.
     private var isBackedUp = false
     private var isStalled = false
+    /// The command in the parser waits for a count of the keys.
+    private var isCounting: Bool = false
 
     private var parser: RESPParser? = RESPParser()
     private let transaction: RESPTransaction = RESPTransaction()
@@ -108,7 +110,7 @@ extension RESPConnection {
         // A local is lent to each call, where a property would be copied.
         var parser = self.parser.take() ?? RESPParser()
         defer { if flow.takesAnswers { self.parser = parser } }
-        while flow.stage == .open, !access.isWaiting {
+        while flow.stage == .open, !access.isWaiting, !isCounting {
             guard flow.isWritable, answers.allowsRequest else { return false }
             let request: RESPRequest
             do {
@@ -122,29 +124,33 @@ extension RESPConnection {
                 held = held ?? request
                 return false
             }
-            // The outcome of a sign-in runs in its place.
-            if !access.isWaiting { parser.consume() }
+            // The outcome of a sign-in or of a count runs in its place.
+            if !access.isWaiting, !isCounting { parser.consume() }
         }
         return false
     }
 
     /// False when the request has to wait for those in flight.
     private func start(_ request: RESPRequest, _ parser: RESPParser) -> Bool {
-        if transaction.isOpen, let answer = transaction.intercept(request, parser) {
+        let database = transaction.database ?? client.database
+        if transaction.isOpen, let answer = transaction.intercept(request, parser, in: database) {
             reply(answer)
             return true
         }
+        // The short paths of GET, SET and INCR lead to database 0.
+        if database != .zero, let plan = request.asPlan(parser, in: database) { return run(plan) }
         switch request {
         case .reply(let answer), .refusal(let answer):
             reply(answer)
         case .plan(let plan): return run(plan)
-        case .scan(let scan): return runOrQueue(scan.plan(cursors), parser)
+        case .between(let make): return run(make(database))
+        case .scan(let scan): return runOrQueue(scan.plan(cursors).inside(database), parser)
         case .info(let sections):
             let port = flow.context?.channel.localAddress?.port ?? 0
-            return runOrQueue(
-                information.plan(sections: sections, port: port), parser, replyBytes: RESPLimits.reportBytes)
+            let plan = information.plan(sections: sections, port: port, census: requests.store?.census)
+            return runOrQueue(plan, parser, replyBytes: RESPLimits.reportBytes)
         case .transaction(let control):
-            let plan = transaction.perform(control)
+            let plan = transaction.perform(control, in: database)
             if run(plan) { return true }
             // The command itself must not be carried out a second time.
             held = .plan(plan)
@@ -154,7 +160,7 @@ extension RESPConnection {
             transaction.reset()
             access.signOut()
             answers.version = 2
-            client.rename(to: [])
+            client.reset()
             reply(.status("RESET"))
         case .crossProtocol: flow.cut()
         case .hello(let wanted):
@@ -197,6 +203,7 @@ extension RESPConnection {
 
     /// False when the plan has to wait for the requests in flight.
     private func run(_ plan: RESPPlan) -> Bool {
+        if plan.awaitsCensus, let census = requests.store?.census { return run(plan, after: census) }
         guard plan.needsStore else {
             reply(plan.reply(RESPPlan.Outcome()))
             return true
@@ -211,6 +218,31 @@ extension RESPConnection {
         let bytes = request.byteCount
         let tag = answers.expect(plan, bytes: bytes, isWriteWithValues: isWriteWithValues)
         requests.submit(operation, keyRequest(tag, operations.keys.of(operation), bytes: bytes))
+        return true
+    }
+
+    /// Runs a plan once the keys are counted again, or without that if it takes too long. Later commands wait.
+    private func run(_ plan: RESPPlan, after census: KeyCensus) -> Bool {
+        guard answers.inFlight == 0, let loop = flow.context?.eventLoop else { return false }
+        isCounting = true
+        var later = plan
+        (later.awaitsCensus, later.hasDatabases) = (false, true)
+        var request: RESPRequest? = .plan(later)
+        let resume: () -> Void = { [weak self] in
+            guard let self, let request = request.take(), flow.stage == .open else { return }
+            (held, isCounting) = (request, false)
+            flow.proceed()
+        }
+        let timeout = loop.assumeIsolated().scheduleTask(in: .milliseconds(RESPLimits.censusMillisecondsMax), resume)
+        let counted = requests.callback { (_: Void) in
+            timeout.cancel()
+            resume()
+        }
+        guard plan.needsStore, let store = requests.store else {
+            census.refresh { counted(()) }
+            return true
+        }
+        store.confirm(.linearizable, reads: 1) { _ in census.refresh { counted(()) } }
         return true
     }
 

@@ -1,5 +1,5 @@
 // The answer to INFO, in Redis's sections and with its names for the fields. A field that Strata can't measure is left
-// out. INFO must answer without a leader, so keys are counted only when the section Keyspace is asked for by name.
+// out. INFO must answer without a leader, so its keys are those of the node's census, unless Keyspace is named.
 import Base
 import Cluster
 import FrontEndKit
@@ -31,17 +31,28 @@ struct RESPInformation: Sendable {
     }
 
     /// - Parameter names: the wanted sections, in lower case; none for all.
-    func plan(sections names: [String], port: Int) -> RESPPlan {
+    func plan(sections names: [String], port: Int, census: KeyCensus?) -> RESPPlan {
         let names = names + (names.contains(where: Self.nodeSections.contains) ? Self.nodeSections : [])
         let wantsAll = names.isEmpty || names.contains { ["default", "all", "everything"].contains($0) }
-        let count: [TransactionStep] = names.contains("keyspace") ? [.range(RangeQuery(.all, content: .count))] : []
-        return RESPPlan(steps: count) { outcome in
+        let count: TransactionStep = .range(RangeQuery(.all, content: .count))
+        let steps = names.contains("keyspace") ? KeyDatabase.all.map(count.inside) : []
+        var plan = RESPPlan(steps: steps) { outcome in
             var wanted: [Section] = sections(port: port).filter { wantsAll || names.contains($0.name.lowercased()) }
-            if let keys = outcome.results.first?.number {
-                wanted.append(("Keyspace", keys == 0 ? [] : ["db0:keys=\(keys)"]))
+            let counts = census?.latest
+            if let keys = steps.isEmpty ? wantsAll ? counts?.map(\.keys) : nil : outcome.results.compactMap(\.number) {
+                wanted.append(("Keyspace", Self.databases(keys: keys, counts)))
             }
             let texts: [String] = wanted.map { section in (["# " + section.name] + section.fields + [""]).lines }
             return .verbatim(Array(texts.lines.utf8))
+        }
+        (plan.hasDatabases, plan.awaitsCensus) = (true, wantsAll || !steps.isEmpty)
+        return plan
+    }
+
+    private static func databases(keys: [Int], _ counts: [KeyCensus.Count]?) -> [String] {
+        zip(KeyDatabase.all.indices, keys).filter { $1 > 0 }.map { number, keys in
+            let (expiring, mean) = (counts?[number].expiring ?? 0, counts?[number].meanMilliseconds ?? 0)
+            return "db\(number):keys=\(keys),expires=\(min(keys, expiring)),avg_ttl=\(mean)"
         }
     }
 

@@ -33,6 +33,8 @@ enum RESPLimits {
     static let matchStepsMax: Int = 32 << 20
     /// What INFO and CLIENT count in the queue of MULTI, because EXEC builds all their replies at once.
     static let reportBytes: Int = 16 << 10
+    /// How long INFO waits for a new count of the keys.
+    static let censusMillisecondsMax: Int64 = 250
     /// A listener remembers at least this many unused cursors of SCAN, or this many bytes of their keys.
     static let cursorsMax: Int = 16_384
     static let cursorBytesMax: Int = 4 * 1024 * 1024

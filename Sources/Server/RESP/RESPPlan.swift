@@ -14,11 +14,15 @@ struct RESPPlan {
         var now: Int64 = 0
     }
 
-    let steps: [TransactionStep]
+    private(set) var steps: [TransactionStep]
     var comparisons: [KeyComparison] = []
     var session: WriteSequence?
     /// `reply` changes the connection's state, so later commands wait for it.
     var isBarrier: Bool = false
+    /// The steps name their databases already.
+    var hasDatabases: Bool = false
+    /// `reply` reports the numbers of keys, so it waits a moment for a new count.
+    var awaitsCensus: Bool = false
     let reply: (Outcome) -> RESPReply
 
     init(steps: [TransactionStep], reply: @escaping (Outcome) -> RESPReply) {
@@ -42,10 +46,18 @@ struct RESPPlan {
     var needsStore: Bool { !steps.isEmpty || !comparisons.isEmpty }
     var request: KeyspaceRequest { .transaction(KeyTransaction(if: comparisons, then: steps)) }
 
+    /// The plan of a connection that has selected a database.
+    func inside(_ database: KeyDatabase) -> RESPPlan {
+        guard database != .zero, !hasDatabases else { return self }
+        var plan = self
+        (plan.steps, plan.hasDatabases) = (steps.map { $0.inside(database) }, true)
+        return plan
+    }
+
     /// Whether the answer may be much larger than the request.
     var returnsValues: Bool {
         steps.contains { step in
-            switch step {
+            switch step.bare {
             case .range(let query): query.content != .count
             case .put(let put): put.returnsPrevious
             case .delete(_, _, let returnsPrevious): returnsPrevious
@@ -57,7 +69,7 @@ struct RESPPlan {
     /// The steps as the store's limit counts them.
     var stepCount: Int {
         steps.reduce(0) { count, step in
-            guard case .transaction(let nested) = step else { return count + 1 }
+            guard case .transaction(let nested) = step.bare else { return count + 1 }
             return count + 1 + nested.comparisons.count + nested.success.count
         }
     }

@@ -15,6 +15,8 @@ enum RESPRequest {
     indirect case change(KeyOperation)
     /// Any other command on keys.
     indirect case plan(RESPPlan)
+    /// A command that names a database besides the selected one.
+    indirect case between((_ selected: KeyDatabase) -> RESPPlan)
     indirect case scan(RESPScan)
     /// Needs no store. Inside MULTI it is queued, even if it is an error.
     indirect case reply(RESPReply)
@@ -65,17 +67,30 @@ extension RESPRequest {
     static var notAnInteger: RESPRequest { .reply(RESPReply(StepFailure.notAnInteger)) }
 
     /// The request as steps of a transaction; nil if it can't be a part of one. `parser` still holds the command.
-    func asPlan(_ parser: RESPParser) -> RESPPlan? {
-        switch self {
-        case .plan(let plan): plan
-        case .reply(let reply): RESPPlan(reply)
-        case .get: .value(of: parser.argument(1))
-        case .put(let put): parser.withPut(put) { .set($0.step) }
-        case .change(.write(.delete(let key), nil)): RESPPlan(.delete(.key(key))) { _ in .ok }
-        case .change(.write(.deleteCounting(let keys), nil)): .delete(keys)
-        case .change(.write(.increment(let key, let amount), nil)): .number(.increment(key: key, by: amount))
-        default: nil
-        }
+    func asPlan(_ parser: RESPParser, in database: KeyDatabase) -> RESPPlan? {
+        let plan: RESPPlan? =
+            switch self {
+            case .plan(let plan): plan
+            case .between(let make): make(database)
+            case .reply(let reply): RESPPlan(reply)
+            case .get: .value(of: parser.argument(1))
+            case .put(let put): parser.withPut(put) { .set($0.step) }
+            case .change(.write(let write, let session)): Self.plan(of: write, session: session)
+            default: nil
+            }
+        return plan?.inside(database)
+    }
+
+    private static func plan(of write: KeyValueWrite, session: WriteSequence?) -> RESPPlan {
+        var plan: RESPPlan =
+            switch write {
+            case .put(let key, let value): .set(KeyPut(key: key, value: value))
+            case .delete(let key): RESPPlan(.delete(.key(key))) { _ in .ok }
+            case .deleteCounting(let keys): .delete(keys)
+            case .increment(let key, let amount): .number(.increment(key: key, by: amount))
+            }
+        plan.session = session
+        return plan
     }
 }
 

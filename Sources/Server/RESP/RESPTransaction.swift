@@ -17,10 +17,17 @@ final class RESPTransaction {
         var steps: Int = 0
         var bytes: Int = 0
         var hasRefusal: Bool = false
+        /// That of the last queued SELECT.
+        var database: KeyDatabase?
+    }
+
+    private struct WatchedKey: Hashable {
+        let database: KeyDatabase
+        let key: [UInt8]
     }
 
     private struct Watches {
-        var comparisons: [[UInt8]: KeyComparison] = [:]
+        var comparisons: [WatchedKey: KeyComparison] = [:]
         var bytes: Int = 0
         /// A WATCH has failed, or is not answered yet.
         var isIncomplete: Bool = false
@@ -36,17 +43,23 @@ final class RESPTransaction {
 
     // MARK: Between MULTI and EXEC
 
+    /// The database of the commands that are queued from here on, if one of them has selected it.
+    var database: KeyDatabase? { queue.database }
+
     /// Queues or refuses a request. Returns nil for one that the connection has to handle itself.
-    func intercept(_ request: RESPRequest, _ parser: RESPParser) -> RESPReply? {
+    func intercept(_ request: RESPRequest, _ parser: RESPParser, in database: KeyDatabase) -> RESPReply? {
         switch request {
         case .refusal(let reply): return refuse(reply)
         case .reply(let reply) where reply.endsConnection: return nil
         case .reply(let reply): return enqueue(RESPPlan(reply), bytes: max(reply.size, parser.argumentBytes))
         case .transaction(.unwatch): return enqueue(RESPPlan(.ok), bytes: 0)
         case .transaction(.exec), .transaction(.discard), .transaction(.abort): return nil
+        case .client(.select(let other)):
+            queue.database = other
+            return nil
         case .scan, .info, .client, .reset, .crossProtocol: return nil
-        case .get, .put, .change, .plan, .hello, .signIn, .transaction(.multi), .transaction(.watch):
-            guard let plan = request.asPlan(parser), plan.session == nil else {
+        case .get, .put, .change, .plan, .between, .hello, .signIn, .transaction(.multi), .transaction(.watch):
+            guard let plan = request.asPlan(parser, in: database), plan.session == nil else {
                 return refuse(.error("ERR Command '\(parser.text(0).lowercased())' not allowed inside a transaction"))
             }
             return enqueue(plan, bytes: parser.argumentBytes)
@@ -77,11 +90,11 @@ final class RESPTransaction {
     // MARK: The commands
 
     /// Changes the state, and returns what is left to do. Call it once for each command.
-    func perform(_ control: Control) -> RESPPlan {
+    func perform(_ control: Control, in database: KeyDatabase) -> RESPPlan {
         switch control {
         case .multi: isOpen = true
         case .unwatch: watches = Watches()
-        case .watch(let keys): return watch(keys)
+        case .watch(let keys): return watch(keys, in: database)
         case .exec: return isOpen ? execute() : RESPPlan(.error("ERR EXEC without MULTI"))
         case .discard:
             guard isOpen else { return RESPPlan(.error("ERR DISCARD without MULTI")) }
@@ -115,12 +128,14 @@ final class RESPTransaction {
         }
         whole.comparisons = Array(watches.comparisons.values)
         whole.isBarrier = queue.plans.contains { $0.isBarrier }
+        whole.awaitsCensus = queue.plans.contains { $0.awaitsCensus }
+        whole.hasDatabases = true
         return whole
     }
 
     /// Reads the keys' revisions. A key that is watched already keeps its comparison.
-    private func watch(_ named: [[UInt8]]) -> RESPPlan {
-        let keys = Set(named).filter { watches.comparisons[$0] == nil }.map { $0 }
+    private func watch(_ named: [[UInt8]], in database: KeyDatabase) -> RESPPlan {
+        let keys = Array(Set(named).filter { watches.comparisons[WatchedKey(database: database, key: $0)] == nil })
         let bytes = keys.reduce(watches.bytes) { $0 + $1.count }
         let wasIncomplete = watches.isIncomplete
         watches.isIncomplete = true
@@ -135,14 +150,14 @@ final class RESPTransaction {
         var plan: RESPPlan = RESPPlan(steps: steps) { [self] outcome in
             for (key, result) in zip(keys, outcome.results) {
                 // A missing key may be written and deleted again, which only its last change shows.
-                watches.comparisons[key] =
-                    result.record.map { KeyComparison(.key(key), .equal, .modRevision($0.modRevision)) }
-                    ?? KeyComparison(.key(key), .less, .lastChange(outcome.revision + 1))
+                watches.comparisons[WatchedKey(database: database, key: key)] =
+                    result.record.map { KeyComparison(.key(key), .equal, .modRevision($0.modRevision), in: database) }
+                    ?? KeyComparison(.key(key), .less, .lastChange(outcome.revision + 1), in: database)
             }
             (watches.bytes, watches.isIncomplete) = (bytes, wasIncomplete)
             return .ok
         }
         plan.isBarrier = true
-        return plan
+        return plan.inside(database)
     }
 }

@@ -54,7 +54,7 @@ enum RESPUnknownCommand {
             "Strata has no pub/sub; use a topic, or watch keys over HTTP",
             "psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe"
         ),
-        ("Strata has one database", "move swapdb"),
+        ("Strata can't swap databases; MOVE their keys", "swapdb"),
         (
             "Strata replicates every write to a majority before it answers; see `Server cluster`",
             "failover psync replconf replicaof sentinel slaveof sync wait waitaof"

@@ -141,8 +141,8 @@ final class MemoryKeyspace: KeyspaceWriter {
         return bytes - key.count
     }
 
-    func deleteAll(countsNet: Bool) throws(KeyspaceError) {
-        for record in Array(records.values) { try delete(record) }
+    func deleteAll(in database: KeyDatabase, countsNet: Bool) throws(KeyspaceError) {
+        for record in Array(records.values) where KeyDatabase(ofRow: record.key) == database { try delete(record) }
     }
 
     private func state(at revision: UInt64?) -> [[UInt8]: KeyRecord] { revision.map { states[Int($0)] } ?? records }

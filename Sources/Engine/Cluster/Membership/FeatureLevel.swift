@@ -34,6 +34,9 @@ public enum FeatureLevel {
     /// key-value command, and step 12).
     package static let writeChains: UInt32 = 7
 
+    /// Keys in the databases 1 to 15 (steps 13 to 15, and target 6).
+    package static let databases: UInt32 = 7
+
     /// The journal of a node's logs, which an older version would not replay.
     package static let journal: UInt32 = 7
 

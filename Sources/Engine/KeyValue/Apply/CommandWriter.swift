@@ -19,8 +19,10 @@ final class CommandWriter: KeyspaceWriter {
     let rows: EntryRows
     /// In the order of each key's first write.
     private(set) var changes: [Change] = []
-    /// Whether all keys are deleted, without a change for each, before `changes` apply.
-    private(set) var isCleared: Bool = false
+    /// The databases whose keys are all deleted, without a change for each, before `changes` apply.
+    private(set) var cleared: [KeyDatabase] = []
+    /// Whether other databases had keys when database 0 was cleared. Their deadlines and leases must stay.
+    private(set) var hasOtherDatabases: Bool = false
 
     private var base: StoredKeyspace<EntryRows>
     private var now: Int64 = .min
@@ -56,8 +58,15 @@ final class CommandWriter: KeyspaceWriter {
     /// Drops all changes.
     func removeAll() {
         changes.removeAll(keepingCapacity: places.isEmpty)
-        (places, lastRead, bytesWritten, previousBytes, isCleared) = ([:], nil, 0, 0, false)
+        (places, lastRead, bytesWritten, previousBytes, cleared) = ([:], nil, 0, 0, [])
     }
+
+    var hasChanges: Bool { !changes.isEmpty || !cleared.isEmpty }
+
+    /// Whether database 0 is cleared, which ends watches and history.
+    var isCleared: Bool { cleared.contains(.zero) }
+
+    private func isCleared(_ row: [UInt8]) -> Bool { !cleared.isEmpty && cleared.contains(KeyDatabase(ofRow: row)) }
 
     /// Drops all changes, except that records past their deadline stay deleted: the command may have told of that.
     func keepOnlyExpiries() {
@@ -94,8 +103,9 @@ final class CommandWriter: KeyspaceWriter {
         guard revision == nil else {
             return try base.forEachRecord(from: from, to: to, at: revision, withValues: withValues, body)
         }
-        let span: KeyRange = .span(from: from, to: to)
-        let own = changes.filter { span.contains($0.key) }.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        let (span, database): (KeyRange, KeyDatabase) = (.span(from: from, to: to), KeyDatabase(ofRow: from))
+        let own = changes.filter { span.contains($0.key) && KeyDatabase(ofRow: $0.key) == database }
+            .sorted { $0.key.lexicographicallyPrecedes($1.key) }
         try rows.countWalk(over: changes.count, sorted: own.count)
         var next = 0
         var continues = true
@@ -106,7 +116,7 @@ final class CommandWriter: KeyspaceWriter {
             if !withValues { record.value = [] }
             continues = try body(record)
         }
-        if !isCleared {
+        if !isCleared(from) {
             try base.forEachRecord(from: from, to: to, at: nil, withValues: withValues) {
                 (record) throws(KeyspaceError) in
                 while continues, next < own.count, !record.key.lexicographicallyPrecedes(own[next].key) {
@@ -121,7 +131,7 @@ final class CommandWriter: KeyspaceWriter {
     }
 
     func count(from: [UInt8], to: [UInt8]?, at revision: UInt64?, limit: Int) throws(KeyspaceError) -> Int {
-        guard revision == nil, isCleared || !changes.isEmpty, limit > 0 else {
+        guard revision == nil, hasChanges, limit > 0 else {
             return try base.count(from: from, to: to, at: revision, limit: limit)
         }
         var count = 0
@@ -133,7 +143,7 @@ final class CommandWriter: KeyspaceWriter {
     }
 
     func lastDeletion(of key: [UInt8]) throws(KeyspaceError) -> UInt64 {
-        if isCleared || place(of: key).map({ changes[$0].record == nil }) == true { return revision + 1 }
+        if isCleared(key) || place(of: key).map({ changes[$0].record == nil }) == true { return revision + 1 }
         return try base.lastDeletion(of: key)
     }
 
@@ -187,20 +197,34 @@ final class CommandWriter: KeyspaceWriter {
         return count
     }
 
-    func deleteAll(countsNet: Bool) throws(KeyspaceError) {
-        guard let records = countsNet ? try fewRecordsOrFixedCost() : try fewRecords() else {
-            removeAll()
-            isCleared = true
-            return
+    func deleteAll(in database: KeyDatabase, countsNet: Bool) throws(KeyspaceError) {
+        guard let records = countsNet ? try fewRecordsOrFixedCost(in: database) : try fewRecords(in: database) else {
+            return try clear(database)
         }
         for record in records { try delete(record) }
     }
 
-    /// As ``fewRecords()``. Only the hash log knows its number of keys, so the cost must not tell whether a walk ran.
-    private func fewRecordsOrFixedCost() throws(KeyspaceError) -> [KeyRecord]? {
+    private func clear(_ database: KeyDatabase) throws(KeyspaceError) {
+        let (kept, earlier) = (changes.filter { KeyDatabase(ofRow: $0.key) != database }, cleared)
+        removeAll()
+        cleared = earlier.filter { $0 != database } + [database]
+        for change in kept { add(change) }
+        guard database == .zero else { return }
+        hasOtherDatabases = false
+        // It is not counted, so that entries from before databases cost what they did.
+        _ = try rows.measure { () throws(KeyspaceError) in
+            try rows.forEachRow(from: KeyDatabase.rows.from, to: KeyDatabase.rows.to) { (_, _) throws(KeyspaceError) in
+                hasOtherDatabases = true
+                return false
+            }
+        }
+    }
+
+    /// As ``fewRecords(in:)``. Only the hash log knows its number of keys, so the cost must not tell whether it walked.
+    private func fewRecordsOrFixedCost(in database: KeyDatabase) throws(KeyspaceError) -> [KeyRecord]? {
         var (records, cost): ([KeyRecord]?, Work) = (nil, Work())
-        if isCleared || rows.userKeyCountMin - changes.count <= KeyspaceLimits.keysDeletedMax {
-            cost = try rows.measure { () throws(KeyspaceError) in records = try fewRecords() }
+        if isCleared || database != .zero || rows.userKeyCountMin - changes.count <= KeyspaceLimits.keysDeletedMax {
+            cost = try rows.measure { () throws(KeyspaceError) in records = try fewRecords(in: database) }
         }
         if records == nil { cost = limits.deletionStep }
         try rows.count(rows: cost.rowsRead, bytes: cost.bytesRead)
@@ -208,11 +232,12 @@ final class CommandWriter: KeyspaceWriter {
     }
 
     /// All records; nil if they are too many to delete them one by one.
-    private func fewRecords() throws(KeyspaceError) -> [KeyRecord]? {
+    private func fewRecords(in database: KeyDatabase) throws(KeyspaceError) -> [KeyRecord]? {
         var records: [KeyRecord] = []
         var bytes = 0
         var fits = true
-        try forEachRecord(from: [], to: nil, at: nil, withValues: hasHistory) { (record) throws(KeyspaceError) in
+        let (from, to) = database.rows(from: [], to: nil)
+        try forEachRecord(from: from, to: to, at: nil, withValues: hasHistory) { (record) throws(KeyspaceError) in
             records.append(record)
             bytes += Self.size(of: record.key) + record.value.count
             fits =
@@ -226,7 +251,7 @@ final class CommandWriter: KeyspaceWriter {
     func charge(rows count: Int, bytes: Int) throws(KeyspaceError) { try rows.count(rows: count, bytes: bytes) }
 
     private func storedRecord(of key: [UInt8]) throws(KeyspaceError) -> KeyRecord? {
-        guard !isCleared else { return nil }
+        guard !isCleared(key) else { return nil }
         if let lastRead, lastRead.key == key { return lastRead.record }
         let record = try base.record(of: key, at: nil)
         lastRead = (key, record)

@@ -128,7 +128,7 @@ struct KeyspaceEntry {
             writer.keepOnlyExpiries()
             outcome = .refused(refusal)
         }
-        let revision = state.revision + (writer.isCleared ? 2 : writer.changes.isEmpty ? 0 : 1)
+        let revision = state.revision + (writer.isCleared ? 2 : writer.hasChanges ? 1 : 0)
         let bytes = KeyspaceAnswer(revision: revision, now: now, outcome: outcome).encoded
         // Only a transaction's answer can be large, and its changes are all in the writer.
         guard bytes.count <= answerCapacity else { return nil }
@@ -209,7 +209,7 @@ struct KeyspaceEntry {
 
     private mutating func expire(_ keys: [DueKey]) throws(KeyspaceError) {
         for due in keys where !writer.hasFilledStep {
-            guard KeyValueLimits.check(key: due.key) == nil else { throw Self.forbidden }
+            guard KeyValueLimits.check(key: KeyDatabase.key(ofRow: due.key)) == nil else { throw Self.forbidden }
             let record = try writer.record(of: due.key, at: nil)
             if let record, record.isExpired(at: now) { try writer.delete(record) }
             // The row of the record's own deadline goes with the record.
@@ -254,9 +254,9 @@ struct KeyspaceEntry {
     /// Gives the writer's changes the next revision. Returns false if there are none.
     @discardableResult
     private mutating func commit() -> Bool {
-        guard writer.isCleared || !writer.changes.isEmpty else { return false }
+        guard writer.hasChanges else { return false }
         state.revision += 1
-        if writer.isCleared { deleteAllRows() }
+        for database in writer.cleared { deleteAllRows(of: database) }
         for change in writer.changes {
             store(change)
             if !writer.isCleared { report(change) }
@@ -302,7 +302,7 @@ struct KeyspaceEntry {
 
     /// Adds a change to the history and to the events.
     private mutating func report(_ change: CommandWriter.Change) {
-        guard change.previous != nil || change.record != nil else { return }
+        guard change.previous != nil || change.record != nil, KeyDatabase(ofRow: change.key) == .zero else { return }
         if state.hasHistory, !history.add(change, state: state) {
             hasLostHistory = true
             state.floor = state.revision
@@ -316,13 +316,16 @@ struct KeyspaceEntry {
         }
     }
 
-    private mutating func deleteAllRows() {
-        for span in KeyspaceRows.userSpans + [KeyspaceRows.dueRows, KeyspaceRows.attachedRows] {
-            rows.batch.deleteRows(from: span.from, to: span.to)
-        }
-        if state.hasHistory { history.removeAll(state: &state) }
-        state.firstDue = nil
+    /// The `due` and `attached` rows of all databases lie together. They are hints, so they may stay.
+    private mutating func deleteAllRows(of database: KeyDatabase) {
         state.deletedAllAt = state.revision
+        if database != .zero, case (let from, let to?) = database.rows(from: [], to: nil) {
+            return rows.batch.deleteRows(from: from, to: to)
+        }
+        let hints = writer.hasOtherDatabases ? [] : [KeyspaceRows.dueRows, KeyspaceRows.attachedRows]
+        for span in KeyspaceRows.userSpans + hints { rows.batch.deleteRows(from: span.from, to: span.to) }
+        if state.hasHistory { history.removeAll(state: &state) }
+        if !hints.isEmpty { state.firstDue = nil }
         events.interrupt(at: state.revision)
     }
 

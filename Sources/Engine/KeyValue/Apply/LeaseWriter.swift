@@ -67,7 +67,8 @@ struct LeaseWriter {
                 detachedBytes += key.count
                 return true
             }
-            guard within?.contains(where: { $0.contains(key) }) ?? true else { throw .refused(.leaseNotPermitted) }
+            let name = KeyDatabase.key(ofRow: key)
+            guard within?.contains(where: { $0.contains(name) }) ?? true else { throw .refused(.leaseNotPermitted) }
             try writer.delete(record)
             return true
         }
@@ -111,6 +112,7 @@ extension StoredKeyspace {
         guard withKeys else { return .lease(description) }
         var bytes = 0
         try forEachRecord(ofLease: id) { (record) throws(KeyspaceError) in
+            guard KeyDatabase(ofRow: record.key) == .zero else { return true }
             bytes += record.key.count + 8
             guard bytes <= KeyspaceLimits.answerBytesMax else {
                 throw .refused(.tooLarge("the lease's keys do not fit one answer; ask without them"))

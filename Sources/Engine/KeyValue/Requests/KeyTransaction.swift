@@ -42,8 +42,11 @@ package struct KeyComparison: Hashable, Sendable {
     /// Read as "the key's target `relation` the given one".
     package var relation: Relation
     package var target: Target
+    /// Database 0 stands for that of the transaction.
+    package var database: KeyDatabase
 
-    package init(_ range: KeyRange, _ relation: Relation, _ target: Target) {
+    package init(_ range: KeyRange, _ relation: Relation, _ target: Target, in database: KeyDatabase = .zero) {
+        self.database = database
         self.range = range
         self.relation = relation
         self.target = target
@@ -146,8 +149,8 @@ package enum TransactionStep: Hashable, Sendable {
     case put(KeyPut)
     /// Gives `.deleted`. `ifValue` is only for one key.
     case delete(KeyRange, ifValue: [UInt8]? = nil, returnsPrevious: Bool = false)
-    /// Deletes all keys, however many, on either engine. If they are too many for events, watches and history end
-    /// here. Gives `.done(true)`.
+    /// Deletes all keys of the database, however many, on either engine. If they are too many for events, watches and
+    /// history end here. Gives `.done(true)`.
     case deleteAll
     /// Gives `.number`, the sum.
     case increment(key: [UInt8], by: Int64)
@@ -166,6 +169,12 @@ package enum TransactionStep: Hashable, Sendable {
     case anyKey(seed: UInt64)
     /// Gives `.transaction`.
     case transaction(KeyTransaction)
+    /// Runs a step of another kind in a database, and gives its result. A transaction sees the steps before it.
+    indirect case inDatabase(KeyDatabase, TransactionStep)
+    /// As `copy`, to a key of the given database.
+    case copyToDatabase(KeyDatabase, from: [UInt8], to: [UInt8], replaces: Bool, deletesSource: Bool)
+    /// As `deleteAll` in each database.
+    case deleteEveryDatabase
 }
 
 /// The answer to a ``RangeQuery``.

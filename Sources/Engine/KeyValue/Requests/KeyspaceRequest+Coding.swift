@@ -30,10 +30,10 @@ enum RequestKind: UInt8 {
 
 enum StepKind: UInt8 {
     case range, put, delete, deleteAll, increment, incrementDecimal, append, overwrite, expire, copy, anyKey
-    case transaction, part
+    case transaction, part, inDatabase, copyToDatabase, deleteEveryDatabase
 }
 
-private enum TargetKind: UInt8 { case value, modRevision, createRevision, version, lease, lastChange }
+private enum TargetKind: UInt8 { case value, modRevision, createRevision, version, lease, lastChange, database }
 
 enum ExpiryKind: UInt8 { case never, unchanged, after, at }
 
@@ -81,6 +81,10 @@ extension KeyspaceFieldWriter {
     private mutating func comparison(_ comparison: KeyComparison) {
         range(comparison.range)
         choice(comparison.relation)
+        if comparison.database != .zero {
+            choice(TargetKind.database)
+            choice(comparison.database)
+        }
         switch comparison.target {
         case .value(let value):
             choice(TargetKind.value)
@@ -153,6 +157,16 @@ extension KeyspaceFieldWriter {
         case .transaction(let nested):
             choice(StepKind.transaction)
             transaction(nested)
+        case .inDatabase(let database, let inner):
+            choice(StepKind.inDatabase)
+            choice(database)
+            self.step(inner)
+        case .copyToDatabase(let database, let source, let target, let replaces, let deletesSource):
+            choice(StepKind.copyToDatabase)
+            choice(database)
+            self.step(.copy(from: source, to: target, replaces: replaces, deletesSource: deletesSource))
+        case .deleteEveryDatabase:
+            choice(StepKind.deleteEveryDatabase)
         }
     }
 
@@ -248,11 +262,16 @@ extension KeyspaceFieldReader {
 
     private mutating func comparison() throws -> KeyComparison {
         try countPart()
-        return try KeyComparison(range(), choice(), target())
+        let (keys, relation, kind): (KeyRange, KeyComparison.Relation, TargetKind) = try (range(), choice(), choice())
+        guard kind == .database else { return try KeyComparison(keys, relation, target(kind)) }
+        let (database, inner): (KeyDatabase, TargetKind) = try (choice(), choice())
+        guard database != .zero else { throw Malformed() }
+        return try KeyComparison(keys, relation, target(inner), in: database)
     }
 
-    private mutating func target() throws -> KeyComparison.Target {
-        switch try choice() as TargetKind {
+    private mutating func target(_ kind: TargetKind) throws -> KeyComparison.Target {
+        switch kind {
+        case .database: throw Malformed()
         case .value: try .value(string())
         case .modRevision: try .modRevision(number())
         case .createRevision: try .createRevision(number())
@@ -264,7 +283,20 @@ extension KeyspaceFieldReader {
 
     private mutating func step(depth: Int) throws -> TransactionStep {
         try countPart()
-        switch try choice() as StepKind {
+        let kind: StepKind = try choice()
+        guard kind == .inDatabase else { return try step(kind, depth: depth) }
+        let (database, inner): (KeyDatabase, StepKind) = try (choice(), choice())
+        return try .inDatabase(database, step(inner, depth: depth))
+    }
+
+    private mutating func step(_ kind: StepKind, depth: Int) throws -> TransactionStep {
+        switch kind {
+        case .inDatabase: throw Malformed()
+        case .deleteEveryDatabase: return .deleteEveryDatabase
+        case .copyToDatabase:
+            let (database, inner): (KeyDatabase, StepKind) = try (choice(), choice())
+            guard inner == .copy else { throw Malformed() }
+            return try .copyToDatabase(database, from: string(), to: string(), replaces: flag(), deletesSource: flag())
         case .range: return try .range(query())
         case .part:
             var own = try query()

@@ -1,7 +1,7 @@
 // What a request needs: the log, the order of keys, reads of the store, memory, permissions. Both branches of a
 // transaction count, because nobody knows which one will run.
 
-/// The keys that a request may reveal and change.
+/// The keys that a request may reveal and change, in whatever database.
 package struct KeyAccesses: Hashable, Sendable {
     package var read: [KeyRange]
     package var written: [KeyRange]
@@ -36,7 +36,7 @@ extension KeyspaceRequest {
     /// Whether the request may delete all keys at once.
     var mayDeleteAll: Bool {
         guard case .transaction(let transaction) = self else { return false }
-        return transaction.contains(step: { if case .deleteAll = $0 { true } else { false } })
+        return transaction.contains(step: { $0 == .deleteAll || $0 == .deleteEveryDatabase })
     }
 
     /// False for a transaction of blind puts, which reads nothing while history is off.
@@ -88,13 +88,13 @@ extension KeyspaceRequest {
 }
 
 extension KeyTransaction {
-    /// Whether a comparison or a step matches, at any depth. Steps that are transactions are entered, not tested.
+    /// Whether a comparison or a step matches, at any depth and in any database. Transactions are entered, not tested.
     fileprivate func contains(
         comparison: (KeyComparison) -> Bool = { _ in false }, step: (TransactionStep) -> Bool
     ) -> Bool {
         if comparisons.contains(where: comparison) { return true }
         for index in 0..<success.count + failure.count {
-            let own = index < success.count ? success[index] : failure[index - success.count]
+            let own = (index < success.count ? success[index] : failure[index - success.count]).bare
             if case .transaction(let nested) = own {
                 if nested.contains(comparison: comparison, step: step) { return true }
             } else if step(own) {
@@ -167,7 +167,7 @@ extension TransactionStep {
 
     fileprivate var isDelete: Bool {
         switch self {
-        case .delete, .deleteAll: true
+        case .delete, .deleteAll, .deleteEveryDatabase: true
         default: false
         }
     }
@@ -193,9 +193,10 @@ extension TransactionStep {
         case .delete(let range, let ifValue, _): return range.byteCount + (ifValue?.count ?? 0)
         case .increment(let key, _), .expire(let key, _, _): return key.count
         case .incrementDecimal(let key, let bytes), .append(let key, let bytes), .overwrite(let key, _, let bytes),
-            .copy(let key, let bytes, _, _):
+            .copy(let key, let bytes, _, _), .copyToDatabase(_, let key, let bytes, _, _):
             return key.count + bytes.count
-        case .deleteAll, .anyKey: return 0
+        case .deleteAll, .deleteEveryDatabase, .anyKey: return 0
+        case .inDatabase(_, let step): return 2 + step.byteCount
         case .transaction(let nested): return nested.byteCount
         }
     }
@@ -211,12 +212,13 @@ extension TransactionStep {
         case .delete(let range, let ifValue, let returnsPrevious):
             if ifValue != nil || returnsPrevious { accesses.read.append(range) }
             accesses.written.append(range)
-        case .deleteAll:
+        case .deleteAll, .deleteEveryDatabase:
             accesses.written.append(.all)
         case .increment(let key, _), .incrementDecimal(let key, _), .append(let key, _), .overwrite(let key, _, _),
             .expire(let key, _, _):
             accesses.written.append(.key(key))
-        case .copy(let source, let target, _, let deletesSource):
+        case .copy(let source, let target, _, let deletesSource),
+            .copyToDatabase(_, let source, let target, _, let deletesSource):
             accesses.read.append(.key(source))
             if deletesSource { accesses.written.append(.key(source)) }
             accesses.written.append(.key(target))
@@ -224,6 +226,8 @@ extension TransactionStep {
             accesses.read.append(.all)
         case .transaction(let nested):
             nested.addAccesses(to: &accesses)
+        case .inDatabase(_, let step):
+            step.addAccesses(to: &accesses)
         }
     }
 }

@@ -73,10 +73,14 @@ extension TransactionStep {
             return refusal(of: key)
         case .overwrite(let key, let offset, _):
             return offset < 0 ? .invalid("the offset is negative; the first byte has offset 0") : refusal(of: key)
-        case .copy(let source, let target, _, _):
+        case .copy(let source, let target, _, _), .copyToDatabase(_, let source, let target, _, _):
             return refusal(of: source) ?? refusal(of: target)
-        case .deleteAll, .anyKey:
+        case .deleteAll, .deleteEveryDatabase, .anyKey:
             return nil
+        case .inDatabase(_, .inDatabase):
+            return .invalid("a step runs in one database")
+        case .inDatabase(_, let step):
+            return step.problem(depth: depth, steps: &steps)
         case .transaction(let nested):
             return nested.problem(depth: depth + 1, steps: &steps)
         }

@@ -37,7 +37,7 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
     // MARK: records
 
     func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord? {
-        guard !key.starts(with: ReservedKeys.prefix) else { return nil }
+        guard !key.starts(with: ReservedKeys.prefix) || KeyDatabase(ofRow: key) != .zero else { return nil }
         let stored: [UInt8]?
         if let revision { stored = try storedValue(of: key, at: revision) } else { stored = try rows.row(key) }
         return stored?.withUnsafeBytes { state.record(key: key, stored: $0) }
@@ -55,7 +55,9 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
     func count(from: [UInt8], to: [UInt8]?, at revision: UInt64?, limit: Int) throws(KeyspaceError) -> Int {
         guard limit > 0 else { return 0 }
         if from.isEmpty, to == nil, revision == nil, let known = rows.userKeyCount { return min(known, limit) }
-        guard let counts, hasHistory else { return try walkedCount(from: from, to: to, at: revision, limit: limit) }
+        guard let counts, hasHistory, KeyDatabase(ofRow: from) == .zero else {
+            return try walkedCount(from: from, to: to, at: revision, limit: limit)
+        }
         var keys = limit
         if let earlier = counts.nearest(to: from, end: to, at: revision ?? state.revision, floor: floor) {
             let end = to.flatMap { $0.lexicographicallyPrecedes(from) ? $0 : nil } ?? from
@@ -93,6 +95,8 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
 
     private func walk(from: [UInt8], to: [UInt8]?, at revision: UInt64?, _ body: Visitor) throws(KeyspaceError) {
         if let to, !from.lexicographicallyPrecedes(to) { return }
+        // Only database 0 has a past.
+        guard KeyDatabase(ofRow: from) == .zero else { return try rows.forEachRow(from: from, to: to, body) }
         if let revision { return try walkPast(from: from, to: to, at: revision, body) }
         _ = try walkNewest(from: from, to: to, body)
     }

@@ -1,6 +1,7 @@
 // What a transaction needs of the keys. One evaluation serves reads from a view of the store and commands of the log.
 
-/// The users' keys at one moment. It never shows reserved rows, and shows records past their deadline like any other.
+/// The users' keys at one moment, each under the name of its row; see ``KeyDatabase``. An interval lies in the
+/// database of its first bound. Records past their deadline are shown like any other.
 protocol KeyspaceReader {
     /// The newest revision. It does not count the writes of the running command.
     var revision: UInt64 { get }
@@ -35,7 +36,7 @@ protocol KeyspaceWriter: KeyspaceReader, AnyObject {
 
     /// See ``TransactionStep/deleteAll``.
     /// - Parameter countsNet: whether keys that are too many for events have a fixed cost, so that none must be read.
-    func deleteAll(countsNet: Bool) throws(KeyspaceError)
+    func deleteAll(in database: KeyDatabase, countsNet: Bool) throws(KeyspaceError)
 
     /// The size of the key and of the value that this command has put there; nil if it has put none, or deleted it.
     func pendingBytes(of key: [UInt8]) -> Int?

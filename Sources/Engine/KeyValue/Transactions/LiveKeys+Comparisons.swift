@@ -4,11 +4,13 @@
 extension LiveKeys {
     mutating func holds(_ comparison: KeyComparison) throws(KeyspaceError) -> Bool {
         guard stored.hasHistory || !comparison.needsHistory else { throw .refused(.historyIsOff) }
+        let former = select(comparison.database == .zero ? database : comparison.database)
+        defer { select(former) }
         switch comparison.range {
         case .key(let key):
             if let record = try record(of: key) { return comparison.holds(for: record) }
             guard case .lastChange = comparison.target else { return comparison.holdsForMissingKey }
-            return comparison.holds(for: KeyRecord(key: key, modRevision: try stored.lastDeletion(of: key)))
+            return comparison.holds(for: KeyRecord(key: key, modRevision: try lastDeletion(of: key)))
         case .span(let from, let to):
             var isEmpty = true
             let failed = try walk(from: from, to: to, withValues: comparison.comparesValue) { record in

@@ -90,12 +90,16 @@ extension LiveKeys {
     }
 
     mutating func copy(
-        _ source: [UInt8], to target: [UInt8], replaces: Bool, deletesSource: Bool
+        _ source: [UInt8], to target: [UInt8], in other: KeyDatabase, replaces: Bool, deletesSource: Bool
     ) throws(KeyspaceError) -> StepResult {
         guard let original = try record(of: source) else { return .failed(.noSuchKey) }
-        guard source != target else { return .done(replaces) }
+        guard source != target || other != database else { return .done(replaces) }
+        let own = select(other)
+        defer { select(own) }
         if !replaces, try record(of: target) != nil { return .done(false) }
+        select(own)
         if deletesSource { try delete(original) } else { try chargeCopy(bytes: original.value.count) }
+        select(other)
         try put(key: target, value: original.value, lease: original.lease, deadline: original.deadline)
         return .done(true)
     }

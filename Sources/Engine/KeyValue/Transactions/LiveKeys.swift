@@ -18,6 +18,8 @@ struct LiveKeys<Keys: KeyspaceReader> {
     private var writtenBytesLeft: Int = KeyspaceLimits.writtenBytesMax
     private let countsNet: Bool
     private var cache: RecordCache = RecordCache()
+    /// Where the keys lie that this type takes and gives. Only it turns them into rows.
+    private(set) var database: KeyDatabase = .zero
 
     init(_ stored: Keys, writer: (any KeyspaceWriter)?, now: Int64, countsNet: Bool) {
         self.countsNet = countsNet
@@ -30,8 +32,26 @@ struct LiveKeys<Keys: KeyspaceReader> {
     /// For the commands that are older than transactions, and that no limit refuses.
     mutating func liftLimits() { (readBytesLeft, deletedKeysLeft) = (.max, .max) }
 
+    /// Goes on in another database, and returns the former one.
+    @discardableResult
+    mutating func select(_ other: KeyDatabase) -> KeyDatabase { exchange(&database, with: other) }
+
     /// The record of a key. At a given revision, a record counts until it was deleted, whatever its deadline.
     mutating func record(of key: [UInt8], at revision: UInt64? = nil) throws(KeyspaceError) -> KeyRecord? {
+        guard database != .zero else {
+            return KeyDatabase(ofRow: key) == .zero ? try record(ofRow: key, at: revision) : nil
+        }
+        guard var record = try record(ofRow: database.row(of: key), at: revision) else { return nil }
+        record.key = key
+        return record
+    }
+
+    /// See ``KeyspaceReader/lastDeletion(of:)``.
+    func lastDeletion(of key: [UInt8]) throws(KeyspaceError) -> UInt64 {
+        try stored.lastDeletion(of: database.row(of: key))
+    }
+
+    private mutating func record(ofRow key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord? {
         guard readBytesLeft > 0 else { throw Self.readsTooMuch }
         if revision == nil, let record = cache.record(of: key) { return record }
         guard let record = try stored.record(of: key, at: revision) else { return nil }
@@ -54,7 +74,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
 
     /// Edits a record that was just read, and stores it. Many edits of one key copy its value once.
     mutating func edit(_ record: inout KeyRecord, _ body: (inout [UInt8]) -> Void) throws(KeyspaceError) {
-        let released = try requireWriter().releaseValue(of: record.key)
+        let released = try requireWriter().releaseValue(of: database.row(of: record.key))
         if countsNet { writtenBytesLeft += released }
         body(&record.value)
         try put(key: record.key, value: record.value, lease: record.lease, deadline: record.deadline)
@@ -80,8 +100,11 @@ struct LiveKeys<Keys: KeyspaceReader> {
         var expiredKeys: [[UInt8]] = []
         var end: [UInt8]?
         var isCut = false
-        try stored.forEachRecord(from: from, to: to, at: revision, withValues: withValues) {
-            (record: KeyRecord) throws(KeyspaceError) -> Bool in
+        let (rows, isNumbered) = (database.rows(from: from, to: to), database != .zero)
+        try stored.forEachRecord(from: rows.from, to: rows.to, at: revision, withValues: withValues) {
+            (row: KeyRecord) throws(KeyspaceError) -> Bool in
+            var record = row
+            if isNumbered { record.key = KeyDatabase.key(ofRow: row.key) }
             isCut = walked >= keysMax || bytesLeft <= 0 || expiredKeys.count >= expiredMax
             if !isCut {
                 walked += 1
@@ -107,13 +130,15 @@ struct LiveKeys<Keys: KeyspaceReader> {
         from: [UInt8], to: [UInt8]?, at revision: UInt64? = nil, limit: Int = .max
     ) throws(KeyspaceError) -> Int {
         if let to, !from.lexicographicallyPrecedes(to) { return 0 }
-        let count = try stored.count(from: from, to: to, at: revision, limit: min(limit, walkedKeysLeft + 1))
+        let rows = database.rows(from: from, to: to)
+        let count = try stored.count(from: rows.from, to: rows.to, at: revision, limit: min(limit, walkedKeysLeft + 1))
         guard count <= walkedKeysLeft else { throw walksTooFar }
         walkedKeysLeft -= count
         return count
     }
 
     mutating func put(key: [UInt8], value: [UInt8], lease: Int64, deadline: Int64?) throws(KeyspaceError) {
+        let key = database.row(of: key)
         willChange(key)
         writtenBytesLeft -= key.count + value.count
         guard writtenBytesLeft >= 0 else { throw Self.writesTooMuch }
@@ -121,6 +146,12 @@ struct LiveKeys<Keys: KeyspaceReader> {
     }
 
     mutating func delete(_ record: KeyRecord) throws(KeyspaceError) {
+        var row = record
+        row.key = database.row(of: record.key)
+        try delete(row: row)
+    }
+
+    private mutating func delete(row record: KeyRecord) throws(KeyspaceError) {
         guard deletedKeysLeft > 0 else { throw Self.deletesTooMany }
         deletedKeysLeft -= 1
         willChange(record.key)
@@ -146,7 +177,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
 
     mutating func deleteAll() throws(KeyspaceError) {
         cache = RecordCache()
-        try requireWriter().deleteAll(countsNet: countsNet)
+        try requireWriter().deleteAll(in: database, countsNet: countsNet)
     }
 
     private mutating func willChange(_ key: [UInt8]) {
@@ -157,7 +188,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
 
     private mutating func dispose(ofExpired record: KeyRecord) throws(KeyspaceError) {
         if writer != nil {
-            try delete(record)
+            try delete(row: record)
         } else if expired.count < KeyspaceLimits.expiredKeysMax {
             expired.append(record.key)
         }

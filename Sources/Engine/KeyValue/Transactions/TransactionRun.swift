@@ -85,6 +85,16 @@ private struct TransactionRun<Keys: KeyspaceReader> {
         return results
     }
 
+    private mutating func perform(
+        _ step: TransactionStep, in database: KeyDatabase
+    ) throws(KeyspaceError) -> StepResult {
+        let former = keys.select(database)
+        defer { keys.select(former) }
+        guard case .transaction(let nested) = step else { return try perform(step) }
+        let (succeeded, results) = try judgeAndRun(nested)
+        return .transaction(succeeded: succeeded, results: results)
+    }
+
     private mutating func perform(_ step: TransactionStep) throws(KeyspaceError) -> StepResult {
         switch step {
         case .range(let query):
@@ -114,7 +124,15 @@ private struct TransactionRun<Keys: KeyspaceReader> {
         case .expire(let key, let expiry, let conditions):
             return try keys.expire(key, expiry, if: conditions)
         case .copy(let source, let target, let replaces, let deletesSource):
-            return try keys.copy(source, to: target, replaces: replaces, deletesSource: deletesSource)
+            let own = keys.database
+            return try keys.copy(source, to: target, in: own, replaces: replaces, deletesSource: deletesSource)
+        case .copyToDatabase(let database, let source, let target, let replaces, let deletesSource):
+            return try keys.copy(source, to: target, in: database, replaces: replaces, deletesSource: deletesSource)
+        case .deleteEveryDatabase:
+            for database in KeyDatabase.all { _ = try perform(.deleteAll, in: database) }
+            return .done(true)
+        case .inDatabase(let database, let inner):
+            return try perform(inner, in: database)
         case .anyKey(let seed):
             return .bytes(try keys.anyKey(seed: seed))
         case .transaction(let nested) where nested.seesEarlierSteps:

@@ -41,6 +41,14 @@ package final class KeyDispatcher {
     /// Carries the engine's answers to this loop.
     var mailbox: OpenRequests.Mailbox { open.mailbox }
 
+    /// Nil until the node has started.
+    package var store: (any KeyValueBatchService)? { reads?.store ?? (try? findStore().get()) }
+
+    /// A function for any thread, which makes `body` run on this loop. Calls that come together share one wake-up.
+    package func callback<Value: Sendable>(_ body: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
+        open.mailbox.callback(body)
+    }
+
     /// Runs `body`, which submits a connection's requests. That makes their metrics cheaper.
     package func together(_ body: () -> Void) { open.tallying(body) }
 
@@ -92,10 +100,10 @@ package final class KeyDispatcher {
     /// Admits an operation, and passes it on to the reads or to the pass's writes.
     private func start(_ wanted: KeyOperation, _ opened: consuming OpenRequest) {
         let caller = opened.request.caller
-        guard let operation = caller.isChecked ? admit(wanted, bytes: wanted.byteCount, opened) : wanted,
+        guard var operation = caller.isChecked ? admit(wanted, bytes: wanted.byteCount, opened) : wanted,
             let reads = started(for: opened)
         else { return }
-        if case .keyspace(let request, _, let consistency) = operation {
+        if case .keyspace(let request, let session, let consistency) = operation {
             if let refusal = reads.store.refusal(of: request) { return open.answer(opened, with: .keyspace(refusal)) }
             if !opened.isWrite || caller.isUser || request.isAdministrative {
                 opened.keyspace = OpenRequest.Keyspace(request)
@@ -103,6 +111,10 @@ package final class KeyDispatcher {
             guard opened.isWrite else {
                 opened.isCheckedAgain = caller.needsConfirmation(for: consistency)
                 return confirm(opened, key: .noKey, consistency, reads)
+            }
+            if reads.store.hasOneDatabase, case .transaction(let transaction) = request {
+                let older: KeyspaceRequest = .transaction(transaction.withOneDatabase)
+                operation = .keyspace(older, session: session, consistency: consistency)
             }
         }
         let order = opened.request.client.writeOrder

@@ -145,8 +145,9 @@ package struct KeyMetrics: Sendable {
         switch step {
         case .range(let query): if case .key = query.range { get } else { range }
         case .anyKey: range
-        case .put, .append, .overwrite, .expire, .copy: put
-        case .delete, .deleteAll: delete
+        case .put, .append, .overwrite, .expire, .copy, .copyToDatabase: put
+        case .delete, .deleteAll, .deleteEveryDatabase: delete
+        case .inDatabase(_, let inner): of(inner)
         case .increment, .incrementDecimal: increment
         case .transaction: transaction
         }
