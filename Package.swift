@@ -26,6 +26,10 @@ func module(_ name: String, in folder: String, _ dependencies: [Target.Dependenc
     .target(name: name, dependencies: dependencies, path: "Sources/\(folder)\(name)", swiftSettings: engineSettings)
 }
 
+func library(_ name: String, in folder: String, pkgConfig: String, apt: String) -> Target {
+    .systemLibrary(name: name, path: "Sources/\(folder)/\(name)", pkgConfig: pkgConfig, providers: [.apt([apt])])
+}
+
 func disk(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
     module(name, in: "IOBackends/", dependencies)
 }
@@ -68,9 +72,7 @@ let http2: [Target.Dependency] = [
     .product(name: "NIOHTTP2", package: "swift-nio-http2"),
     .product(name: "NIOHPACK", package: "swift-nio-http2"),
 ]
-let httpClient: [Target.Dependency] = [
-    .product(name: "AsyncHTTPClient", package: "async-http-client")
-]
+let httpClient: [Target.Dependency] = [.product(name: "AsyncHTTPClient", package: "async-http-client")]
 let tls: [Target.Dependency] = [
     .product(name: "NIOSSL", package: "swift-nio-ssl"),
     .product(name: "NIOTLS", package: "swift-nio"),
@@ -147,21 +149,15 @@ let package = Package(
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
     ],
     targets: [
-        .systemLibrary(
-            name: "CLiburing", path: "Sources/IOBackends/CLiburing", pkgConfig: "liburing",
-            providers: [.apt(["liburing-dev"])]),
-        .systemLibrary(
-            name: "CJemalloc", path: "Sources/Engine/CJemalloc", pkgConfig: "jemalloc",
-            providers: [.apt(["libjemalloc-dev"])]),
-        .systemLibrary(
-            name: "CLz4", path: "Sources/Engine/CLz4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
-        .systemLibrary(
-            name: "CZstd", path: "Sources/Engine/CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
-        .systemLibrary(
-            name: "CZlib", path: "Sources/Engine/CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
-        .systemLibrary(
-            name: "CNghttp2", path: "Sources/Server/CNghttp2", pkgConfig: "libnghttp2",
-            providers: [.apt(["libnghttp2-dev"])]),
+        library("CLiburing", in: "IOBackends", pkgConfig: "liburing", apt: "liburing-dev"),
+        library("CJemalloc", in: "Engine", pkgConfig: "jemalloc", apt: "libjemalloc-dev"),
+        library("CLz4", in: "Engine", pkgConfig: "liblz4", apt: "liblz4-dev"),
+        library("CZstd", in: "Engine", pkgConfig: "libzstd", apt: "libzstd-dev"),
+        library("CZlib", in: "Engine", pkgConfig: "zlib", apt: "zlib1g-dev"),
+        library("CNghttp2", in: "Server", pkgConfig: "libnghttp2", apt: "libnghttp2-dev"),
+        .target(
+            name: "CLua", path: "Sources/Server/CLua", cSettings: [.define("_GNU_SOURCE")],
+            linkerSettings: [.linkedLibrary("lua5.1-cjson"), .linkedLibrary("lua5.1")]),
         .target(name: "CEngine", path: "Sources/Engine/CEngine", cSettings: [.define("_GNU_SOURCE")]),
 
         .target(name: "BuildInfo", cSettings: [.define("STRATA_COMMIT", to: "\"\(commit)\"")]),
@@ -248,10 +244,9 @@ let package = Package(
         part(
             "RESPFrontEnd", in: "Server/RESP",
             [
-                "AccessControl", "Base", "Cluster", "FrontEndKit", "KeyValue", "Memory", "ServerConfig", lifecycle,
-                logging,
-            ]
-                + nio),
+                "AccessControl", "Base", "CLua", "Cluster", "FrontEndKit", "KeyValue", "Memory", "ServerConfig",
+                cryptography[0], lifecycle, logging,
+            ] + nio),
         part(
             "EtcdFrontEnd", in: "Server/Etcd",
             [

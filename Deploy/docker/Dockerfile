@@ -7,7 +7,8 @@ FROM swift:6.3.1-bookworm AS build
 # hadolint ignore=DL3008
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends \
-        libjemalloc-dev liblz4-dev libnghttp2-dev liburing-dev libzstd-dev pkg-config python3 zlib1g-dev \
+        libjemalloc-dev liblua5.1-0-dev liblz4-dev libnghttp2-dev liburing-dev libzstd-dev lua-cjson-dev pkg-config \
+        python3 zlib1g-dev \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
@@ -31,7 +32,8 @@ FROM debian:bookworm-slim
 # hadolint ignore=DL3008
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends \
-        ca-certificates curl libjemalloc2 liblz4-1 libnghttp2-14 libstdc++6 liburing2 libzstd1 zlib1g \
+        ca-certificates curl libjemalloc2 liblua5.1-0 liblz4-1 libnghttp2-14 libstdc++6 liburing2 libzstd1 lua-cjson \
+        zlib1g \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 10001 strata \
     && useradd --uid 10001 --gid 10001 --home-dir /var/lib/strata --create-home --shell /usr/sbin/nologin strata

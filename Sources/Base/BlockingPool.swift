@@ -75,10 +75,14 @@ package final class BlockingPool: Sendable {
 
     /// Lets the threads drain the queue and exit. Waits at most 5 seconds for each.
     package func stop() {
+        stopWithoutWaiting()
+        for thread in threads.withLock({ $0 }) { _ = thread.join(seconds: 5) }
+    }
+
+    /// Lets the threads drain the queue and exit.
+    package func stopWithoutWaiting() {
         queue.withLock { $0.isStopped = true }
-        let threads = threads.withLock { $0 }
-        for _ in threads { tokens.add() }
-        for thread in threads { _ = thread.join(seconds: 5) }
+        for _ in threads.withLock({ $0 }) { tokens.add() }
     }
 
     private func next() -> (@Sendable () -> Void)? {

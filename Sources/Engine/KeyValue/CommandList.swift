@@ -41,8 +41,14 @@ struct KeyValueCommand {
         case .deleteCounting: FeatureLevel.countingDelete
         case .openOwnedSession: FeatureLevel.accessControl
         case .request(.transaction(let transaction)) where transaction.namesDatabases: FeatureLevel.databases
+        case .request where isReserving: FeatureLevel.reservations
         case .request, .conditionalPut, .maintenance, .expiringWrite: FeatureLevel.keyspace
         }
+    }
+
+    /// Whether it begins or ends a reservation, and so needs a proposal of its own.
+    var isReserving: Bool {
+        if case .request(.transaction(let transaction)) = action { transaction.reservation != nil } else { false }
     }
 
     /// One for each operation of a write without a session, else one.
@@ -306,6 +312,14 @@ enum CommandList {
             if reads { return true }
         }
         return false
+    }
+
+    /// The reservation in the first command of a list, which has neither a session nor a chain.
+    static func reservation(in payload: [UInt8]) -> Reservation? {
+        let kind = Tag.second.headerBytes + 4
+        guard payload.count > kind, payload[0] == Tag.second.rawValue, payload[kind] & ~netFlag == Kind.request.rawValue
+        else { return nil }
+        return KeyspaceRequest.reservation(encoded: payload[(kind + 1)...])
     }
 
     /// How many answers commands get when they are applied: see ``CommandRun/answers``.

@@ -39,6 +39,15 @@ package protocol KeyValueBatchService: AnyObject, Sendable {
         _ request: KeyspaceRequest, unless isAbandoned: @escaping @Sendable () -> Bool,
         completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void)
 
+    /// A draft that never blocks: a read that needs more than memory throws a storage error.
+    /// - Parameter now: nil for this node's clock.
+    /// - Returns: nil if the store keeps no revisions yet, or if that can't be told from memory.
+    func draftInMemory(now: Int64?, bytesMax: Int) -> KeyDraft?
+
+    /// A draft on one moment of the store, for a thread that may block; nil if the store keeps no revisions yet.
+    /// - Parameter isAbandoned: asked during long reads. True makes them throw a storage error.
+    func draft(now: Int64?, unless isAbandoned: @escaping () -> Bool) -> KeyDraft?
+
     /// Completes when the local store is fresh enough and has revisions, so that a watch can begin.
     func prepareWatch(
         _ consistency: ReadConsistency, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
@@ -64,4 +73,6 @@ extension KeyValueBatchService {
     package var keepsHistory: Bool { false }
     package var hasOneDatabase: Bool { false }
     package var census: KeyCensus? { nil }
+    package func draftInMemory(now: Int64?, bytesMax: Int) -> KeyDraft? { nil }
+    package func draft(now: Int64?, unless isAbandoned: @escaping () -> Bool) -> KeyDraft? { nil }
 }

@@ -296,3 +296,7 @@ public final class KeyValueMachine: StateMachine {
         status.update(to: keys.state, leases: keys.changedLeases, sweep: keys.sweepNews, deadlines: keys.deadlineCount)
     }
 }
+
+extension KeyValueMachine: ReservingMachine {
+    package func reservation(in payload: [UInt8]) -> Reservation? { CommandList.reservation(in: payload) }
+}

@@ -135,7 +135,7 @@ package struct KeyValueWrites {
             return runs.append(WriteRun(command))
         }
         // A cluster that lacks the level refuses the whole run.
-        let standsAlone = level > FeatureLevel.keyspace && !countsNet && chain == nil
+        let standsAlone = command.isReserving || level > FeatureLevel.keyspace && !countsNet && chain == nil
         if standsAlone { endRun() }
         beginCommand(addsData: command.grows, bytes: operation.byteCount)
         list.append(command)

@@ -65,6 +65,19 @@ extension ReplicatedKeyValue {
         read(request, from: store, unless: isAbandoned, completion: completion)
     }
 
+    package func draftInMemory(now: Int64?, bytesMax: Int) -> KeyDraft? {
+        guard let store else { return nil }
+        let sequence = store.lastSequence
+        guard let keys = try? StoredKeyspace(rows: RowsInMemory(store: store)) else { return nil }
+        return KeyDraft(on: keys, now: now ?? wallClock(), bytesMax: bytesMax) { store.lastSequence == sequence }
+    }
+
+    package func draft(now: Int64?, unless isAbandoned: @escaping () -> Bool) -> KeyDraft? {
+        guard let store, let keys = try? StoredKeyspace(rows: AbandonableRows(StoreRows(store), unless: isAbandoned))
+        else { return nil }
+        return KeyDraft(on: keys, now: now ?? wallClock(), bytesMax: KeyspaceLimits.requestBytesMax) { true }
+    }
+
     package func prepareWatch(
         _ consistency: ReadConsistency, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {

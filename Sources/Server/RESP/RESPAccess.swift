@@ -63,6 +63,7 @@ struct RESPAccess {
             case .transaction(.exec) where isIdentified, .transaction(.abort) where isIdentified:
                 return .transaction(.abort(reason: error.respText))
             case .transaction where isIdentified || error.reason != .unauthenticated: return request
+            case .script: return .refusal(RESPReply(error).ofScript)
             default: return .refusal(RESPReply(error))
             }
         }
@@ -82,7 +83,10 @@ struct RESPAccess {
         case .plan(let plan) where plan.needsStore: return
         case .scan, .between, .transaction(.exec), .transaction(.watch): return try caller.requireAuthenticated()
         case .info: try caller.require(.read, .cluster)
-        case .plan, .reply, .refusal, .hello, .client, .transaction, .reset, .crossProtocol, .signIn:
+        // They concern the scripts of all users.
+        case .scriptControl(.flush), .scriptControl(.kill): try caller.requireAdministrator()
+        case .plan, .reply, .refusal, .hello, .client, .transaction, .reset, .crossProtocol, .signIn, .script,
+            .scriptControl:
             try caller.requireAuthenticated()
         }
         try caller.admit(bytes: bytes)

@@ -11,6 +11,7 @@ struct RESPAnswers {
         var isNumber: Bool = false
         var isBarrier: Bool = false
         var isWriteWithValues: Bool = false
+        var hasScripts: Bool = false
         /// That of a plan.
         var reply: ((RESPPlan.Outcome) -> RESPReply)?
     }
@@ -57,7 +58,9 @@ struct RESPAnswers {
         isBlocked = plan.isBarrier
         if isWriteWithValues { writesWithValues += 1 }
         return queue.expect(
-            Expected(isBarrier: plan.isBarrier, isWriteWithValues: isWriteWithValues, reply: plan.reply), bytes: bytes)
+            Expected(
+                isBarrier: plan.isBarrier, isWriteWithValues: isWriteWithValues, hasScripts: !plan.scripts.isEmpty,
+                reply: plan.reply), bytes: bytes)
     }
 
     /// Adds an answer that needs no store.
@@ -77,14 +80,18 @@ struct RESPAnswers {
         case .value(let value): put(value.map { .bulk(Array($0)) } ?? .null, for: tag)
         case .number(let number):
             put(expected?.isNumber == true ? .integer(Int(truncatingIfNeeded: number)) : .ok, for: tag)
-        case .failed(let error, let id): put(RESPReply(failure: error, request: id), for: tag)
-        case .refused(let refusal, _): put(RESPReply(refusal), for: tag)
+        case .failed(let error, let id): fail(RESPReply(failure: error, request: id), expected, for: tag)
+        case .refused(let refusal, _): fail(RESPReply(refusal), expected, for: tag)
         case .keyspace(let answer):
             let reply = RESPReply(answer, by: expected?.reply ?? RESPPlan.replyToPut)
             put(reply, for: tag)
             return reply.valueBytes
         }
         return if case .value(let value?) = answer { value.count } else { 0 }
+    }
+
+    private mutating func fail(_ reply: RESPReply, _ expected: Expected?, for tag: UInt64) {
+        put(expected?.hasScripts == true ? reply.ofScript : reply, for: tag)
     }
 
     private mutating func put(_ reply: RESPReply, for tag: UInt64) {
@@ -106,9 +113,9 @@ struct RESPAnswers {
         isOver = reply.endsConnection
     }
 
-    /// Removes the encoded answers; nil if there are none. Give the buffer back with ``reuse(_:)``.
+    /// Removes the encoded answers; nil if there are none, and more may come. Give the buffer back with ``reuse(_:)``.
     mutating func drainOutput() -> ByteBuffer? {
-        output.readableBytes > 0 ? exchange(&output, with: ByteBuffer()) : nil
+        output.readableBytes > 0 || isOver ? exchange(&output, with: ByteBuffer()) : nil
     }
 
     /// Keeps the memory of a buffer that was sent.

@@ -115,9 +115,14 @@ extension RESPCommand {
         guard let row = entry(parser.text(0).lowercased())?.row else {
             return .reply(.error("ERR Invalid command specified"))
         }
-        guard row.keys.first > 0 else { return .reply(.error("ERR The command has no key arguments")) }
+        let isScript = row.flags.contains("movablekeys")
+        guard row.keys.first > 0 || isScript else { return .reply(.error("ERR The command has no key arguments")) }
         guard row.takes(argumentCount: parser.argumentCount) else {
             return .reply(.error("ERR Invalid number of arguments specified for command"))
+        }
+        if isScript {
+            guard case .script(let call) = row.request(parser) else { return .reply(.array([])) }
+            return .reply(.array(call.arguments.prefix(call.keyCount).map(RESPReply.bulk)))
         }
         let last = row.keys.last < 0 ? parser.argumentCount - 1 : row.keys.last
         let keys: [RESPReply] = stride(from: row.keys.first, through: last, by: row.keys.step).map {

@@ -41,7 +41,7 @@ extension RESPRequest {
 
     private static func write(_ parser: RESPParser, session: WriteSequence) -> RESPRequest {
         guard let row = parser.withArgument(0, RESPCommand.row).map({ RESPCommand.all[$0] }),
-            row.flags.contains("write"), row.name != RESPCommand.sessionRow.name
+            row.writes, row.name != RESPCommand.sessionRow.name
         else { return .refusal(.error("ERR a session takes a command that writes, such as SET, DEL or INCR")) }
         let request = row.request(parser)
         switch request {

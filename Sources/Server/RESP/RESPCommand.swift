@@ -32,6 +32,8 @@ final class RESPCommand: Sendable {
     let keys: KeyPositions
     let summary: String
     let subcommands: [RESPCommand]
+    let writes: Bool
+    let isBarredFromScripts: Bool
     /// Gets a command with the right number of arguments.
     private let read: Reader
 
@@ -43,6 +45,8 @@ final class RESPCommand: Sendable {
         self.name = name
         self.arity = arity
         self.flags = flags.split(separator: " ").map { String($0) }
+        writes = self.flags.contains("write")
+        isBarredFromScripts = !Set(self.flags).isDisjoint(with: ["noscript", "no_multi", "no_auth"])
         self.keys = keys
         self.summary = summary
         self.subcommands = subcommands
@@ -67,6 +71,7 @@ final class RESPCommand: Sendable {
     static let groups: [Group] = [
         Group(name: "string", category: "string", rows: stringRows),
         Group(name: "generic", category: "keyspace", rows: keyRows + expiryRows),
+        Group(name: "scripting", category: "scripting", rows: scriptRows),
         Group(name: "transactions", category: "transaction", rows: transactionRows),
         Group(name: "connection", category: "connection", rows: connectionRows),
         Group(name: "server", category: nil, rows: serverRows + [sessionRow]),

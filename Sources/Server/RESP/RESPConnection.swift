@@ -19,11 +19,12 @@ final class RESPConnection: StreamHandler {
     private enum Phase {
         case reading
         case writing
+        case scripting
     }
 
     private let requests: KeyDispatcher
     private let information: RESPInformation
-    private let cursors: RESPCursors
+    private let scripts: ScriptEngine
     private let operations: RESPOperations
     let writeOrder: WriteOrder? = WriteOrder()
     let flow: ConnectionFlow
@@ -47,13 +48,15 @@ final class RESPConnection: StreamHandler {
 
     private var answers = RESPAnswers()
     private var phase = Phase.reading
+    /// The scripts that this pass has read in a row. They start together when it ends.
+    private var unsentScripts: [ScriptGroup.Member] = []
 
     /// The start time of the current batch of requests, on the monotonic clock.
     private var now: UInt64 = 0
 
     /// - Parameter id: the connection's number, see ``RESPClient/id``.
     init(
-        requests: KeyDispatcher, information: RESPInformation, cursors: RESPCursors, id: UInt64,
+        requests: KeyDispatcher, information: RESPInformation, scripts: ScriptEngine, id: UInt64,
         operations: RESPOperations, authenticator: Authenticator
     ) {
         flow = ConnectionFlow(RESPLimits.timeouts, gate: authenticator.connections)
@@ -62,7 +65,7 @@ final class RESPConnection: StreamHandler {
         client = RESPClient(id: id)
         self.requests = requests
         self.information = information
-        self.cursors = cursors
+        self.scripts = scripts
     }
 }
 
@@ -94,6 +97,10 @@ extension RESPConnection {
                 requests.resume(self)
             }
             requests.together { isStalled = !startRequests(channel) }
+            if !unsentScripts.isEmpty {
+                let group = ScriptGroup(client: self, begun: now, members: exchange(&unsentScripts, with: []))
+                scripts.scheduler(on: channel.eventLoop, requests: requests, metrics: operations.script).submit(group)
+            }
             guard writeAnswers(), isStalled || isBackedUp else { break }
         }
         if flow.isInputClosed, !isStalled, isAnswered { flow.end() }
@@ -143,8 +150,11 @@ extension RESPConnection {
         case .reply(let answer), .refusal(let answer):
             reply(answer)
         case .plan(let plan): return run(plan)
+        case .script(let call): return run(RESPPlan(call, in: database))
+        case .scriptControl(let control):
+            return (transaction.isOpen || answers.inFlight == 0) && runOrQueue(control.plan(scripts), parser)
         case .between(let make): return run(make(database))
-        case .scan(let scan): return runOrQueue(scan.plan(cursors).inside(database), parser)
+        case .scan(let scan): return runOrQueue(scan.plan(scripts.cursors).inside(database), parser)
         case .info(let sections):
             let port = flow.context?.channel.localAddress?.port ?? 0
             let plan = information.plan(sections: sections, port: port, census: requests.store?.census)
@@ -204,6 +214,7 @@ extension RESPConnection {
     /// False when the plan has to wait for the requests in flight.
     private func run(_ plan: RESPPlan) -> Bool {
         if plan.awaitsCensus, let census = requests.store?.census { return run(plan, after: census) }
+        guard plan.scripts.isEmpty else { return runScripts(plan) }
         guard plan.needsStore else {
             reply(plan.reply(RESPPlan.Outcome()))
             return true
@@ -218,6 +229,21 @@ extension RESPConnection {
         let bytes = request.byteCount
         let tag = answers.expect(plan, bytes: bytes, isWriteWithValues: isWriteWithValues)
         requests.submit(operation, keyRequest(tag, operations.keys.of(operation), bytes: bytes))
+        return true
+    }
+
+    /// Scripts wait for all earlier requests, because they may read and write anything.
+    private func runScripts(_ plan: RESPPlan) -> Bool {
+        guard answers.inFlight == unsentScripts.count, answers.writesWithValues < RESPLimits.writesWithValuesMax else {
+            return false
+        }
+        phase = .scripting
+        let job = ScriptJob(
+            comparisons: plan.comparisons, steps: plan.steps, scripts: plan.scripts, caller: access.caller,
+            version: answers.version)
+        let bytes = plan.scripts.reduce(plan.needsStore ? plan.request.byteCount : 0) { $0 + $1.call.byteCount }
+        let tag = answers.expect(plan, bytes: bytes, isWriteWithValues: true)
+        unsentScripts.append(ScriptGroup.Member(job: job, tag: tag, receivedBytes: bytes))
         return true
     }
 

@@ -32,8 +32,19 @@ struct RESPParser {
         buffer.writeBuffer(&received)
     }
 
-    /// Memory that the buffer holds.
-    var capacityBytes: Int { buffer.capacity }
+    /// Takes a command that needs no parsing, as a script makes it. Use the parser only to read arguments then.
+    mutating func replaceCommand(by arguments: some Sequence<UnsafeRawBufferPointer>) {
+        progress.reset()
+        unquoted.clear()
+        isInline = true
+        for argument in arguments {
+            progress.ranges.append(unquoted.writerIndex..<unquoted.writerIndex + argument.count)
+            unquoted.writeBytes(argument)
+        }
+    }
+
+    /// Memory that the buffers hold.
+    var capacityBytes: Int { buffer.capacity + unquoted.capacity }
 
     /// How many bytes wait in the buffer, parsed or not.
     var bufferedBytes: Int { buffer.readableBytes }

@@ -14,7 +14,15 @@ struct RESPPlan {
         var now: Int64 = 0
     }
 
+    /// A script, and the number of the steps before it.
+    struct PlacedScript: Sendable {
+        var step: Int
+        let call: ScriptCall
+    }
+
     private(set) var steps: [TransactionStep]
+    /// Each gives its encoded reply as `.bytes`, among the results of the steps.
+    var scripts: [PlacedScript] = []
     var comparisons: [KeyComparison] = []
     var session: WriteSequence?
     /// `reply` changes the connection's state, so later commands wait for it.
@@ -41,6 +49,16 @@ struct RESPPlan {
             guard case .failed(let failure) = result else { return .mismatch }
             return RESPReply(failure)
         }
+    }
+
+    init(_ call: ScriptCall, in database: KeyDatabase) {
+        self.init(steps: []) { outcome in
+            guard case .bytes(let reply?)? = outcome.results.first else { return .mismatch }
+            return .encoded(reply)
+        }
+        var call = call
+        call.database = database
+        scripts = [PlacedScript(step: 0, call: call)]
     }
 
     var needsStore: Bool { !steps.isEmpty || !comparisons.isEmpty }

@@ -27,6 +27,10 @@ enum RESPReply: Sendable {
     case fatal(String)
     /// `+OK`, after which the connection closes.
     case goodbye
+    /// No bytes; the connection closes.
+    case hangUp
+    /// A whole reply in the connection's version, as a script gives it.
+    case encoded([UInt8])
 
     init(text: String) { self = .bulk(Array(text.utf8)) }
 
@@ -37,7 +41,7 @@ enum RESPReply: Sendable {
     /// Whether this is the connection's last answer.
     var endsConnection: Bool {
         switch self {
-        case .fatal, .goodbye: true
+        case .fatal, .goodbye, .hangUp: true
         default: false
         }
     }
@@ -52,7 +56,7 @@ enum RESPReply: Sendable {
     /// Bytes on the wire, roughly.
     var size: Int {
         switch self {
-        case .bulk(let bytes), .verbatim(let bytes): bytes.count + 16
+        case .bulk(let bytes), .verbatim(let bytes), .encoded(let bytes): bytes.count + 16
         case .array(let elements), .set(let elements): elements.reduce(16) { $0 + $1.size }
         case .map(let pairs): pairs.reduce(16) { $0 + $1.0.utf8.count + 16 + $1.1.size }
         case .status(let text), .error(let text), .fatal(let text): text.utf8.count + 3
@@ -63,7 +67,7 @@ enum RESPReply: Sendable {
     /// The bytes of the keys and values in it.
     var valueBytes: Int {
         switch self {
-        case .bulk(let bytes), .verbatim(let bytes): bytes.count
+        case .bulk(let bytes), .verbatim(let bytes), .encoded(let bytes): bytes.count
         case .array(let elements): elements.reduce(0) { $0 + $1.valueBytes }
         default: 0
         }
@@ -83,10 +87,29 @@ enum RESPReply: Sendable {
         }
     }
 
+    /// A failure as the caller of a script gets it. Some libraries take any error for "no scripts here", and go on with
+    /// commands that are not atomic. They do take these two for trouble with the connection.
+    var ofScript: RESPReply {
+        switch self {
+        case .error(let text) where text.hasPrefix("TRYAGAIN "): .error("LOADING " + text.dropFirst("TRYAGAIN ".count))
+        case .fatal: .hangUp
+        default: self
+        }
+    }
+
+    /// The bytes of an answer that is alike in both versions.
+    var bytes: [UInt8] {
+        var buffer = ByteBuffer()
+        write(to: &buffer, version: 2)
+        return Array(buffer.readableBytesView)
+    }
+
     /// Appends the answer as protocol version 2 or 3 has it.
     func write(to buffer: inout ByteBuffer, version: Int) {
         switch self {
         case .ok, .goodbye: buffer.writeStaticString("+OK\r\n")
+        case .encoded(let bytes): buffer.writeBytes(bytes)
+        case .hangUp: break
         case .pong: buffer.writeStaticString("+PONG\r\n")
         case .null: buffer.writeStaticString(version == 3 ? "_\r\n" : "$-1\r\n")
         case .bulk(let bytes): bytes.withUnsafeBytes { Self.writeBulk($0, to: &buffer) }

@@ -18,6 +18,8 @@ enum RESPRequest {
     /// A command that names a database besides the selected one.
     indirect case between((_ selected: KeyDatabase) -> RESPPlan)
     indirect case scan(RESPScan)
+    indirect case script(ScriptCall)
+    indirect case scriptControl(ScriptControl)
     /// Needs no store. Inside MULTI it is queued, even if it is an error.
     indirect case reply(RESPReply)
     /// The command is unknown, has the wrong number of arguments, or is not allowed. Inside MULTI it makes EXEC fail.

@@ -58,8 +58,10 @@ final class RESPServer: Sendable {
 
     private let listener: any Channel
     private let connections: Connections
+    private let scripts: ScriptEngine
 
-    private init(listener: any Channel, connections: Connections) {
+    private init(listener: any Channel, connections: Connections, scripts: ScriptEngine) {
+        self.scripts = scripts
         self.listener = listener
         self.connections = connections
     }
@@ -83,7 +85,7 @@ final class RESPServer: Sendable {
         let operations = RESPOperations(requests)
         let information = RESPInformation(
             node: status, metrics: requests, connectionsMax: connectionsMax)
-        let cursors = RESPCursors()
+        let scripts = ScriptEngine()
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
@@ -107,13 +109,13 @@ final class RESPServer: Sendable {
                     try gate.accept(channel, on: .resp)
                     try channel.pipeline.syncOperations.addHandler(
                         RESPConnection(
-                            requests: layer.requests(on: channel.eventLoop), information: information, cursors: cursors,
+                            requests: layer.requests(on: channel.eventLoop), information: information, scripts: scripts,
                             id: connections.nextID(), operations: operations, authenticator: authenticator))
                 }
             }
         do {
             let listener = try await bootstrap.bind(host: host, port: port).get()
-            return RESPServer(listener: listener, connections: connections)
+            return RESPServer(listener: listener, connections: connections, scripts: scripts)
         } catch {
             throw ListenAddress(host: host, port: port).unusable(by: "RESP", because: error, option: "--resp")
         }
@@ -130,6 +132,7 @@ final class RESPServer: Sendable {
         }
         for channel in open { try? await channel.closeFuture.get() }
         cut.cancel()
+        scripts.stop()
     }
 }
 

@@ -57,7 +57,8 @@ final class RESPTransaction {
         case .client(.select(let other)):
             queue.database = other
             return nil
-        case .scan, .info, .client, .reset, .crossProtocol: return nil
+        case .scan, .info, .client, .reset, .crossProtocol, .scriptControl: return nil
+        case .script(let call): return enqueue(RESPPlan(call, in: database), bytes: parser.argumentBytes)
         case .get, .put, .change, .plan, .between, .hello, .signIn, .transaction(.multi), .transaction(.watch):
             guard let plan = request.asPlan(parser, in: database), plan.session == nil else {
                 return refuse(.error("ERR Command '\(parser.text(0).lowercased())' not allowed inside a transaction"))
@@ -113,7 +114,7 @@ final class RESPTransaction {
         }
         guard !watches.isIncomplete else { return RESPPlan(.nullArray) }
         let parts: [(count: Int, reply: (RESPPlan.Outcome) -> RESPReply)] = queue.plans.map {
-            ($0.steps.count, $0.reply)
+            ($0.steps.count + $0.scripts.count, $0.reply)
         }
         var whole = RESPPlan(steps: queue.plans.flatMap(\.steps)) { outcome in
             guard outcome.succeeded else { return .nullArray }
@@ -130,6 +131,11 @@ final class RESPTransaction {
         whole.isBarrier = queue.plans.contains { $0.isBarrier }
         whole.awaitsCensus = queue.plans.contains { $0.awaitsCensus }
         whole.hasDatabases = true
+        var steps = 0
+        for plan in queue.plans {
+            whole.scripts += plan.scripts.map { RESPPlan.PlacedScript(step: steps, call: $0.call) }
+            steps += plan.steps.count
+        }
         return whole
     }
 

@@ -46,10 +46,7 @@ enum RESPUnknownCommand {
             "Strata has no bitmaps and no HyperLogLog",
             "bitcount bitfield bitfield_ro bitop bitpos getbit setbit pfadd pfcount pfdebug pfmerge pfselftest"
         ),
-        (
-            "Strata runs no scripts; use WATCH and MULTI, SET with IFEQ, or DELIFEQ",
-            "eval eval_ro evalsha evalsha_ro fcall fcall_ro function script"
-        ),
+        ("Strata has no functions; use EVAL", "fcall fcall_ro function"),
         (
             "Strata has no pub/sub; use a topic, or watch keys over HTTP",
             "psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe"
@@ -73,13 +70,16 @@ enum RESPUnknownCommand {
         for name in family.names.split(whereSeparator: \.isWhitespace) { reasons[String(name)] = family.reason }
     }
 
+    /// Why a command of Redis is missing; nil for any other name.
+    static func reason(for name: String) -> String? { reasons[name.lowercased()] }
+
     static func reply(_ parser: RESPParser) -> RESPReply {
         let name = parser.text(0)
         // Clients that detect cluster mode look for this sentence.
         if ["cluster", "clusterscan", "asking"].contains(name.lowercased()) {
             return .error("ERR This instance has cluster support disabled")
         }
-        if let reason = reasons[name.lowercased()] { return .error("ERR unknown command '\(name)': \(reason)") }
+        if let reason = reason(for: name) { return .error("ERR unknown command '\(name)': \(reason)") }
         let bytesMax = 128
         var arguments = ""
         for index in 1..<parser.argumentCount {

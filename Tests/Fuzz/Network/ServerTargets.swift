@@ -147,6 +147,12 @@ private func parse(_ chunks: [[UInt8]]) -> (commands: [[[UInt8]]], error: RESPPr
     return (commands, nil)
 }
 
+/// Refuses the scripts that outgrow the event loop, which other threads must not touch.
+final class NoThreads: BlockingExecutor {
+    func run(_ work: @escaping @Sendable () -> Void) {}
+    func offer(_ work: @escaping @Sendable () -> Void) -> Bool { false }
+}
+
 /// A store that answers at once, so that everything happens on this thread.
 final class NoStore: KeyValueBatchService {
     func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void) {
@@ -216,7 +222,8 @@ private func talk(_ mutator: inout Mutator) throws {
     let connection = RESPConnection(
         requests: RequestLayer { .success(NoStore()) }.requests(on: loop),
         information: RESPInformation(node: NoNode(), metrics: RequestMetrics(), connectionsMax: 1),
-        cursors: RESPCursors(), id: 1, operations: RESPOperations(RequestMetrics()), authenticator: .off)
+        scripts: ScriptEngine(executor: NoThreads()), id: 1, operations: RESPOperations(RequestMetrics()),
+        authenticator: .off)
     try channel.pipeline.syncOperations.addHandler(connection)
     try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
     for chunk in cut(bytes, &mutator) where channel.isActive {

@@ -170,7 +170,7 @@ final class CaseClient {
                 RESPConnection(
                     requests: layer.requests(on: channel.eventLoop),
                     information: RESPInformation(node: FakeNode(), metrics: metrics, connectionsMax: 1),
-                    cursors: RESPCursors(), id: 1, operations: RESPOperations(metrics), authenticator: authenticator))
+                    scripts: ScriptEngine(), id: 1, operations: RESPOperations(metrics), authenticator: authenticator))
         case .http:
             let keys = DirectKeyRoutes(
                 requests: layer.requests(on: channel.eventLoop), operations: KeyMetrics(metrics, of: .http),

@@ -186,7 +186,7 @@ import Testing
         try redis.ask("HELLO 3")
         #expect(try redis.ask("MGET a; WATCH a; SET a 1; MULTI; EXEC") == "*1 _ +OK +OK +OK _")
         #expect(try redis.exchange("INFO cluster\r\n") == "=34\r\ntxt:# Cluster\r\ncluster_enabled:0\r\n\r\n")
-        #expect(try redis.ask("RESET; GET b; INFO keyspace") == "+RESET nil # Keyspace db0:keys=1")
+        #expect(try redis.ask("RESET; GET b; INFO keyspace") == "+RESET nil # Keyspace db0:keys=1,expires=0,avg_ttl=0")
     }
 
     @Test func theHashLogRefusesOnlyWhatNeedsOrder() throws {

@@ -78,7 +78,7 @@ import Testing
         ("MSET a 1 b 2; RENAMENX a b; RENAMENX a c; MGET a b c", "+OK :0 :1 *3 nil 2 1"),
         ("MSET a 1 b 2; COPY a b; COPY a b REPLACE DB 0; COPY c d; GET b", "+OK :0 :1 :0 1"),
         ("COPY a a", "-ERR source and destination objects are the same"),
-        ("COPY a b DB 1", "-ERR DB index is out of range"),
+        ("COPY a b DB 16", "-ERR DB index is out of range"),
         ("RANDOMKEY; SET a 1; RANDOMKEY; FLUSHDB ASYNC; DBSIZE; FLUSHALL NOW", "nil +OK a +OK :0 -ERR syntax error"),
         ("MSET ab 1 Ab 2 a* 3; KEYS A*; KEYS a\\*; KEYS ?c; KEYS \"\"", "+OK *1 Ab *1 a* *0 *0"),
         (

@@ -64,7 +64,7 @@ import Testing
         ("GET missing\r\n", "$-1\r\n"),
         ("DELETE missing\r\n", "+OK\r\n"),
         ("SELECT 0\r\n", "+OK\r\n"),
-        ("SELECT 1\r\n", "-ERR DB index is out of range\r\n"),
+        ("SELECT 16\r\n", "-ERR DB index is out of range\r\n"),
         ("CONFIG GET save\r\n", "*2\r\n$4\r\nsave\r\n$0\r\n\r\n"),
         ("CONFIG GET appendonly\r\n", "*2\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n"),
         ("CONFIG GET save appendonly nothing\r\n", "*4\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n$4\r\nsave\r\n$0\r\n\r\n"),

@@ -12,12 +12,12 @@ import Testing
 
 extension RESPConnection {
     /// A connection of a listener without users.
-    convenience init(_ layer: RequestLayer, on loop: any EventLoop, cursors: RESPCursors = RESPCursors()) {
+    convenience init(_ layer: RequestLayer, on loop: any EventLoop, scripts: ScriptEngine = ScriptEngine()) {
         let metrics = RequestMetrics()
         self.init(
             requests: layer.requests(on: loop),
-            information: RESPInformation(node: FakeNode(), metrics: metrics, connectionsMax: 10), cursors: cursors,
-            id: 1,
+            information: RESPInformation(node: FakeNode(), metrics: metrics, connectionsMax: 10),
+            scripts: scripts, id: 1,
             operations: RESPOperations(metrics), authenticator: .off)
     }
 }
@@ -26,11 +26,12 @@ final class SteppedRedis {
     let node: SteppedNode
     private let loop = EmbeddedEventLoop()
     private let layer: RequestLayer
-    private let cursors = RESPCursors()
+    private let scripts: ScriptEngine
     private var channels: [Int: EmbeddedChannel] = [:]
 
     init(_ node: SteppedNode? = nil) throws {
         self.node = try node ?? SteppedNode()
+        scripts = ScriptEngine(executor: self.node.scans)
         let store = self.node.keys
         layer = RequestLayer { .success(store) }
     }
@@ -41,7 +42,7 @@ final class SteppedRedis {
 
     private func channel(_ number: Int) throws -> EmbeddedChannel {
         if let channel = channels[number] { return channel }
-        let channel = EmbeddedChannel(handler: RESPConnection(layer, on: loop, cursors: cursors), loop: loop)
+        let channel = EmbeddedChannel(handler: RESPConnection(layer, on: loop, scripts: scripts), loop: loop)
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         channels[number] = channel
         return channel
@@ -49,10 +50,20 @@ final class SteppedRedis {
 
     /// Sends bytes at once, and returns the answers to all of them.
     func exchange(_ text: String, on number: Int = 0) throws -> String {
+        try send(text, on: number)
+        return try receive(on: number)
+    }
+
+    func send(_ text: String, on number: Int) throws {
+        try channel(number).writeInbound(ByteBuffer(string: text + "ECHO \"the end\"\r\n"))
+    }
+
+    /// Runs the node until all that was sent is answered. `eachStep` runs before each of the node's steps.
+    func receive(on number: Int, eachStep: () throws -> Void = {}) throws -> String {
         let (channel, end) = (try channel(number), "$7\r\nthe end\r\n")
-        try channel.writeInbound(ByteBuffer(string: text + "ECHO \"the end\"\r\n"))
         var answers = ""
         for _ in 0..<20_000 {
+            try eachStep()
             loop.run()
             while let part = try channel.readOutbound(as: ByteBuffer.self) { answers += String(buffer: part) }
             if answers.hasSuffix(end) { return String(answers.dropLast(end.count)) }

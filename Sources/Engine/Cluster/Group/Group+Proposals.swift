@@ -66,12 +66,18 @@ extension Group {
         }
         if due.isEmpty {
             if machine.needsBackpressure { return [] }
-            if proposals.isThrottled(now: context.now) || proposals.lingers(now: context.now, isBusy: isBusyWriting) {
+            let now = context.now
+            if reserving.map({ proposals.awaitsReservation(now: now, of: $0) }) == true
+                || proposals.isThrottled(now: now) || proposals.lingers(now: now, isBusy: isBusyWriting)
+            {
                 context.schedule.delay(self)
                 return []
             }
             let granted = grantedBytes
             if granted > 0 { due = proposals.drain(upTo: granted) }
+            if let reserving, proposals.beginReservation(in: &due, now: now, of: reserving), !proposals.isEmpty {
+                context.schedule.delay(self)
+            }
         }
         // The next tick tries the rest again.
         return due

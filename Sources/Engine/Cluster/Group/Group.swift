@@ -9,6 +9,8 @@ final class Group {
     let machine: any StateMachine
     /// The same machine, if it stamps a command without a copy.
     let frameStamper: (any FrameStamper)?
+    /// The machine, if its commands can reserve the log.
+    let reserving: (any ReservingMachine)?
     let context: HostContext
     var slot = GroupSchedule.Slot()
 
@@ -48,6 +50,7 @@ final class Group {
         self.log = log
         self.machine = machine
         frameStamper = machine as? any FrameStamper
+        reserving = machine as? any ReservingMachine
         self.core = core
         self.context = context
         members = GroupMembers(history: history)

@@ -37,6 +37,9 @@ public enum FeatureLevel {
     /// Keys in the databases 1 to 15 (steps 13 to 15, and target 6).
     package static let databases: UInt32 = 7
 
+    /// Transactions that begin and end a ``Reservation`` (request 9).
+    package static let reservations: UInt32 = 7
+
     /// The journal of a node's logs, which an older version would not replay.
     package static let journal: UInt32 = 7
 

@@ -1,6 +1,7 @@
-// Commands of one group that wait to be proposed, and for how long. They are delayed for three reasons: to group them
-// into one log write (linger), to slow writers down while the store's compaction is behind (throttle), and because the
-// state machine can't judge the first of them yet (postpone). Only proposals wait; ticks, messages and reads never do.
+// Commands of one group that wait to be proposed, and for how long. They are delayed for four reasons: to group them
+// into one log write (linger), to slow writers down while the store's compaction is behind (throttle), because the
+// state machine can't judge the first of them yet (postpone), and for a ``Reservation``. Only proposals wait; ticks,
+// messages and reads never do.
 
 struct ProposalQueue {
     /// The longest throttle delay, in nanoseconds; a fifth of the default request timeout.
@@ -18,6 +19,7 @@ struct ProposalQueue {
     private var postponedUntil: UInt64 = 0
     /// 0 when proposals do not linger.
     private var lingersUntil: UInt64 = 0
+    private var reserved: (number: UInt64, until: UInt64)?
 
     var isEmpty: Bool { waiting.isEmpty }
     var count: Int { waiting.count }
@@ -61,7 +63,7 @@ struct ProposalQueue {
     // MARK: delays
 
     /// When the delay that is in force ends; may lie in the past.
-    var releaseTime: UInt64 { max(throttledUntil, lingersUntil, postponedUntil) }
+    var releaseTime: UInt64 { max(throttledUntil, lingersUntil, postponedUntil, reserved?.until ?? 0) }
 
     /// The state machine is asked about the first proposal again in a moment.
     mutating func postpone(now: UInt64) { postponedUntil = now + Self.postponement }
@@ -81,6 +83,28 @@ struct ProposalQueue {
         if isBusy, lingersUntil == 0 { lingersUntil = now + Self.lingerMax }
         if isBusy, now < lingersUntil { return true }
         lingersUntil = 0
+        return false
+    }
+
+    /// Whether the proposals must wait for the end of a reservation. Once that has come, it is the first.
+    mutating func awaitsReservation(now: UInt64, of machine: any ReservingMachine) -> Bool {
+        guard let (number, until) = reserved else { return false }
+        let end = drain { machine.reservation(in: $0.payload) == .end(number) }
+        guard !end.isEmpty || until <= now else { return true }
+        putInFront(end)
+        reserved = nil
+        return false
+    }
+
+    /// If one of the drained proposals begins a reservation, takes back those behind it. Returns whether one does.
+    mutating func beginReservation(in due: inout [Proposal], now: UInt64, of machine: any ReservingMachine) -> Bool {
+        for place in due.indices {
+            guard case .begin(let number)? = machine.reservation(in: due[place].payload) else { continue }
+            reserved = (number, now + Reservation.nanosecondsMax)
+            putInFront(Array(due[(place + 1)...]))
+            due.removeSubrange((place + 1)...)
+            return true
+        }
         return false
     }
 

@@ -1,5 +1,6 @@
 // A transaction compares keys, and then runs one of two lists of steps. All its writes have one revision. A step sees
 // the steps before it. A step that fails changes nothing and does not undo the others; a refusal undoes everything.
+package import Cluster
 
 /// Comparisons, and the steps to run if all of them hold and if not.
 package struct KeyTransaction: Hashable, Sendable {
@@ -9,6 +10,8 @@ package struct KeyTransaction: Hashable, Sendable {
     /// Whether the comparisons of a nested transaction see the steps before it, as a command in Redis's MULTI does.
     /// Otherwise they are judged together with those of the enclosing transaction, as in etcd.
     package var seesEarlierSteps: Bool
+    /// Makes the outermost transaction go through the log, whatever its steps are.
+    package var reservation: Reservation?
 
     package init(
         if comparisons: [KeyComparison] = [], then success: [TransactionStep], else failure: [TransactionStep] = [],

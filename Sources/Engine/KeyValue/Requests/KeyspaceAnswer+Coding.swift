@@ -43,7 +43,7 @@ extension KeyRecord {
 
 extension StepResult {
     /// An upper bound of the result's size in an encoded answer, without the results nested in it.
-    var answerBytes: Int {
+    package var answerBytes: Int {
         let fields = 32
         switch self {
         case .range(let page): return page.records.reduce(fields + (page.next?.count ?? 0)) { $0 + $1.answerBytes }

@@ -56,6 +56,14 @@ struct KeyspaceFieldReader {
         return value
     }
 
+    /// What `body` reads from the first bytes; nil if it fails.
+    static func beginning<Value>(
+        of bytes: ArraySlice<UInt8>, _ body: (inout KeyspaceFieldReader) throws -> Value
+    ) -> Value? {
+        var reader = KeyspaceFieldReader(bytes)
+        return try? body(&reader)
+    }
+
     private init(_ bytes: ArraySlice<UInt8>) { rest = bytes }
 
     /// Reads all that is left, if it is exactly these bytes.

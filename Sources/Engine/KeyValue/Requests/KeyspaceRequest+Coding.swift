@@ -1,4 +1,5 @@
 // A request as it stands in the log. Docs/Formats/key-value-requests.md has the layout.
+import Cluster
 
 extension KeyspaceRequest {
     package var encoded: [UInt8] {
@@ -17,6 +18,12 @@ extension KeyspaceRequest {
         KeyspaceFieldReader.whole(bytes) { try $0.request() }
     }
 
+    /// The reservation of an encoded request, from its first bytes.
+    static func reservation(encoded: ArraySlice<UInt8>) -> Reservation? {
+        guard encoded.first == RequestKind.reserving.rawValue else { return nil }
+        return KeyspaceFieldReader.beginning(of: encoded.dropFirst()) { try $0.reservation() }
+    }
+
     /// The ``readsStore`` of an encoded request, from its first byte.
     package static func readsStore(encoded: ArraySlice<UInt8>) -> Bool {
         encoded.first != RequestKind.blindTransaction.rawValue
@@ -25,7 +32,7 @@ extension KeyspaceRequest {
 
 enum RequestKind: UInt8 {
     case transaction, blindTransaction, grantLease, renewLease, revokeLease, describeLease, listLeases, compact
-    case setHistory
+    case setHistory, reserving
 }
 
 enum StepKind: UInt8 {
@@ -43,7 +50,13 @@ extension KeyspaceFieldWriter {
     fileprivate mutating func request(_ request: KeyspaceRequest) {
         switch request {
         case .transaction(let own):
-            choice(request.readsStore ? RequestKind.transaction : RequestKind.blindTransaction)
+            switch own.reservation {
+            case nil: choice(request.readsStore ? RequestKind.transaction : RequestKind.blindTransaction)
+            case .begin(let chosen)?, .end(let chosen)?:
+                choice(RequestKind.reserving)
+                flag(own.reservation == .end(chosen))
+                number(chosen)
+            }
             transaction(own)
         case .grantLease(let id, let seconds):
             choice(RequestKind.grantLease)
@@ -243,6 +256,11 @@ extension KeyspaceFieldReader {
             let request: KeyspaceRequest = .transaction(try transaction(depth: 1))
             guard request.readsStore == (kind == .transaction) else { throw Malformed() }
             return request
+        case .reserving:
+            let reservation = try reservation()
+            var own = try transaction(depth: 1)
+            own.reservation = reservation
+            return .transaction(own)
         case .grantLease: return try .grantLease(id: signed(), seconds: signed())
         case .renewLease: return try .renewLease(id: signed())
         case .revokeLease: return try .revokeLease(id: signed(), within: optional { try $0.ranges() })
@@ -252,6 +270,8 @@ extension KeyspaceFieldReader {
         case .setHistory: return try .setHistory(isOn: flag())
         }
     }
+
+    fileprivate mutating func reservation() throws -> Reservation { try flag() ? .end(number()) : .begin(number()) }
 
     private mutating func transaction(depth: Int) throws -> KeyTransaction {
         guard depth <= KeyspaceLimits.depthMax else { throw Malformed() }

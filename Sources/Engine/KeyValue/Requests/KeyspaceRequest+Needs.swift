@@ -1,5 +1,6 @@
 // What a request needs: the log, the order of keys, reads of the store, memory, permissions. Both branches of a
 // transaction count, because nobody knows which one will run.
+import Cluster
 
 /// The keys that a request may reveal and change, in whatever database.
 package struct KeyAccesses: Hashable, Sendable {
@@ -16,7 +17,8 @@ extension KeyspaceRequest {
     /// Whether the request has to go through the log.
     package var canWrite: Bool {
         switch self {
-        case .transaction(let transaction): transaction.contains(step: { $0.canWrite })
+        case .transaction(let transaction):
+            transaction.reservation != nil || transaction.contains(step: { $0.canWrite })
         case .describeLease, .listLeases: false
         case .grantLease, .renewLease, .revokeLease, .compact, .setHistory: true
         }

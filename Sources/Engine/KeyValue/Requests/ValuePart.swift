@@ -20,9 +20,9 @@ package enum ValuePart: Hashable, Sendable {
 extension KeyTransaction {
     /// The transaction as members below feature level 7 can read it.
     var withWholeValues: KeyTransaction {
-        KeyTransaction(
-            if: comparisons, then: success.map(\.withWholeValues), else: failure.map(\.withWholeValues),
-            seesEarlierSteps: seesEarlierSteps)
+        var transaction = self
+        (transaction.success, transaction.failure) = (success.map(\.withWholeValues), failure.map(\.withWholeValues))
+        return transaction
     }
 }
 

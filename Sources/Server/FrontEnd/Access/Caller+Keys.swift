@@ -2,7 +2,7 @@
 // its keys is not allowed. A refusal must never depend on which keys exist, or on the branch that a transaction takes.
 import AccessControl
 import Cluster
-import KeyValue
+package import KeyValue
 
 extension Caller {
     /// The owner of the sessions that the caller opens; nil if the caller is no user.
@@ -52,7 +52,7 @@ extension Caller {
 
     /// Throws unless the caller may make the request. A revocation comes back confined to the caller's keys, because
     /// only the state machine knows those of a lease.
-    func permitted(_ request: KeyspaceRequest) throws(AccessRefusal) -> KeyspaceRequest {
+    package func permitted(_ request: KeyspaceRequest) throws(AccessRefusal) -> KeyspaceRequest {
         if case .anyone = identity { return request }
         switch request {
         case .transaction:
@@ -81,6 +81,13 @@ extension Caller {
         let grants = grants
         lease.keys.removeAll { !grants.allows(.read, .key($0)) }
         return KeyspaceAnswer(revision: answer.revision, now: answer.now, outcome: .lease(lease))
+    }
+
+    /// Whether the caller may make a transaction now. Nothing is recorded.
+    package func allows(_ transaction: KeyTransaction) -> Bool {
+        let (grants, accesses) = (grants, KeyspaceRequest.transaction(transaction).accesses)
+        return accesses.written.allSatisfy { grants.allows(.write, keys: $0) }
+            && accesses.read.allSatisfy { grants.allows(.read, keys: $0) }
     }
 
     /// Whether the caller may still read all that a write has read.

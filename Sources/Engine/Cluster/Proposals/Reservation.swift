@@ -1,0 +1,18 @@
+// A proposer that reads, computes and then writes on a condition loses against every faster writer of the same data.
+// It can reserve the log: the leader then proposes nothing else until the write has come. That only helps it to win;
+// its condition keeps it correct, so a reservation may lapse, and a new leader knows of none.
+
+/// What a command says about a reservation. The proposer chooses the number at random.
+package enum Reservation: Hashable, Sendable {
+    case begin(UInt64)
+    case end(UInt64)
+
+    /// The nanoseconds after which the leader goes on without the end.
+    static let nanosecondsMax: UInt64 = 250_000_000
+}
+
+/// A state machine whose commands can reserve the log. Such a command is a proposal of its own.
+package protocol ReservingMachine: AnyObject {
+    /// The host's thread may call it at any time.
+    func reservation(in payload: [UInt8]) -> Reservation?
+}

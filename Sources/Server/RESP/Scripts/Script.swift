@@ -1,0 +1,113 @@
+// A script's text, a call of it, and the node's cache of texts.
+import Crypto
+import KeyValue
+import Synchronization
+
+/// A text that a client has sent. It may begin with a line like `#!lua flags=no-writes`.
+struct Script: Sendable {
+    /// The first line is no valid one.
+    struct Malformed: Error {
+        let message: String
+    }
+
+    private static let flags: [String] = [
+        "no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys",
+    ]
+
+    let text: [UInt8]
+    /// In small hexadecimal digits.
+    let digest: [UInt8]
+    /// Where Lua begins. The end of the first line stays, so that errors name the right lines.
+    private(set) var start: Int = 0
+    /// What the first line declares; nil without one.
+    private(set) var writes: Bool?
+
+    init(_ text: [UInt8], digest: [UInt8]) throws(Malformed) {
+        (self.text, self.digest) = (text, digest)
+        guard text.starts(with: "#!".utf8) else { return }
+        guard let end = text.prefix(RESPLimits.lineBytesMax).firstIndex(of: UInt8(ascii: "\n")) else {
+            throw Malformed(message: "Invalid script shebang")
+        }
+        let words = String(decoding: text[..<end], as: UTF8.self).split(whereSeparator: \.isWhitespace)
+        var flags: [Substring] = []
+        for word in words.dropFirst() {
+            guard word.hasPrefix("flags=") else { throw Malformed(message: "Unknown lua shebang option: \(word)") }
+            if word != "flags=" { flags += word.dropFirst(6).split(separator: ",", omittingEmptySubsequences: false) }
+        }
+        if let unknown = flags.first(where: { !Self.flags.contains(String($0)) }) {
+            throw Malformed(message: "Unexpected flag in script shebang: \(unknown)")
+        }
+        let engine = words.first?.unicodeScalars.dropFirst(2).map(String.init).joined() ?? ""
+        guard engine.lowercased() == "lua" else {
+            throw Malformed(message: "Could not find scripting engine '\(engine)'")
+        }
+        (start, writes) = (end, !flags.contains("no-writes"))
+    }
+
+    static func digest(of text: [UInt8]) -> [UInt8] {
+        var digits: [UInt8] = []
+        digits.reserveCapacity(40)
+        for byte in Insecure.SHA1.hash(data: text) {
+            for half in [byte >> 4, byte & 15] { digits.append(half + (half < 10 ? 0x30 : 0x57)) }
+        }
+        return digits
+    }
+}
+
+/// EVAL, EVALSHA, one of their `_RO` forms, or SCRIPT LOAD.
+struct ScriptCall: Sendable {
+    enum Source: Sendable {
+        case text([UInt8])
+        case digest([UInt8])
+    }
+
+    enum Mode: Sendable { case writes, onlyReads, onlyLoads }
+
+    let source: Source
+    let mode: Mode
+    /// KEYS, and then ARGV.
+    var arguments: [[UInt8]] = []
+    var keyCount: Int = 0
+    var database: KeyDatabase = .zero
+
+    /// About what it takes in Lua.
+    var byteCount: Int {
+        let textBytes = if case .text(let text) = source { text.count } else { 0 }
+        return arguments.reduce(textBytes) { $0 + $1.count + 48 }
+    }
+}
+
+/// The scripts that a node knows by their digests. It forgets those that were not used for the longest time.
+final class ScriptCache: Sendable {
+    /// The older half goes when the newer one is full.
+    private struct Generations {
+        private var newer: [[UInt8]: Script] = [:]
+        private var older: [[UInt8]: Script] = [:]
+        private var newerBytes: Int = 0
+
+        mutating func script(of digest: [UInt8]) -> Script? {
+            if let script = newer[digest] { return script }
+            guard let script = older.removeValue(forKey: digest) else { return nil }
+            insert(script)
+            return script
+        }
+
+        mutating func insert(_ script: Script) {
+            if newer.count >= ScriptLimits.cachedMax || newerBytes >= ScriptLimits.cachedBytesMax {
+                (older, newer, newerBytes) = (newer, [:], 0)
+            }
+            if newer.updateValue(script, forKey: script.digest) == nil { newerBytes += script.text.count }
+        }
+    }
+
+    private let scripts: Mutex<Generations> = Mutex(Generations())
+
+    func script(of digest: [UInt8]) -> Script? { scripts.withLock { $0.script(of: digest) } }
+
+    func insert(_ script: Script) { scripts.withLock { $0.insert(script) } }
+
+    func removeAll() {
+        // The texts are released outside the lock.
+        _ = scripts.withLock { exchange(&$0, with: Generations()) }
+    }
+}

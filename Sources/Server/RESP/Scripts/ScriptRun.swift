@@ -1,0 +1,241 @@
+// One attempt at some requests that have scripts. All of them run on one draft of the keys, in their order, so the
+// attempt changes nothing and can be repeated. It runs on the thread of its stage.
+import Base
+import Cluster
+import FrontEndKit
+import KeyValue
+
+/// The part of a plan with scripts that can leave its event loop: one call, or an EXEC.
+struct ScriptJob: Sendable {
+    let comparisons: [KeyComparison]
+    let steps: [TransactionStep]
+    let scripts: [RESPPlan.PlacedScript]
+    let caller: Caller
+    /// Of RESP.
+    let version: Int
+}
+
+/// What an attempt gave.
+enum ScriptAttempt: Sendable {
+    /// What the jobs may be told, once the store agrees.
+    struct Draft: Sendable {
+        /// One for each job. A script's result is its encoded reply as `.bytes`.
+        let outcomes: [Result<KeyspaceAnswer.Outcome, AccessRefusal>]
+        let now: Int64
+        /// What must hold and be written; nil if the reads stand by themselves.
+        let transaction: KeyTransaction?
+        let hasWrites: Bool
+        let hasReads: Bool
+        /// If false, the transaction only makes way for another attempt.
+        let isComplete: Bool
+    }
+
+    case drafted(Draft)
+    /// The stage is too small. At the last one, this is the jobs' error.
+    case exceeded(String)
+    case failed(RequestError)
+    /// The store must begin to keep revisions first.
+    case unprepared
+}
+
+final class ScriptRun {
+    private let engine: ScriptEngine
+    private let store: any KeyValueBatchService
+    private let stage: ScriptStage
+    private let deadline: UInt64
+    private let kills: UInt64
+    /// The time of the draft; nil for this node's clock.
+    private let now: Int64?
+    /// Made for the first command that needs keys.
+    private var draft: KeyDraft?
+    private var replyBytes: Int = 0
+    /// Why a command has ended the attempt.
+    private var end: ScriptAttempt?
+
+    /// Of the running script.
+    private var caller: Caller = .unauthenticated
+    private var database: KeyDatabase = .zero
+    private var mayWrite: Bool = false
+
+    /// - Parameter kills: ``ScriptEngine/kills`` when the attempt was wanted.
+    init(_ engine: ScriptEngine, store: any KeyValueBatchService, stage: ScriptStage, now: Int64?, kills: UInt64) {
+        (self.engine, self.store, self.stage, self.now, self.kills) = (engine, store, stage, now, kills)
+        deadline = MonotonicClock.now() + stage.nanoseconds
+    }
+
+    /// Call it once.
+    func attempt(_ jobs: [ScriptJob]) -> ScriptAttempt {
+        var outcomes: [Result<KeyspaceAnswer.Outcome, AccessRefusal>] = []
+        for job in jobs {
+            do throws(AccessRefusal) {
+                if !job.steps.isEmpty || !job.comparisons.isEmpty {
+                    _ = try job.caller.permitted(.transaction(KeyTransaction(if: job.comparisons, then: job.steps)))
+                }
+                guard let outcome = run(job) else { return end ?? overdue }
+                outcomes.append(.success(outcome))
+            } catch {
+                outcomes.append(.failure(error))
+            }
+        }
+        let hasWrites = draft?.hasWrites ?? false
+        guard hasWrites || draft?.isOfOneMoment ?? true else { return .exceeded("the keys have changed meanwhile") }
+        return .drafted(
+            ScriptAttempt.Draft(
+                outcomes: outcomes, now: draft?.now ?? 0, transaction: hasWrites ? draft?.effects : draft?.expiries,
+                hasWrites: hasWrites, hasReads: draft?.hasReads ?? false,
+                isComplete: hasWrites || draft?.hasMoreExpiries != true))
+    }
+
+    /// Nil if the attempt has ended.
+    private func run(_ job: ScriptJob) -> KeyspaceAnswer.Outcome? {
+        if !job.steps.isEmpty {
+            let whole = KeyTransaction(if: job.comparisons, then: job.steps)
+            if let refusal = store.refusal(of: .transaction(whole)) { return refusal.outcome }
+        }
+        if !job.comparisons.isEmpty {
+            guard let outcome = run(KeyTransaction(if: job.comparisons, then: [])) else { return nil }
+            guard case .transaction(true, _) = outcome else { return outcome }
+        }
+        var (results, done): ([StepResult], Int) = ([], 0)
+        for place in 0...job.scripts.count {
+            let next = place < job.scripts.count ? job.scripts[place].step : job.steps.count
+            if done < next {
+                let steps = KeyTransaction(then: Array(job.steps[done..<next]))
+                guard case .transaction(_, let own)? = run(steps), count(own.reduce(0) { $0 + $1.answerBytes }) else {
+                    return nil
+                }
+                (results, done) = (results + own, next)
+            }
+            guard place < job.scripts.count else { break }
+            guard let reply = run(job.scripts[place].call, of: job), count(reply.count) else { return nil }
+            results.append(.bytes(reply))
+        }
+        return .transaction(succeeded: true, results: results)
+    }
+
+    /// Returns whether the replies so far are within their bound.
+    private func count(_ bytes: Int) -> Bool {
+        replyBytes += bytes
+        if replyBytes > stage.bytes { end = outOfMemory }
+        return replyBytes <= stage.bytes
+    }
+
+    private func run(_ transaction: KeyTransaction) -> KeyspaceAnswer.Outcome? {
+        if draft == nil {
+            draft =
+                stage == .inline
+                ? store.draftInMemory(now: now, bytesMax: stage.bytes)
+                : store.draft(now: now) { [unowned self] in isOverdue }
+        }
+        do throws(KeyspaceError) {
+            if let draft { return try draft.run(transaction) }
+            end = stage == .inline ? .exceeded("the keys are not in memory") : .unprepared
+        } catch {
+            switch error {
+            case .refused(let refusal): end = .exceeded(refusal.description)
+            case .storage(let failure): end = stage == .inline || isOverdue ? overdue : .failed(.storage("\(failure)"))
+            }
+        }
+        return nil
+    }
+
+    private var isOverdue: Bool { isCancelled || MonotonicClock.now() >= deadline }
+
+    private var overdue: ScriptAttempt {
+        guard !isCancelled else { return .exceeded("Script killed by user with SCRIPT KILL; it wrote nothing") }
+        return .exceeded(
+            "the script ran longer than \(stage.nanoseconds / 1_000_000) ms and was ended; it wrote nothing")
+    }
+
+    private var outOfMemory: ScriptAttempt {
+        .exceeded("the script needs more than \(stage.bytes) bytes of memory and was ended; it wrote nothing")
+    }
+
+    // MARK: one script
+
+    /// Returns the encoded reply; nil if the attempt has ended.
+    private func run(_ call: ScriptCall, of job: ScriptJob) -> [UInt8]? {
+        guard count(stage == .inline ? call.byteCount : 0) else { return nil }
+        let (script, isKnown): (Script, Bool)
+        switch call.source {
+        case .digest(let digest):
+            guard let known = engine.cache.script(of: digest) else { return RESPReply.noScript.bytes }
+            (script, isKnown) = (known, true)
+        case .text(let text):
+            let digest = Script.digest(of: text)
+            do throws(Script.Malformed) {
+                let known = engine.cache.script(of: digest)
+                script = if let known { known } else { try Script(text, digest: digest) }
+                isKnown = known != nil
+            } catch {
+                return RESPReply.error("ERR " + error.message).bytes
+            }
+        }
+        guard call.mode != .onlyReads || script.writes != true else {
+            return RESPReply.error("ERR Can not execute a script with write flag using *_ro command.").bytes
+        }
+        (caller, database, mayWrite) = (job.caller, call.database, call.mode == .writes && script.writes != false)
+        let ended = engine.withInterpreter {
+            $0.run(script, call, version: job.version, bytesMax: stage.bytes, deadline: deadline, host: self)
+        }
+        switch ended ?? .outOfMemory {
+        case .malformed(let reply): return reply
+        case .replied(let reply):
+            if !isKnown { engine.cache.insert(script) }
+            return call.mode == .onlyLoads ? RESPReply.bulk(script.digest).bytes : reply
+        case .outOfMemory: end = outOfMemory
+        case .outOfTime, .byHost: break
+        }
+        return nil
+    }
+}
+
+extension ScriptRun: ScriptHost {
+    /// Only a long script can be killed; the others end sooner by themselves.
+    var isCancelled: Bool { stage == .long && engine.kills != kills }
+
+    func perform(_ command: RESPParser) -> RESPReply? {
+        guard let row = command.withArgument(0, RESPCommand.row).map({ RESPCommand.all[$0] }) else {
+            let reason = RESPUnknownCommand.reason(for: command.text(0))
+            return .error("ERR Unknown command called from script" + (reason.map { ": " + $0 } ?? ""))
+        }
+        guard row.takes(argumentCount: command.argumentCount) else {
+            return .error("ERR Wrong number of args calling command from script")
+        }
+        let request = row.request(command)
+        if case .refusal(let reply) = request, !row.isBarredFromScripts { return reply }
+        if case .client(.select(let other)) = request {
+            database = other
+            return .ok
+        }
+        guard !row.isBarredFromScripts, let plan = plan(request, command) else {
+            return .error("ERR This Valkey command is not allowed from script")
+        }
+        let transaction = KeyTransaction(then: plan.steps)
+        do throws(AccessRefusal) {
+            if plan.needsStore { _ = try caller.permitted(.transaction(transaction)) }
+        } catch {
+            return RESPReply(error)
+        }
+        guard mayWrite || !row.writes else {
+            return .error("ERR Write commands are not allowed from read-only scripts.")
+        }
+        guard plan.needsStore else { return plan.reply(RESPPlan.Outcome()) }
+        if let refusal = store.refusal(of: .transaction(transaction)) { return RESPReply(refusal, by: plan.reply) }
+        guard let outcome = run(transaction), let draft else { return nil }
+        return RESPReply(KeyspaceAnswer(revision: 0, now: draft.now, outcome: outcome), by: plan.reply)
+    }
+
+    func permission(for command: RESPParser) -> RESPReply {
+        guard let row = command.withArgument(0, RESPCommand.row).map({ RESPCommand.all[$0] }) else {
+            return .error("ERR Invalid command passed to server.acl_check_cmd()")
+        }
+        let steps = plan(row.request(command), command)?.steps ?? []
+        return .integer(caller.allows(KeyTransaction(then: steps)) ? 1 : 0)
+    }
+
+    private func plan(_ request: RESPRequest, _ command: RESPParser) -> RESPPlan? {
+        guard case .scan(let scan) = request else { return request.asPlan(command, in: database) }
+        return scan.plan(engine.cursors).inside(database)
+    }
+}

@@ -1,0 +1,167 @@
+// Scripts on a real store: their replies, their effects, their bounds, and how they fare against other writers.
+// Tests/Scripts/check-redis compares the replies with Valkey's.
+import Cluster
+import KeyValue
+import SteppedNodes
+import Storage
+import StrataNode
+import SuiteTraits
+import Testing
+
+@testable import RESPFrontEnd
+
+extension SteppedRedis {
+    fileprivate func eval(_ script: String, keys: [String] = [], _ arguments: String...) throws -> String {
+        try ask(words: ["EVAL", script, "\(keys.count)"] + keys + arguments)
+    }
+}
+
+@Suite(.shared) struct RESPScriptTests {
+    private static let addOne = """
+        local next = (tonumber(redis.call('GET', KEYS[1])) or 0) + 1
+        redis.call('SET', KEYS[1], next)
+        return next
+        """
+
+    private static let replies: [(String, String)] = [
+        ("return {1, 'a', true, false, 3.9, {ok = 'FINE'}, nil, 2}", "*6 :1 a :1 nil :3 +FINE"),
+        ("return redis.call('GET', 'none') == false", ":1"),
+        ("return redis.call('ECHO', 0.1 + 0.2)", "0.30000000000000004"),
+        ("return cjson.encode(cjson.decode('[1,{\"a\":null}]'))", "[1,{\"a\":null}]"),
+        ("return redis.sha1hex('')", "da39a3ee5e6b4b0d3255bfef95601890afd80709"),
+        ("return {('k=12'):match('(%a)=(%d+)')}", "*2 k 12"),
+        ("return redis.pcall('GET')", "-ERR Wrong number of args calling command from script"),
+        ("return redis.pcall('MULTI')", "-ERR This Valkey command is not allowed from script"),
+        ("error('no')", "-ERR user_script:1: no script: on @user_script:1."),
+        ("x y", "-ERR Error compiling script (new function): user_script:1: '=' expected near 'y'"),
+        (
+            "#!lua flags=no-writes\nreturn redis.pcall('DEL', 'a')",
+            "-ERR Write commands are not allowed from read-only scripts."
+        ),
+        (
+            "return {rawget(_G, 'io') == nil, os.execute == nil, loadstring(string.dump(function() end)) == nil}",
+            "*3 :1 :1 :1"
+        ),
+        ("return (pcall(rawset, redis, 'call', 1))", "nil"),
+    ]
+
+    @Test func repliesAreConvertedAsInRedis() throws {
+        let redis = try SteppedRedis()
+        for (script, reply) in Self.replies { #expect(try redis.eval(script) == reply, "\(script)") }
+    }
+
+    @Test(arguments: [StorageEngineKind.lsm, .hashlog], [FeatureLevel.keyspace, FeatureLevel.supported])
+    func aScriptSeesItsWritesAndAnErrorKeepsThem(engine: StorageEngineKind, level: UInt32) throws {
+        let redis = try SteppedRedis(SteppedNode(engine: engine, level: level))
+        try redis.ask("SET gone 1")
+        let script = """
+            redis.call('SET', 'a', 1, 'EX', 100) redis.call('INCR', 'a') redis.call('APPEND', 'a', 'x')
+            redis.call('DEL', 'gone') redis.call('INCR', 'a') redis.call('SET', 'never', 1)
+            """
+        #expect(try redis.eval(script).hasPrefix("-ERR value is not an integer"))
+        #expect(try redis.ask("GET a; TTL a; EXISTS gone never") == "2x :100 :0")
+    }
+
+    @Test func theLogHasOneEntryForAScriptAndNoneForOneThatOnlyReads() throws {
+        let redis = try SteppedRedis()
+        #expect(try redis.eval(Self.addOne, keys: ["a"]) == ":1")
+        let before = redis.node.lastIndex
+        #expect(try redis.eval("return redis.call('SET', KEYS[1], 5, 'NX')", keys: ["a"]) == "nil")
+        #expect(redis.node.lastIndex == before)
+        #expect(try redis.eval("for i = 1, 100 do redis.call('INCR', KEYS[1]) end", keys: ["a"]) == "nil")
+        #expect(redis.node.lastIndex == before + 1)
+        #expect(try redis.ask("GET a") == "101")
+    }
+
+    @Test func theCacheServesPipelinesAndTransactions() throws {
+        let (redis, digest) = (try SteppedRedis(), "e0e1f9fabfc9d4800c877a703b823ac0578ff8db")
+        #expect(try redis.ask("EVALSHA \(digest) 0") == "-NOSCRIPT No matching script.")
+        #expect(
+            try redis.ask("SCRIPT LOAD 'return 1'; EVALSHA \(digest.uppercased()) 0; SCRIPT EXISTS \(digest) x")
+                == "\(digest) :1 *2 :1 :0")
+        let mixed = "MULTI; SET a 5; EVAL \"return redis.call('INCR', 'a')\" 0; GET a; EVALSHA \(digest) 0; EXEC"
+        #expect(try redis.ask(mixed).hasSuffix("*4 +OK :6 6 :1"))
+        #expect(try redis.ask("WATCH a; SET a 0; " + mixed + "; GET a").hasSuffix("*-1 0"))
+        #expect(try redis.ask("SCRIPT FLUSH; SCRIPT EXISTS \(digest)") == "+OK *1 :0")
+    }
+
+    @Test func aScriptSelectsADatabaseOnlyForItself() throws {
+        let redis = try SteppedRedis()
+        try redis.ask("SELECT 1; MSET p:1 1 p:2 1 q 1")
+        let script = """
+            local count = redis.call('DEL', unpack(redis.call('KEYS', 'p:*')))
+            redis.call('SELECT', 2) redis.call('SET', 'count', count) return redis.call('DBSIZE')
+            """
+        #expect(try redis.eval(script) == ":1")
+        #expect(try redis.ask("KEYS *; SELECT 2; GET count") == "*1 q +OK 2")
+    }
+
+    @Test func anExpiredKeyIsDeletedBeforeAScriptTellsOfIt() throws {
+        let redis = try SteppedRedis()
+        redis.node.pollsKeeper = false
+        try redis.ask("SET a 1 PX 50")
+        redis.node.run(milliseconds: 100)
+        #expect(try redis.node.storedKeyCount() == 1)
+        #expect(try redis.eval("return redis.call('GET', 'a')") == "nil")
+        #expect(try redis.node.storedKeyCount() == 0)
+    }
+
+    @Test(arguments: [
+        "string.rep('x', 2^30)", "while true do pcall(string.rep, 'x', 2^30) end",
+        "local s = string.rep('x', 2^20) local t = {} for i = 1, 100 do t[i] = s end return t",
+        "local function f() return string.gsub('a', 'a', f) end return f()",
+    ])
+    func aScriptThatNeedsTooMuchMemoryWritesNothingAndSparesItsNeighbours(text: String) throws {
+        let redis = try SteppedRedis()
+        let scripts = [Self.addOne, "redis.call('SET', KEYS[1], 100) " + text, Self.addOne]
+        let answers = try redis.exchange(scripts.map { SteppedRedis.encode(["EVAL", $0, "1", "a"]) }.joined())
+        #expect(
+            SteppedRedis.brief(answers)
+                == ":1 -ERR the script needs more than 67108864 bytes of memory and was ended; it wrote nothing :2")
+    }
+
+    @Test func scriptsOnOneKeyShareTheirWrites() throws {
+        let redis = try SteppedRedis()
+        #expect(try redis.eval(Self.addOne, keys: ["a"]) == ":1")
+        let before = redis.node.lastIndex
+        for client in 1...40 { try redis.send(SteppedRedis.encode(["EVAL", Self.addOne, "1", "a"]), on: client) }
+        #expect(try (1...40).map { SteppedRedis.brief(try redis.receive(on: $0)) } == (2...41).map { ":\($0)" })
+        #expect(redis.node.lastIndex < before + 10)
+    }
+
+    /// The other writer is ahead of the script at every step.
+    @Test func aScriptWinsAgainstAWriterThatNeverRests() throws {
+        let redis = try SteppedRedis()
+        #expect(try redis.eval(Self.addOne, keys: ["a"]) == ":1")
+        let (sums, key) = (Received<Result<UInt64, RequestError>>(), Array("a".utf8))
+        var sent = 0
+        try redis.send(SteppedRedis.encode(["EVAL", Self.addOne, "1", "a"]), on: 0)
+        let answer = try redis.receive(on: 0) {
+            sent += 1
+            redis.node.keys.write(.increment(key: key, by: 1), session: nil) { sums.add($0) }
+        }
+        redis.node.run(milliseconds: 10)
+        #expect(answer.hasPrefix(":") && sent < 100 && sums.all.count == sent)
+        #expect(try redis.ask("GET a") == "\(sent + 2)")
+    }
+
+    /// django-redis answers an error reply to its script with GET and SET, which loses increments.
+    @Test func aScriptThatDidNotGetThroughLooksLikeALostConnection() {
+        #expect(RESPReply(failure: .unavailable("no leader")).ofScript.bytes.starts(with: "-LOADING ".utf8))
+        let unknown = RESPReply(failure: .unknown("the leader was lost")).ofScript
+        #expect(unknown.endsConnection && unknown.bytes.isEmpty)
+    }
+
+    @Test func aReservationThatNobodyEndsLapses() throws {
+        let node = try SteppedNode()
+        var begin = KeyTransaction(then: [])
+        begin.reservation = .begin(7)
+        try node.perform(.transaction(begin))
+        let answers = Received<Result<UInt64, RequestError>>()
+        node.keys.put(key: [1], value: [1]) { answers.add($0) }
+        node.run(milliseconds: 200)
+        #expect(answers.all.isEmpty)
+        node.run(milliseconds: 100)
+        #expect(try node.get([1]) == [1])
+    }
+}
