@@ -1,4 +1,5 @@
-"""Makes seeded sequences of Redis's commands for two connections, with options, wrong arguments and transactions.
+"""Makes seeded sequences of Redis's commands for two connections, with options, wrong arguments, transactions,
+databases and scripts.
 
 No reply depends on speed. A deadline is in the past or at least a day away, and no two times to live of a sequence are
 near each other. These are never sent, because Strata is known to differ:
@@ -10,6 +11,7 @@ import random
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from .programs import Program
 from .wire import Command, command
 
 # In the year 2100. A later deadline was given as a date, and an earlier one as a time to live.
@@ -34,29 +36,33 @@ class Burst(NamedTuple):
 
 
 class Sequence:
-    """Unless the reference `is_current`, commands that Redis 7 lacks or answers differently are left out."""
+    """Unless the reference `is_current`, scripts and what else Redis 7 lacks or answers differently are left out."""
 
     def __init__(self, seed: int, is_current: bool, has_order: bool) -> None:
         self._random: random.Random = random.Random(seed)
         self._keys: list[bytes] = self._random.sample(KEYS, self._random.randint(2, 5))
         self._days: list[int] = self._random.sample(range(1, 5000), 2000)
+        self._databases: list[int] = self._pick([0], [9], [0, 1], [0, 15], [1, 10, 11])
         self._is_current: bool = is_current
         self._is_watching: bool = False
         self._makers: list[Callable[[], list[object]]] = [
             self._set, self._set, self._set, self._string, self._string, self._several, self._number, self._part,
             self._key_command, self._key_command, self._expire, self._expire, self._time_left, self._other,
-            *([self._listing] if has_order else [])]
+            self._between_databases, *([self._listing] if has_order else [])]
 
     def bursts(self) -> Iterator[Burst]:
         for connection in (0, 1):
-            yield Burst(connection, [command("HELLO", self._pick(2, 3))])
+            yield Burst(connection, [command("HELLO", self._pick(2, 3)), command("SELECT", self._databases[0]),
+                                     command("SCRIPT", "FLUSH")])
         for _ in range(30):
             connection: int = self._pick(0, 1)
             if self._chance(0.2):
                 yield from self._transaction(connection)
             else:
                 yield Burst(connection, self._commands(self._pick(1, 1, 1, 2, 8)))
-        yield Burst(0, [command(name, key) for key in self._keys for name in ("GET", "PEXPIRETIME")])
+        reads: list[Command] = [command(name, key) for key in self._keys for name in ("GET", "PEXPIRETIME")]
+        for database in sorted({0, *self._databases}):
+            yield Burst(0, [command("SELECT", database), *reads, command("DBSIZE")])
 
     def _transaction(self, own: int) -> Iterator[Burst]:
         """Afterwards the connection is outside MULTI and watches nothing."""
@@ -80,13 +86,22 @@ class Sequence:
     def _commands(self, count: int, wrong: float = 0.1) -> list[Command]:
         commands: list[Command] = []
         for _ in range(count):
-            words: list[object] = self._pick(*self._makers)()
-            if self._chance(wrong) and (self._is_current or words[0] != "SCAN"):
-                self._spoil(words)
-            commands.append(command(self._cased(str(words[0])), *words[1:]))
-            if words[0] == "SET" and any(str(word).upper() in ("EXAT", "PXAT") for word in words):
-                commands.append(command("EXISTS", words[1]))
+            commands += self._script() if self._is_current and self._chance(0.12) else self._step(wrong)
         return commands
+
+    def _step(self, wrong: float) -> list[Command]:
+        """One command, and the EXISTS that must follow it, if any."""
+        words: list[object] = self._pick(*self._makers)()
+        if self._chance(wrong) and (self._is_current or words[0] not in ("SCAN", "GETEX")):
+            self._spoil(words)
+        has_date: bool = words[0] == "SET" and any(str(word).upper() in ("EXAT", "PXAT") for word in words)
+        return [command(self._cased(str(words[0])), *words[1:]), *([command("EXISTS", words[1])] if has_date else [])]
+
+    def _script(self) -> list[Command]:
+        program: Program = Program(self._random, self._keys)
+        for _ in range(self._pick(1, 1, 2, 4, 8)):
+            program.add(self._step(wrong=0.05))
+        return program.commands()
 
     def _spoil(self, words: list[object]) -> None:
         """No change makes a small number a time to live."""
@@ -138,7 +153,12 @@ class Sequence:
         return self._pick(
             [self._pick("DEL", "UNLINK"), *self._some_keys()], [self._pick("EXISTS", "TOUCH"), *self._some_keys()],
             ["TYPE", source], ["RENAME", source, target], ["RENAMENX", source, target],
-            ["COPY", source, target, *self._pick([], [], ["REPLACE"], ["replace", "DB", 0], ["DB", 1], ["DB", "x"])])
+            ["COPY", source, target, *self._pick([], [], ["REPLACE"])])
+
+    def _between_databases(self) -> list[object]:
+        database: object = self._pick(*(self._databases if self._chance(0.9) else [0, 16, -1, "x"]))
+        return self._pick(["SELECT", database], ["MOVE", self._key(), database],
+                          ["COPY", self._key(), self._key(), *self._pick([], ["replace"]), "DB", database])
 
     def _expire(self) -> list[object]:
         scale: int = self._pick(1, 1000)
@@ -159,7 +179,7 @@ class Sequence:
     def _other(self) -> list[object]:
         flush: list[object] = [self._pick("FLUSHDB", "FLUSHALL"), *self._pick([], ["ASYNC"], ["sync"])]
         return self._pick(["DBSIZE"], ["DBSIZE"], ["TIME"], ["PING"], ["PING", self._value()], ["ECHO", self._value()],
-                          ["SELECT", self._pick(0, 1, "x")], ["DBSIZE"] if self._is_watching else flush)
+                          ["DBSIZE"] if self._is_watching else flush)
 
     def _expiry(self, may_be_past: bool) -> list[object]:
         return self._pick(["EX", self._duration(1)], ["PX", self._duration(1000)],

@@ -1,17 +1,19 @@
 """Sends the same commands to Strata and to a real Valkey or Redis, and requires equal replies."""
 import contextlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import NamedTuple
 
-from secured_cluster import Failure
+from secured_cluster import Failure, Node
 from security_checks.part import Part
 
-from . import servers
+from . import examples, servers
 from .commands import DATES_FROM_SECONDS, Burst, Sequence
+from .examples import Case, lines
+from .programs import Evaluation
 from .replies import Judge
 from .wire import Command, Connection, command, shown
 
-FAILURES_MAX: int = 20
+FAILURES_MAX: int = 40
 ATTEMPTS_MAX: int = 3
 
 
@@ -37,28 +39,34 @@ def hash_log(part: Part, plan: Plan) -> None:
     _compare(part, plan, 1, "--engine", "hashlog", has_order=False)
 
 
+def scripts(part: Part, plan: Plan) -> None:
+    """Written examples of scripts and databases. The first connection goes to a follower."""
+    with servers.reference(plan.reference) as reference, servers.strata(part, 3) as nodes:
+        _compare_cases(part, reference, nodes, [
+            *examples.of_databases(), *(examples.of_scripts() if reference.is_current else [])])
+
+
 def _compare(part: Part, plan: Plan, count: int, *flags: str, has_order: bool = True) -> None:
     with servers.reference(plan.reference) as reference, servers.strata(part, count, *flags) as nodes:
-        ports: list[int] = [reference.port, reference.port, nodes[0].ports["resp"], nodes[-1].ports["resp"]]
-        cases: dict[str, Iterable[Burst]] = dict(_scripts(has_order))
-        for seed in plan.seeds:
-            cases[f"seed {seed}"] = Sequence(seed, reference.is_current, has_order).bursts()
-        sent: int = 0
-        for name, case in cases.items():
-            bursts: list[Burst] = list(case)
-            sent += sum(len(burst.commands) for burst in bursts)
-            difference: str | None = _first_difference(ports, bursts)
-            part.check(f"{name}: {difference}", difference is None)
-            if part.failed >= FAILURES_MAX:
-                break
-        part.notes.append(f"{sent} commands compared with {reference.name}")
+        _compare_cases(part, reference, nodes, [*_rare_cases(has_order), *(
+            (f"seed {seed}", Sequence(seed, reference.is_current, has_order).bursts()) for seed in plan.seeds)])
 
 
-def _scripts(has_order: bool) -> Iterator[tuple[str, list[Burst]]]:
+def _compare_cases(part: Part, reference: servers.Reference, nodes: list[Node], cases: list[Case]) -> None:
+    ports: list[int] = [reference.port, reference.port, nodes[0].ports["resp"], nodes[-1].ports["resp"]]
+    sent: int = 0
+    for name, case in cases:
+        bursts: list[Burst] = list(case)
+        sent += sum(len(burst.commands) for burst in bursts)
+        difference: str | None = _first_difference(ports, bursts)
+        part.check(f"{name}: {difference}", difference is None)
+        if part.failed >= FAILURES_MAX:
+            break
+    part.notes.append(f"{sent} commands compared with {reference.name}")
+
+
+def _rare_cases(has_order: bool) -> Iterator[Case]:
     """What random sequences rarely or never contain."""
-    def lines(connection: int, text: str) -> Burst:
-        return Burst(connection, [command(*line.split()) for line in text.split(";")])
-
     for start, change in [("DEL k", "SET k 1; DEL k"), ("SET k 1", "SET k 1"), ("SET k 1", "FLUSHALL"),
                           ("SET k 1", "DEL k; SET k 1"), ("SET k 1", "SET k 2 PXAT 1"), ("SET k 1", "SET k 2 NX"),
                           ("SET k 1", "EXPIRE k 100000"), ("SET k 1", "PERSIST k"), ("DEL k", "DEL k; SET j 1")]:
@@ -88,12 +96,15 @@ def _run(connections: list[Connection], bursts: list[Burst]) -> str | None:
     for number, commands in [Burst(0, [command("FLUSHALL")]), *bursts]:
         replies = [connection.pipeline(commands) for connection in connections[number::2]]
         for words, expected, found in zip(commands, *replies, strict=True):
-            if found.kind == "-" and found.value.startswith((b"TRYAGAIN", b"UNKNOWN")):
+            if found.kind == "-" and found.value.startswith((b"TRYAGAIN", b"UNKNOWN", b"LOADING")):
                 raise _Unavailable
             sent.append((number, words))
             if difference := judge.difference(number, words, expected, found):
                 before: str = "; ".join(f"{'AB'[number]}: {shown(words)}" for number, words in sent[-12:])
-                return f"{shown(difference[0])} gives {difference[2]}, not {difference[1]}\n    at the end of {before}"
+                text: str = f"{shown(difference[0])} gives {difference[2]}, not {difference[1]}"
+                if isinstance(difference[0], Evaluation):
+                    text += f"\n{difference[0].source}"
+                return f"{text}\n    at the end of {before}"
     return None
 
 

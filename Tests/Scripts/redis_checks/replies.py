@@ -2,10 +2,12 @@
 - times to live, deadlines that came from one, and TIME may differ by the time that the sequence has taken so far;
 - KEYS and SCAN may list keys in any order, and RANDOMKEY may give any key that the sequence has named;
 - HELLO describes another server, so only its protocol version is compared.
+The same holds for these commands inside a transaction or a random script.
 """
 import time
 
 from .commands import DATES_FROM_SECONDS
+from .programs import Evaluation
 from .wire import Command, Reply
 
 UNITS_PER_SECOND: dict[bytes, int] = {b"TTL": 1, b"PTTL": 1000, b"EXPIRETIME": 1, b"PEXPIRETIME": 1000}
@@ -21,7 +23,7 @@ class Judge:
 
     def difference(self, connection: int, words: Command, expected: Reply, found: Reply) -> tuple | None:
         """The command, which may be one inside an EXEC, and its two replies; None if they agree."""
-        self._words.update(words)
+        self._words.update(words, *(words.calls if isinstance(words, Evaluation) else []))
         name, queued = words[0].upper(), self._queued[connection]
         if expected == Reply("+", b"QUEUED"):
             queued.append(words)
@@ -37,8 +39,10 @@ class Judge:
             return True
         if expected.kind != found.kind or expected.kind == "-" or expected.value is None or found.value is None:
             return False
+        if isinstance(words, Evaluation):
+            return _are_lists_alike(expected, found) and all(map(self._agree, words.calls, expected.value, found.value))
         name, seconds = words[0].upper(), abs(time.time() - self._begin)
-        if name in UNITS_PER_SECOND:
+        if name in UNITS_PER_SECOND and expected.kind == ":":
             unit: int = UNITS_PER_SECOND[name]
             is_date: bool = name.endswith(b"TIME") and expected.value >= DATES_FROM_SECONDS * unit
             return (not is_date and min(expected.value, found.value) >= 0

@@ -29,14 +29,14 @@ def usual_reference() -> str:
 
 @contextlib.contextmanager
 def reference(program: str) -> Iterator[Reference]:
-    """An empty server that has one database, as Strata has."""
+    """An empty server."""
     described: str = subprocess.run([program, "--version"], capture_output=True, text=True).stdout
     if not (version := re.match(r"(\w+) server v=((\d+)\S+)", described)):
         raise Failure(f"{program} is neither Valkey nor Redis")
     port: int = free_port()
     with tempfile.TemporaryDirectory(prefix="strata-reference-") as folder:
         process = subprocess.Popen(
-            [program, "--bind", HOST, "--port", str(port), "--dir", folder, "--save", "", "--databases", "1"],
+            [program, "--bind", HOST, "--port", str(port), "--dir", folder, "--save", ""],
             stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
         try:
             wait(f"{program} to answer", lambda: _answers(port))
@@ -52,7 +52,15 @@ def strata(part: Part, nodes: int, *flags: str) -> Iterator[list[Node]]:
     with part.cluster(nodes, flags, tls="off") as cluster:
         for node in cluster.nodes:
             wait(f"{node.name} to answer EXISTS", lambda node=node: _answers(node.ports["resp"]))
-        yield sorted(cluster.nodes, key=lambda node: node.must("GET", "/status").json()["isLeader"])
+        yield sorted(cluster.nodes, key=_leads)
+
+
+def leader(nodes: list[Node]) -> Node:
+    return wait("a leader", lambda: next(filter(_leads, nodes), None))
+
+
+def _leads(node: Node) -> bool:
+    return node.must("GET", "/status").json()["isLeader"]
 
 
 def _answers(port: int) -> bool:

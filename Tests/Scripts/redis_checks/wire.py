@@ -53,6 +53,13 @@ class Connection:
         self._socket.sendall(encoded(commands))
         return [self._read() for _ in commands]
 
+    def first_leaf(self, *words: object) -> Reply:
+        """For a reply of arrays of one element, which may be nested too deeply for recursion."""
+        self._socket.sendall(encoded([command(*words)]))
+        while (line := self._input.readline()) == b"*1\r\n":
+            pass
+        return Reply(chr(line[0]), line[1:-2]) if line else Reply("closed", None)
+
     def _read(self) -> Reply:
         line: bytes = self._input.readline()
         if not line:
