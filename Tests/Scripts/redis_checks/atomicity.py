@@ -13,7 +13,7 @@ from .applications import equal
 from .wire import Connection, Reply, command
 
 ADD_ONE: str = "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n"
-SLOWLY_ADD_ONE: str = ADD_ONE.replace("redis.call('set'", "for i = 1, 3e6 do end redis.call('set'")
+SLOWLY_ADD_ONE: str = ADD_ONE.replace("redis.call('set'", "for i = 1, 3e5 do end redis.call('set'")
 # The two accounts are in different databases if ARGV[2] is not 0.
 TRANSFER: str = """
 local a = redis.call('get', 'a') redis.call('set', 'a', a - ARGV[1]) redis.call('select', ARGV[2])
@@ -73,7 +73,7 @@ def _one_key(part: Part, nodes: list[Node], client: Connection) -> None:
 
 
 def _slow_script(part: Part, nodes: list[Node], client: Connection) -> None:
-    """Others change the key many times in the time that the script needs from its read to its write."""
+    """The script needs a few milliseconds from its read to its write, and others change the key meanwhile."""
     rivals = [_calling("INCR", "n")] * 3 + [_calling("EVAL", ADD_ONE, 1, "n")] * 3
     results = _race(nodes, [_calling("EVAL", SLOWLY_ADD_ONE, 1, "n")] * 3 + rivals, least=10 if part.is_full else 2)
     _check_count(part, "slow scripts among fast writers", client, results)

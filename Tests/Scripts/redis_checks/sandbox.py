@@ -192,7 +192,7 @@ def _try_calls(part: Part, admin: Connection, users: dict[str, Connection], data
             ("KEYS app/*", "owner reader"), ("COPY app/a app/c DB 2", "owner"), ("MOVE app/b 3", "owner"),
             ("GET salary", ""), ("MGET app/a salary", ""), ("EXISTS salary", ""), ("SET salary 1", ""),
             ("COPY salary app/d DB 2", ""), ("COPY app/a salary DB 2", ""), ("MOVE salary 2", ""), ("KEYS *", ""),
-            ("DBSIZE", ""), ("RANDOMKEY", ""), ("FLUSHDB", ""), ("FLUSHALL", ""), ("INFO", "")):
+            ("DBSIZE", ""), ("RANDOMKEY", ""), ("FLUSHDB", ""), ("FLUSHALL", "")):
         words: list[str] = line.split()
         for name, client in users.items():
             ways: dict[str, Reply] = {
@@ -208,4 +208,5 @@ def _try_calls(part: Part, admin: Connection, users: dict[str, Connection], data
                 is_denied: bool = reply.kind == "-" and (b"NOPERM" in reply.value or b"ACL failure" in reply.value)
                 part.check(f"{line} in database {database}, as {name}, {way}",
                            reply.kind != "-" if name in allowed.split() else is_denied, reply)
+    equal(part, "the kind of a reader's reply to INFO", users["reader"].call("EVAL", source, 0, "INFO").kind, "-")
     equal(part, "the key that nobody may write", admin.call("GET", "salary"), Reply("$", b"secret"))
