@@ -39,9 +39,15 @@ package struct RestoreCommand: ParsableCommand {
         do {
             let manifest = try source.checked()
             let controller = try Self.controller(of: manifest, in: source)
-            try fillDataFolder(fileSystem) { folder in
-                try restore(manifest, controller, from: source, to: folder, address: address)
+            let folder = try NewDataFolder(path: data, name: id, address: address, fileSystem: fileSystem)
+            do {
+                let groups = manifest.groups.compactMap { ClusterRestore.Group($0, in: source) }
+                try folder.restore(groups, controller: controller)
+            } catch {
+                folder.discard()
+                throw error
             }
+            try folder.publish()
             if manifest.isFromTheFuture {
                 StandardOutput.write(
                     "WARNING: this machine's clock is behind the backup, so revisions may be lower than those of an "
@@ -87,51 +93,5 @@ package struct RestoreCommand: ParsableCommand {
                     + "\(manifest.version), which made the backup")
         }
         return snapshot
-    }
-
-    /// Lets `build` write a subfolder of the data folder, and then moves its contents up. The data folder itself can't
-    /// be renamed into place, because it may be a mount point.
-    private func fillDataFolder(_ fileSystem: any FileSystem, build: (_ folder: String) throws -> Void) throws {
-        let isNew = try TargetFolder.prepare(data, ignoring: DataFolder.restoringName, fileSystem)
-        let unfinished = "\(data)/\(DataFolder.restoringName)"
-        if try fileSystem.exists(unfinished) {
-            // The lock is held while another restore runs. A folder without `node` is not a restore's: locking fails.
-            if try !fileSystem.list(unfinished).isEmpty { try fileSystem.lock(unfinished + "/node").release() }
-            try fileSystem.removeTree(unfinished)
-        }
-        do {
-            try build(unfinished)
-        } catch {
-            // If this fails too, the next restore removes the rest.
-            try? fileSystem.removeTree(isNew ? data : unfinished)
-            throw error
-        }
-        for name in try fileSystem.list(unfinished) where name != "node" {
-            try fileSystem.rename("\(unfinished)/\(name)", to: "\(data)/\(name)")
-        }
-        try fileSystem.syncDirectory(data)
-        // This comes last: no node starts while `node` is in the subfolder.
-        try fileSystem.rename(unfinished + "/node", to: data + "/node")
-        try fileSystem.removeTree(unfinished)
-        try fileSystem.syncDirectory(data)
-    }
-
-    /// Creates the data folder `folder` from a verified backup.
-    private func restore(
-        _ manifest: BackupManifest, _ controller: ControllerSnapshot, from source: BackupFolder, to folder: String,
-        address: ListenAddress
-    ) throws {
-        let data = try DataFolder(path: folder, name: id, fileSystem: source.fileSystem)
-        defer { data.release() }
-        let member = data.member(address: "\(address)", isJoining: false)
-        guard let fresh = Formation(member: member, expected: 1).outcome else {
-            preconditionFailure("a single node forms its cluster at once")
-        }
-        let restore = ClusterRestore(
-            directory: folder, member: member, clusterID: fresh.id, controller: controller,
-            fileSystem: source.fileSystem)
-        try restore.run(manifest.groups.compactMap { ClusterRestore.Group($0, in: source) })
-        try data.adopt(FormedCluster(id: fresh.id, founders: [member], membership: restore.membership))
-        try data.noteRegistry()
     }
 }
