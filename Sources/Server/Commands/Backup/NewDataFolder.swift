@@ -4,6 +4,7 @@ import Broker
 import Cluster
 import FileIO
 import ServerConfig
+import Storage
 import StrataNode
 
 /// No node starts on this folder before ``publish()``. The methods block on disk I/O.
@@ -35,6 +36,11 @@ struct NewDataFolder: Sendable {
         self.path = path
         self.isNew = isNew
         self.fileSystem = fileSystem
+    }
+
+    /// Opens the store of the keys, for an import that writes it in place.
+    func openKeys() throws -> any KeyValueStore {
+        try ImportedCluster.openKeys(in: unfinished.path, fileSystem: fileSystem)
     }
 
     /// Writes the groups, as those of a cluster with a new id.
