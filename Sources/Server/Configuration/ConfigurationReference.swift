@@ -41,7 +41,7 @@ package enum ConfigurationReference {
             range.upperBound == UInt64(Int64.max)
                 ? "From \(range.lowerBound)." : "\(range.lowerBound) to \(range.upperBound)."
         case .faults: "Kinds: \(DiskFault.Kind.allCases.map(\.rawValue).joined(separator: ", ")); some take `=number`."
-        case .text, .address, .peers, .advertised, .flag, .word: nil
+        case .text, .address, .peers, .advertised, .flag, .word, .version: nil
         }
     }
 

@@ -38,6 +38,7 @@ package struct NodeOptions: ParsableArguments {
     package var rack: String?
 
     @OptionGroup var kafka: KafkaOptions
+    @OptionGroup var etcd: EtcdOptions
     @OptionGroup package var listeners: ListenerOptions
     @OptionGroup package var access: AccessOptions
 
@@ -137,7 +138,7 @@ package struct NodeOptions: ParsableArguments {
             (.featureLevel, featureLevel), (.fault, fault), (.data, data), (.logLevel, logLevel),
             (.logFormat, logFormat), (.traceFile, traceFile), (.traceSampling, traceSampling),
         ]
-        for (setting, text) in given + kafka.given + listeners.given + access.given {
+        for (setting, text) in given + kafka.given + etcd.given + listeners.given + access.given {
             guard let text else { continue }
             do throws(InputError) {
                 values.set(setting, try setting.parse(text))

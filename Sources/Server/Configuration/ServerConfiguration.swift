@@ -35,6 +35,7 @@ package struct ServerConfiguration: Sendable {
     package var connectionLimits = ConnectionLimits()
     package var access = AccessSettings()
     package var kafka: KafkaSettings = KafkaSettings()
+    package var etcd: EtcdSettings = EtcdSettings()
     package var runtimeOptions = RuntimeOptions()
     /// Whether the cluster shall keep old revisions of keys; nil leaves it as it is.
     package var keepsHistory: Bool?
@@ -125,6 +126,7 @@ package struct ServerConfiguration: Sendable {
         consoleReports = try text(.consoleReports)
         access = try AccessSettings(text, tls: tls?.mode, data: data)
         kafka = try KafkaSettings(text)
+        etcd = try EtcdSettings(text)
         traceFile = try text(.traceFile)
         if let number = try text(.traceSampling).flatMap({ UInt64($0) }) { traceSampling = number }
         try readReplication(text)

@@ -26,6 +26,8 @@ package struct Setting: Hashable, Sendable {
         case word([String])
         case number(ClosedRange<UInt64>, unit: String)
         case faults
+        /// Three numbers with dots between them.
+        case version
     }
 
     /// Nested names in the file, below `strata`.
@@ -171,7 +173,7 @@ package struct Setting: Hashable, Sendable {
             leases,
             stallLimit, heartbeatInterval, electionTimeout, logRetained, snapshotRate, featureLevel, fault, data,
             logLevel, logFormat, traceFile, traceSampling, consoleReports,
-        ] + ofKafka + ofListeners + ofAccess
+        ] + ofKafka + ofEtcd + ofListeners + ofAccess
 }
 
 extension Setting.Kind {
@@ -197,6 +199,7 @@ extension Setting {
                 + Advertised.Listener.allCases.map(\.rawValue).joined(separator: ", ")
                 + ": a list of texts, or one text with commas"
         case .flag: "true or false"
+        case .version: "a version such as 3.5.24"
         case .word(let words): "one of " + words.joined(separator: ", ")
         case .number(let range, let unit):
             "a whole number from \(range.lowerBound) to \(range.upperBound)" + (unit == "port" ? "" : " (\(unit))")
@@ -234,7 +237,7 @@ extension Setting {
         let text = TypedValue.trimmed(typed)
         switch kind {
         case .text: return try TypedValue.path(typed)
-        case .name, .address, .peers, .advertised: return text
+        case .name, .address, .peers, .advertised, .version: return text
         case .faults: return TypedValue.word(text)
         case .flag: return (try? TypedValue.flag(text)).map { "\($0)" } ?? text
         case .word(let words): return TypedValue.choice(text, among: words) ?? text
@@ -257,6 +260,7 @@ extension Setting {
         case .advertised: Advertised(items: Self.items(text)) != nil
         case .flag: text == "true" || text == "false"
         case .word(let words): words.contains(text)
+        case .version: Self.isVersion(text)
         case .number(let range, _):
             text.utf8.allSatisfy { (0x30...0x39).contains($0) } && UInt64(text).map { range.contains($0) } ?? false
         case .faults: Self.items(text).allSatisfy { DiskFault(parsing: $0) != nil }
@@ -277,6 +281,12 @@ extension Setting {
         let parts = item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         guard let address = parts.last, (try? ListenAddress(parsing: String(address))) != nil else { return false }
         return parts.count == 1 || isName(String(parts[0]))
+    }
+
+    /// Clients parse it as a semantic version, whose numbers have no sign and no leading zero.
+    private static func isVersion(_ text: String) -> Bool {
+        let parts = text.split(separator: ".", omittingEmptySubsequences: false)
+        return parts.count == 3 && parts.allSatisfy { part in UInt16(part).map { String($0) } == String(part) }
     }
 
     private static func isName(_ text: String) -> Bool {

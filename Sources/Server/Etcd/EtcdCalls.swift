@@ -199,7 +199,8 @@ extension EtcdCalls {
 extension EtcdCalls: KeyClient {
     private func perform(_ call: EtcdCall, _ message: [UInt8]) throws(RPCError) {
         call.noteRequest(bytes: message.count)
-        if let operation = try call.method.operation(for: message, session: call.headers.session) {
+        let session = call.headers.session
+        if let operation = try call.method.operation(for: message, session: session, settings: service.settings) {
             try admit(operation, of: call)
             return submit(operation, of: call, attemptBegun: call.begun)
         }

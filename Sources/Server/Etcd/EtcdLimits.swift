@@ -1,17 +1,17 @@
-// The bounds of etcd's API on Strata. Where etcd has a setting, the bound is its default.
+// The bounds of etcd's API on Strata. Those that are settings are in `EtcdSettings`.
+import ServerConfig
+
+extension EtcdSettings {
+    /// Any message of a client.
+    var messageBytesMax: Int { writeBytesMax + 512 * 1024 }
+    /// The operations and comparisons of a transaction, at all depths together.
+    var partsMax: Int { max(16_384, 3 * operationsMax) }
+}
 
 /// Bounds of the calls; watches have their own.
 enum EtcdLimits {
-    /// A request that can write (`--max-request-bytes`).
-    static let writeBytesMax: Int = 1536 * 1024
-    /// Any message of a client.
-    static let messageBytesMax: Int = writeBytesMax + 512 * 1024
     /// The request of `Authenticate`.
     static let signInBytesMax: Int = 4096
-    /// The entries of each list of a transaction (`--max-txn-ops`). A nested one has what its parent leaves.
-    static let operationsMax: Int = 128
-    /// The operations and comparisons of a transaction, at all depths together.
-    static let partsMax: Int = 16_384
     /// The keys and values of the answer to a Range.
     static let answerBytesMax: Int = 256 * 1024 * 1024
     /// The keys and values that a node holds for Ranges of several pages, until their answers are sent.

@@ -11,9 +11,11 @@ package enum EtcdMethod: CaseIterable, Sendable {
 
     package static let byPath: [String: EtcdMethod] = Dictionary(uniqueKeysWithValues: allCases.map { ($0.path, $0) })
 
-    /// The answer to a message beyond ``requestBytesMax``. Kubernetes knows it by its code and its first words.
-    package static let tooLarge: RPCError = RPCError(
-        code: .resourceExhausted, message: "grpc: received message larger than max (\(EtcdLimits.messageBytesMax))")
+    /// The answer to a message beyond its limit. Kubernetes knows it by its code and its first words.
+    package static func tooLarge(bytesMax: Int) -> RPCError {
+        RPCError(code: .resourceExhausted, message: "grpc: received message larger than max (\(bytesMax))")
+    }
+
     /// The answer to a request that was not applied because its connection holds too much.
     package static let tooManyRequests: RPCError = EtcdError.tooManyRequests.coded(.errorNotEnoughReplicas)
 
@@ -39,9 +41,4 @@ package enum EtcdMethod: CaseIterable, Sendable {
 
     /// Whether both sides send many messages.
     package var isStream: Bool { self == .watch || self == .leaseKeepAlive }
-
-    /// The size of the largest request. Unauthenticated callers may call `Authenticate`, so its request is small.
-    package var requestBytesMax: Int {
-        self == .authenticate ? EtcdLimits.signInBytesMax : EtcdLimits.messageBytesMax
-    }
 }

@@ -2,16 +2,14 @@
 // Docs/Etcd.md says what works.
 package import FrontEndKit
 import GRPCCore
+package import ServerConfig
 import Synchronization
 
 /// The etcd front end of one node.
 package final class EtcdService: Sendable {
-    /// The etcd whose behaviour is followed. Kubernetes serves lists from its cache only from 3.5.13 on.
-    package static let version: String = "3.5.16"
-    package static let clusterVersion: String = "3.5.0"
-
     package let node: any EtcdNodeSource
     package let authenticator: Authenticator
+    let settings: EtcdSettings
     let layer: RequestLayer
     let admission: ServiceAdmission<Void> = ServiceAdmission { _ in nil }
     let watches: EtcdWatches
@@ -22,7 +20,11 @@ package final class EtcdService: Sendable {
     private let status: OperationMetrics
     private let signIn: OperationMetrics
 
-    package init(node: any EtcdNodeSource, layer: RequestLayer, authenticator: Authenticator, metrics: RequestMetrics) {
+    package init(
+        node: any EtcdNodeSource, layer: RequestLayer, authenticator: Authenticator, metrics: RequestMetrics,
+        settings: EtcdSettings = EtcdSettings()
+    ) {
+        self.settings = settings
         self.node = node
         self.layer = layer
         self.authenticator = authenticator
@@ -36,6 +38,11 @@ package final class EtcdService: Sendable {
                 clusterID: state.clusterID, memberID: state.memberID, term: state.term, hasLeader: state.leader != 0,
                 historyFailure: state.historyFailure)
         }
+    }
+
+    /// The size of the largest request. Unauthenticated callers may call `Authenticate`, so its request is small.
+    package func requestBytesMax(of method: EtcdMethod) -> Int {
+        method == .authenticate ? EtcdLimits.signInBytesMax : settings.messageBytesMax
     }
 
     /// Where a call counts that the request layer does not see.

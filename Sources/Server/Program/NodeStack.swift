@@ -40,7 +40,9 @@ struct NodeStack {
             configuration, gate: gate, inbox: runtime.inbox, connections: connections, logger: logger)
         let layer = RequestLayer { gate.keyValue }
         let node = EtcdNode(gate: gate, keepsHistory: configuration.keepsHistory)
-        let etcd: EtcdService = .init(node: node, layer: layer, authenticator: authenticator, metrics: metrics.requests)
+        let etcd = EtcdService(
+            node: node, layer: layer, authenticator: authenticator, metrics: metrics.requests,
+            settings: configuration.etcd)
         let fatal = FatalSignal(logger: logger)
         let group = MultiThreadedEventLoopGroup.singleton
         // Bind the peer listener before its port is advertised. A node without peers doesn't need it.

@@ -2,6 +2,7 @@
 import Base
 import FrontEndKit
 import KeyValue
+import ServerConfig
 
 @testable import EtcdFrontEnd
 
@@ -10,7 +11,8 @@ func etcdTargets() -> [FuzzTarget] {
         FuzzTarget(name: "etcd-requests") { mutator in
             var (method, bytes) = mutator.pick(etcdRequests)
             mutator.reshape(&bytes, donor: mutator.pick(etcdRequests).1)
-            guard case .keyspace(let request, _, _)? = try method.operation(for: bytes) else { return }
+            let operation = try method.operation(for: bytes, settings: EtcdSettings())
+            guard case .keyspace(let request, _, _)? = operation else { return }
             precondition(KeyspaceRequest.decode(request.encoded[...]) == request, "a request that changes in the log")
             _ = (request.problem, request.accesses)
         }

@@ -13,7 +13,7 @@ func gatewayTargets() -> [FuzzTarget] {
             let chunks = try? objects(of: bytes, step: 1 + mutator.below(7))
             precondition(whole == chunks, "the objects depend on how the bytes arrive")
             guard let route = GatewayRoute.named(path[...]) else { preconditionFailure("a path has no route") }
-            for object in whole { _ = try route.message(fromJSON: object) }
+            for object in whole { _ = try route.message(fromJSON: object, bytesMax: 4096) }
         }
     ]
 }
@@ -27,7 +27,7 @@ private let bodies: [(String, String)] = [
 ]
 
 private func objects(of bytes: [UInt8], step: Int) throws -> [[UInt8]] {
-    var splitter = JSONSplitter(bytesMax: 4096)
+    var splitter = JSONSplitter(bytesMax: 4096, partsMax: 1024)
     var objects: [[UInt8]] = []
     for start in stride(from: 0, to: bytes.count, by: step) {
         var chunk = ByteBuffer(bytes: bytes[start...].prefix(step))

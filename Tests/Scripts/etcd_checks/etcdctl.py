@@ -121,7 +121,7 @@ def _members(part: Part, tool: Etcdctl, nodes: list[Node]) -> None:
             leader: int = next(member["ID"] for member in members if member["name"] == _leader(nodes).name)
             return (sorted(state["header"]["member_id"] for state in states) == sorted(each["ID"] for each in members)
                     and {(state.get("leader"), state["header"]["cluster_id"], state["version"]) for state in states}
-                    == {(leader, states[0]["header"]["cluster_id"], "3.5.16")})
+                    == {(leader, states[0]["header"]["cluster_id"], "3.5.24")})
         part.eventually(f"endpoint status {flags} names three members and their leader", agree)
         done = tool.attempt("endpoint", "health", *flags, at=at)
         part.check(f"endpoint health {flags}",

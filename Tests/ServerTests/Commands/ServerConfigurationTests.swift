@@ -17,6 +17,18 @@ import Testing
             config: ConfigReader(provider: InMemoryProvider(name: "test", values: keys)))
     }
 
+    @Test func etcdsVersionAndLimitsAreSettings() throws {
+        #expect(try configuration([:]).etcd == EtcdSettings())
+        let found = try configuration([
+            "etcd.version": "3.6.10", "etcd.txn.operations": "1000", "etcd.request.bytes": "10MiB",
+        ]).etcd
+        #expect(found.version == "3.6.10" && found.clusterVersion == "3.6.0")
+        #expect(found.operationsMax == 1000 && found.writeBytesMax == 10 << 20)
+        for wrong in ["3.5", "3.5.", "v3.5.24", "3.5.024", "3.+5.24", "3.5.24.1", "3.5.24-0"] {
+            #expect(throws: ServerError.self, "\(wrong)") { try configuration(["etcd.version": wrong]) }
+        }
+    }
+
     @Test func aPeerMayBeGivenByName() throws {
         let found = try configuration([
             "address": "127.0.0.1:7001", "peers": "node2=127.77.1.2:7002, 127.0.0.1:7003", "peer.port": "7004",

@@ -4,6 +4,7 @@ import Foundation
 import GRPCCore
 import KeyValue
 import Raft
+import ServerConfig
 import SteppedNodes
 import StrataProtocol
 import SuiteTraits
@@ -145,7 +146,7 @@ import Testing
         #expect(try text(.put, keeping) == "3 etcdserver: value is provided")
         keeping.value = Data()
         #expect(try text(.put, keeping) == "3 etcdserver: key not found")
-        let large = Put("a", String(repeating: "x", count: EtcdLimits.writeBytesMax))
+        let large = Put("a", String(repeating: "x", count: EtcdSettings().writeBytesMax))
         #expect(try text(.put, large) == "3 etcdserver: request is too large")
         let twice = Txn(then: [.putting("a"), .putting("a")])
         #expect(try text(.txn, twice) == "3 etcdserver: duplicate key given in txn request")
@@ -334,7 +335,7 @@ import Testing
         let learner = try #require(list.members.first { $0.name == "node2" })
         #expect(list.members.count == 2 && learner.isLearner && learner.clientUrls == ["http://10.0.0.2:9092"])
         let status: Etcdserverpb_StatusResponse = try etcd.ask(.status, Etcdserverpb_StatusRequest())
-        #expect(status.version == "3.5.16" && status.leader == status.header.memberID && status.errors.isEmpty)
+        #expect(status.version == "3.5.24" && status.leader == status.header.memberID && status.errors.isEmpty)
         #expect(status.raftIndex == 17 && status.raftAppliedIndex == 16 && status.dbSize == 4096)
         let alarms: Etcdserverpb_AlarmResponse = try etcd.ask(.alarm, Etcdserverpb_AlarmRequest())
         #expect(alarms.alarms.map(\.memberID) == [9] && alarms.alarms.map(\.alarm) == [.nospace])

@@ -81,6 +81,6 @@ import Testing
             "etcdserver: authentication failed, invalid user ID or password", "etcdserver: user name is empty",
             "etcdserver: invalid auth token", "ok", "etcdserver: permission denied",
         ]
-        #expect(texts == (mode == .off ? off : required) + ["3.5.16"])
+        #expect(texts == (mode == .off ? off : required) + ["3.5.24"])
     }
 }

@@ -3,6 +3,7 @@ import Base
 import Foundation
 import GRPCCore
 import KeyValue
+import ServerConfig
 import StrataProtocol
 import SuiteTraits
 import SwiftProtobuf
@@ -14,7 +15,7 @@ import Testing
     private typealias Operation = Etcdserverpb_RequestOp
 
     private func read(_ request: Etcdserverpb_TxnRequest) throws -> KeyTransaction {
-        try TxnReader.read(RequestFields(try request.serializedBytes())).transaction
+        try TxnReader.read(RequestFields(try request.serializedBytes()), settings: EtcdSettings()).transaction
     }
 
     private func failure(_ steps: [Operation]) throws -> RPCError? {

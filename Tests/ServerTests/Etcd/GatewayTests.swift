@@ -120,7 +120,7 @@ import Testing
     @Test(arguments: [1, 2, 5, 1000]) func objectsAreFoundHoweverTheyArrive(step: Int) throws {
         let objects = [#"{"a":"}\"{\\","b":[{},[]]}"#, "{}", #"{ "é" : 1 }"#]
         let bytes = Array((" " + objects[0] + objects[1] + "\r\n\t" + objects[2] + "\n").utf8)
-        var splitter = JSONSplitter(bytesMax: objects[0].utf8.count)
+        var splitter = JSONSplitter(bytesMax: objects[0].utf8.count, partsMax: 8)
         var found: [String] = []
         for start in stride(from: 0, to: bytes.count, by: step) {
             var chunk = ByteBuffer(bytes: bytes[start...].prefix(step))
@@ -132,9 +132,9 @@ import Testing
     @Test func aMistakeGetsItsAnswerAndKeepsTheConnection() throws {
         let wire = try Wire()
         defer { wire.finish() }
-        let many = [String](repeating: "{}", count: JSONSplitter.containersMax).joined(separator: ",")
+        let many = [String](repeating: "{}", count: 2 * EtcdSettings().partsMax).joined(separator: ",")
         let cases: [(request: String, status: Int, text: String)] = [
-            (get("/version"), 200, #"{"etcdserver":"3.5.16","etcdcluster":"3.5.0"}"#),
+            (get("/version"), 200, #"{"etcdserver":"3.5.24","etcdcluster":"3.5.0"}"#),
             (get("/health?serializable=true"), 200, #"{"health":"true","reason":""}"#),
             (post("/version", ""), 405, "use GET"),
             (get("/status"), 421, "--http"),

@@ -31,12 +31,12 @@ final class SteppedEtcd {
     private let loop = EmbeddedEventLoop()
     private var lastID: EtcdCallID = 0
 
-    init(history: Bool = true) throws {
+    init(history: Bool = true, settings: EtcdSettings = EtcdSettings()) throws {
         node = try SteppedNode(history: history)
         source.change { $0.history = history ? .on : .off }
         let store = node.keys
         let layer = RequestLayer { [outage] in outage.error.withLock { $0 }.map { .failure($0) } ?? .success(store) }
-        service = EtcdService(node: source, layer: layer, authenticator: .off, metrics: metrics)
+        service = EtcdService(node: source, layer: layer, authenticator: .off, metrics: metrics, settings: settings)
         let connection = AcceptedConnection(
             EmbeddedChannel(loop: loop), id: 1, listener: .grpc, awaitsAuthentication: false)
         calls = EtcdCalls(service, connection: connection, transport: transport, on: loop)

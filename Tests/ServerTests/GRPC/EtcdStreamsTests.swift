@@ -190,7 +190,7 @@ extension EtcdService {
     @Test func requestsThatCannotBeReadAreRefused() throws {
         let (wire, _) = try open([.put, .put, .put, .put, .leaseKeepAlive])
         var prefix = ByteBuffer()
-        prefix.writeMultipleIntegers(UInt8(0), UInt32(EtcdMethod.put.requestBytesMax + 1))
+        prefix.writeMultipleIntegers(UInt8(0), UInt32(service.requestBytesMax(of: .put) + 1))
         try wire.write(prefix, on: 1)
         try wire.write(ByteBuffer(bytes: [0, 0, 0, 0, 9, 1]), on: 3, isLast: true)
         try wire.write(ByteBuffer(), on: 5, isLast: true)

@@ -2,6 +2,7 @@
 import FrontEndKit
 import GRPCCore
 import KeyValue
+import ServerConfig
 
 extension EtcdMethod {
     /// Whether the answers have versions and creation revisions, which are only right with history.
@@ -14,16 +15,20 @@ extension EtcdMethod {
 
     /// Decodes and checks a request; nil for a method that the node answers without its store.
     /// - Parameter session: the header `strata-session`.
-    func operation(for message: [UInt8], session: String? = nil) throws(RPCError) -> KeyOperation? {
+    func operation(
+        for message: [UInt8], session: String? = nil, settings: EtcdSettings
+    ) throws(RPCError) -> KeyOperation? {
         var sequence: WriteSequence?
         if let session { sequence = try Self.sequence(session) }
-        guard let operation = try operation(RequestFields(message), sequence) else { return nil }
-        guard message.count > EtcdLimits.writeBytesMax else { return operation }
+        guard let operation = try operation(RequestFields(message), sequence, settings) else { return nil }
+        guard message.count > settings.writeBytesMax else { return operation }
         guard operation.canWrite else { return operation }
         throw EtcdError.requestTooLarge
     }
 
-    private func operation(_ message: RequestFields, _ session: WriteSequence?) throws(RPCError) -> KeyOperation? {
+    private func operation(
+        _ message: RequestFields, _ session: WriteSequence?, _ settings: EtcdSettings
+    ) throws(RPCError) -> KeyOperation? {
         let request: KeyspaceRequest
         var isSerializable = false
         switch self {
@@ -41,7 +46,7 @@ extension EtcdMethod {
             request = .only(.put(put))
         case .deleteRange: request = .only(try TransactionStep(deleting: message))
         case .txn:
-            let read = try TxnReader.read(message)
+            let read = try TxnReader.read(message, settings: settings)
             (request, isSerializable) = (.transaction(read.transaction), read.isSerializable)
         case .compact:
             let revision = try Self.numbers(in: message).first

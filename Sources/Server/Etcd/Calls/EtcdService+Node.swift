@@ -70,7 +70,7 @@ extension EtcdService {
     private var nodeStatus: Etcdserverpb_StatusResponse {
         let (state, status): (EtcdNodeState, EtcdNodeStatus) = (node.etcdState(), node.etcdStatus())
         var response = Etcdserverpb_StatusResponse()
-        (response.header, response.version) = (Self.header(state), Self.version)
+        (response.header, response.version) = (Self.header(state), settings.version)
         (response.leader, response.raftTerm) = (state.leader, state.term)
         (response.raftIndex, response.raftAppliedIndex) = (status.commitIndex, status.appliedIndex)
         response.dbSize = Int64(clamping: status.storeBytes)

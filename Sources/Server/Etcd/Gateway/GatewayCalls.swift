@@ -98,7 +98,8 @@ package final class GatewayCalls {
             return refuse(RPCError(code: .invalidArgument, message: message))
         }
         id = id == .max ? 1 : id + 1
-        call = Call(route: route, splitter: JSONSplitter(bytesMax: route.textBytesMax))
+        let textBytesMax = GatewayRoute.textBytesMax(ofMessage: service.requestBytesMax(of: route.method))
+        call = Call(route: route, splitter: JSONSplitter(bytesMax: textBytesMax, partsMax: service.settings.partsMax))
         if let timeout = headers.timeout, timeout < UInt64(Int64.max / 2) {
             call?.deadline = loop.assumeIsolated().scheduleTask(in: .nanoseconds(Int64(timeout))) { () -> Void in
                 self.fail(RPCError(code: .deadlineExceeded, message: "context deadline exceeded"))
@@ -138,8 +139,9 @@ package final class GatewayCalls {
             while body.readableBytes > 0, wantsBody, let route = call?.route {
                 // As in etcd, a unary call ignores what follows its object.
                 guard call?.request == nil else { return body.moveReaderIndex(to: body.writerIndex) }
-                guard let text = try nextObject(of: &body) else { return }
-                let message = try route.message(fromJSON: text)
+                let bytesMax = service.requestBytesMax(of: route.method)
+                guard let text = try nextObject(of: &body, bytesMax: bytesMax) else { return }
+                let message = try route.message(fromJSON: text, bytesMax: bytesMax)
                 if route.method.isStream { calls?.receive(message, on: id) } else { call?.request = message }
             }
         } catch {
@@ -147,8 +149,12 @@ package final class GatewayCalls {
         }
     }
 
-    private func nextObject(of body: inout ByteBuffer) throws(RPCError) -> [UInt8]? {
-        do throws(JSONSplitter.Failure) { return try call?.splitter.next(from: &body) } catch { throw RPCError(error) }
+    private func nextObject(of body: inout ByteBuffer, bytesMax: Int) throws(RPCError) -> [UInt8]? {
+        do throws(JSONSplitter.Failure) {
+            return try call?.splitter.next(from: &body)
+        } catch {
+            throw RPCError(error, bytesMax: bytesMax)
+        }
     }
 
     /// Ends the body. Call it only while the call ``wantsBody``.
@@ -202,8 +208,8 @@ package final class GatewayCalls {
         }
         var text = JSONText()
         if path == "/version" {
-            text.write("etcdserver", EtcdService.version)
-            text.write("etcdcluster", EtcdService.clusterVersion)
+            text.write("etcdserver", service.settings.version)
+            text.write("etcdcluster", service.settings.clusterVersion)
         } else {
             text.write("health", String(isGood))
             text.write("reason", isGood ? "" : reason)

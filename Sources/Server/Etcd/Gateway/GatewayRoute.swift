@@ -53,10 +53,10 @@ struct GatewayRoute: Sendable {
     ]
 
     /// The longest JSON text of one request. Base64 and the fields' names make it longer than its message.
-    var textBytesMax: Int { 2 * method.requestBytesMax }
+    static func textBytesMax(ofMessage bytesMax: Int) -> Int { 2 * bytesMax }
 
     /// The request message that a JSON object describes.
-    func message(fromJSON text: [UInt8]) throws(RPCError) -> [UInt8] {
+    func message(fromJSON text: [UInt8], bytesMax: Int) throws(RPCError) -> [UInt8] {
         var options = JSONDecodingOptions()
         options.ignoreUnknownFields = true
         let text = try GatewayJSON.prepared(text, for: request.protoMessageName)
@@ -69,7 +69,7 @@ struct GatewayRoute: Sendable {
                 message: "the body is not the JSON of \(request.protoMessageName) (\(error)); "
                     + "keys and values are in base64")
         }
-        guard message.count <= method.requestBytesMax else { throw EtcdMethod.tooLarge }
+        guard message.count <= bytesMax else { throw EtcdMethod.tooLarge(bytesMax: bytesMax) }
         return message
     }
 

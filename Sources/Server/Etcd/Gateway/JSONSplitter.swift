@@ -10,17 +10,18 @@ struct JSONSplitter {
 
     /// Open objects and arrays. A transaction inside another takes three.
     static let depthMax: Int = 100
-    /// Objects and arrays of one message.
-    static let containersMax: Int = 32_768
 
     private let bytesMax: Int
+    /// Objects and arrays of one message.
+    private let containersMax: Int
     private var text: [UInt8] = []
     private var depth: Int = 0
     private var containers: Int = 0
     private var isInString: Bool = false
     private var isEscaped: Bool = false
 
-    init(bytesMax: Int) { self.bytesMax = bytesMax }
+    /// - Parameter partsMax: the parts of a transaction, each of which takes up to two objects.
+    init(bytesMax: Int, partsMax: Int) { (self.bytesMax, containersMax) = (bytesMax, 2 * partsMax) }
 
     /// The bytes of an object that has begun and not ended.
     var heldBytes: Int { text.count }
@@ -58,7 +59,7 @@ struct JSONSplitter {
         case UInt8(ascii: "{"), UInt8(ascii: "["):
             depth += 1
             containers += 1
-            guard depth <= Self.depthMax, containers <= Self.containersMax else { throw .tooComplex }
+            guard depth <= Self.depthMax, containers <= containersMax else { throw .tooComplex }
         case UInt8(ascii: "}"), UInt8(ascii: "]"): depth -= 1
         default: break
         }

@@ -6,11 +6,11 @@ import NIOCore
 import ServerConfig
 
 extension RPCError {
-    init(_ failure: JSONSplitter.Failure) {
+    init(_ failure: JSONSplitter.Failure, bytesMax: Int) {
         self =
             switch failure {
             case .notAnObject: RPCError(code: .invalidArgument, message: "the body must consist of JSON objects")
-            case .tooLong: EtcdMethod.tooLarge
+            case .tooLong: EtcdMethod.tooLarge(bytesMax: bytesMax)
             case .tooComplex: EtcdError.tooManyOperations
             }
     }

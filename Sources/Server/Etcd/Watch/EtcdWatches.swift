@@ -27,7 +27,7 @@ enum EtcdWatchLimits {
     /// The encoded events that an event loop remembers during one pass, to share them.
     static let sharedBytesMax: Int = 4 * 1024 * 1024
     /// The events of one response, if the watch allows fragments and the response has more than one event.
-    static let fragmentBytesMax: Int = EtcdLimits.writeBytesMax
+    static let fragmentBytesMax: Int = 1536 * 1024
     /// How long a client may leave its stream full.
     static let stallSecondsMax: Int = 60
     /// How long a stream with `hasleader` outlasts the leader; etcd waits for three election time-outs.

@@ -2,16 +2,21 @@
 // deep is refused before it costs memory.
 import GRPCCore
 import KeyValue
+import ServerConfig
 
 /// Reads one transaction with those nested in it.
 struct TxnReader {
-    private var partsLeft: Int = EtcdLimits.partsMax
+    private var partsLeft: Int
     private var (steps, serializableRanges): (Int, Int) = (0, 0)
 
+    private init(partsMax: Int) { partsLeft = partsMax }
+
     /// - Returns: the transaction, and whether all its operations are ranges that accept old data.
-    static func read(_ message: RequestFields) throws(RPCError) -> (transaction: KeyTransaction, isSerializable: Bool) {
-        var reader = TxnReader()
-        let whole = try reader.transaction(message, depth: 1, entriesMax: EtcdLimits.operationsMax)
+    static func read(
+        _ message: RequestFields, settings: EtcdSettings
+    ) throws(RPCError) -> (transaction: KeyTransaction, isSerializable: Bool) {
+        var reader = TxnReader(partsMax: settings.partsMax)
+        let whole = try reader.transaction(message, depth: 1, entriesMax: settings.operationsMax)
         try BranchWrites.check(whole.success)
         try BranchWrites.check(whole.failure)
         return (whole, reader.steps > 0 && reader.steps == reader.serializableRanges)

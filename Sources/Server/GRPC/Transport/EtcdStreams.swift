@@ -12,6 +12,9 @@ import NIOCore
 struct EtcdInput {
     fileprivate var messages: MessageReader
     fileprivate var hasEnded: Bool = false
+    private let bytesMax: Int
+
+    fileprivate init(bytesMax: Int) { (messages, self.bytesMax) = (MessageReader(bytesMax: bytesMax), bytesMax) }
 
     fileprivate mutating func end() { hasEnded = true }
 
@@ -19,7 +22,7 @@ struct EtcdInput {
         do throws(RPCError) {
             try messages.append(bytes)
         } catch {
-            throw error.code == .resourceExhausted ? EtcdMethod.tooLarge : error
+            throw error.code == .resourceExhausted ? EtcdMethod.tooLarge(bytesMax: bytesMax) : error
         }
     }
 }
@@ -44,6 +47,7 @@ final class EtcdStreams {
 
     private let connection: GRPCConnection
     private let session: HTTP2Session
+    private let service: EtcdService
     /// Nil once the connection is closed.
     private var calls: EtcdCalls?
 
@@ -65,6 +69,7 @@ final class EtcdStreams {
 
     init(_ connection: GRPCConnection, _ service: EtcdService) {
         self.connection = connection
+        self.service = service
         session = connection.session
         unsent = UnsentBytes(in: service.authenticator.connections.output)
         calls = EtcdCalls(service, connection: connection.accepted, transport: self, on: connection.loop)
@@ -82,7 +87,7 @@ final class EtcdStreams {
 
 extension EtcdStreams {
     func begin(_ method: EtcdMethod, _ headers: EtcdHeaders, on stream: HTTP2Stream) {
-        stream.call.begin(method, EtcdInput(messages: MessageReader(bytesMax: method.requestBytesMax)))
+        stream.call.begin(method, EtcdInput(bytesMax: service.requestBytesMax(of: method)))
         calls?.begin(stream.id, method, headers)
     }
 
