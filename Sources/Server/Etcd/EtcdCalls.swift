@@ -171,16 +171,19 @@ extension EtcdCalls {
             ) { [self] in cancel(id) }
             return call.enter(.watching(watches))
         }
-        let outlet = LeaseRenewals.Outlet(
+        let renewals = LeaseRenewals(
+            id, requiresLeader: call.headers.requiresLeader, caller: call.caller, requests: requests,
+            metrics: service.operations.lease, outlet: outlet(of: call, transport))
+        call.enter(.renewing(renewals))
+    }
+
+    private func outlet(of call: EtcdCall, _ transport: any EtcdTransport) -> CallOutlet {
+        CallOutlet(
             transport: transport, leaderless: service.watches.part(on: loop).leaderless,
             header: { [self] revision in
                 if MonotonicClock.now() > nodeAsked + Self.stateNanoseconds { askNode() }
                 return node.header(revision: max(revision, 1))
             }, finish: { [self] failure in finish(call, failure) })
-        let renewals = LeaseRenewals(
-            id, requiresLeader: call.headers.requiresLeader, caller: call.caller, requests: requests,
-            metrics: service.operations.lease, outlet: outlet)
-        call.enter(.renewing(renewals))
     }
 
     /// Opens a call for which the transport may hold messages.

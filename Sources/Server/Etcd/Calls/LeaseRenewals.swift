@@ -8,21 +8,12 @@ import StrataProtocol
 
 /// The open renewals of one stream, on its connection's event loop.
 final class LeaseRenewals: KeyClient {
-    /// What the stream needs of its connection.
-    struct Outlet {
-        let transport: any EtcdTransport
-        let leaderless: LeaderlessClock
-        let header: (_ revision: UInt64) -> EtcdResponseHeader
-        /// Ends the call; nil means success.
-        let finish: (RPCError?) -> Void
-    }
-
     private let call: EtcdCallID
     private let caller: Caller
     private let requests: KeyDispatcher
     private let metrics: OperationMetrics
     /// Nil once the call has ended.
-    private var outlet: Outlet?
+    private var outlet: CallOutlet?
     /// Outlives `outlet`, because the end of the call must be flushed too.
     private weak var transport: (any EtcdTransport)?
     /// Oldest first. The first has the tag `answered`.
@@ -34,7 +25,7 @@ final class LeaseRenewals: KeyClient {
     /// - Parameter requiresLeader: the stream ends without a leader even if no renewal waits.
     init(
         _ call: EtcdCallID, requiresLeader: Bool, caller: Caller, requests: KeyDispatcher, metrics: OperationMetrics,
-        outlet: Outlet
+        outlet: CallOutlet
     ) {
         self.call = call
         self.caller = caller

@@ -10,8 +10,7 @@ struct GatewayRoute: Sendable {
     private let request: any Message.Type
     private let response: any Message.Type
 
-    private init?(_ name: String, _ request: any Message.Type, _ response: any Message.Type) {
-        guard let method = EtcdMethod.byPath["/etcdserverpb." + name] else { return nil }
+    private init(_ method: EtcdMethod, _ request: any Message.Type, _ response: any Message.Type) {
         self.method = method
         self.request = request
         self.response = response
@@ -19,37 +18,37 @@ struct GatewayRoute: Sendable {
 
     /// The route of a path below `/v3/`. The calls of leases also have older paths below `kv/`.
     static func named(_ path: Substring) -> GatewayRoute? {
-        routes[String(path.hasPrefix("kv/lease/") ? path.dropFirst("kv/".count) : path)] ?? nil
+        routes[String(path.hasPrefix("kv/lease/") ? path.dropFirst("kv/".count) : path)]
     }
 
-    private static let routes: [String: GatewayRoute?] = [
-        "kv/range": GatewayRoute("KV/Range", Etcdserverpb_RangeRequest.self, Etcdserverpb_RangeResponse.self),
-        "kv/put": GatewayRoute("KV/Put", Etcdserverpb_PutRequest.self, Etcdserverpb_PutResponse.self),
+    private static let routes: [String: GatewayRoute] = [
+        "kv/range": GatewayRoute(.range, Etcdserverpb_RangeRequest.self, Etcdserverpb_RangeResponse.self),
+        "kv/put": GatewayRoute(.put, Etcdserverpb_PutRequest.self, Etcdserverpb_PutResponse.self),
         "kv/deleterange": GatewayRoute(
-            "KV/DeleteRange", Etcdserverpb_DeleteRangeRequest.self, Etcdserverpb_DeleteRangeResponse.self),
-        "kv/txn": GatewayRoute("KV/Txn", Etcdserverpb_TxnRequest.self, Etcdserverpb_TxnResponse.self),
+            .deleteRange, Etcdserverpb_DeleteRangeRequest.self, Etcdserverpb_DeleteRangeResponse.self),
+        "kv/txn": GatewayRoute(.txn, Etcdserverpb_TxnRequest.self, Etcdserverpb_TxnResponse.self),
         "kv/compaction": GatewayRoute(
-            "KV/Compact", Etcdserverpb_CompactionRequest.self, Etcdserverpb_CompactionResponse.self),
-        "watch": GatewayRoute("Watch/Watch", Etcdserverpb_WatchRequest.self, Etcdserverpb_WatchResponse.self),
+            .compact, Etcdserverpb_CompactionRequest.self, Etcdserverpb_CompactionResponse.self),
+        "watch": GatewayRoute(.watch, Etcdserverpb_WatchRequest.self, Etcdserverpb_WatchResponse.self),
         "lease/grant": GatewayRoute(
-            "Lease/LeaseGrant", Etcdserverpb_LeaseGrantRequest.self, Etcdserverpb_LeaseGrantResponse.self),
+            .leaseGrant, Etcdserverpb_LeaseGrantRequest.self, Etcdserverpb_LeaseGrantResponse.self),
         "lease/revoke": GatewayRoute(
-            "Lease/LeaseRevoke", Etcdserverpb_LeaseRevokeRequest.self, Etcdserverpb_LeaseRevokeResponse.self),
+            .leaseRevoke, Etcdserverpb_LeaseRevokeRequest.self, Etcdserverpb_LeaseRevokeResponse.self),
         "lease/keepalive": GatewayRoute(
-            "Lease/LeaseKeepAlive", Etcdserverpb_LeaseKeepAliveRequest.self, Etcdserverpb_LeaseKeepAliveResponse.self),
+            .leaseKeepAlive, Etcdserverpb_LeaseKeepAliveRequest.self, Etcdserverpb_LeaseKeepAliveResponse.self),
         "lease/timetolive": GatewayRoute(
-            "Lease/LeaseTimeToLive", Etcdserverpb_LeaseTimeToLiveRequest.self,
+            .leaseTimeToLive, Etcdserverpb_LeaseTimeToLiveRequest.self,
             Etcdserverpb_LeaseTimeToLiveResponse.self),
         "lease/leases": GatewayRoute(
-            "Lease/LeaseLeases", Etcdserverpb_LeaseLeasesRequest.self, Etcdserverpb_LeaseLeasesResponse.self),
+            .leaseLeases, Etcdserverpb_LeaseLeasesRequest.self, Etcdserverpb_LeaseLeasesResponse.self),
         "cluster/member/list": GatewayRoute(
-            "Cluster/MemberList", Etcdserverpb_MemberListRequest.self, Etcdserverpb_MemberListResponse.self),
+            .memberList, Etcdserverpb_MemberListRequest.self, Etcdserverpb_MemberListResponse.self),
         "maintenance/alarm": GatewayRoute(
-            "Maintenance/Alarm", Etcdserverpb_AlarmRequest.self, Etcdserverpb_AlarmResponse.self),
+            .alarm, Etcdserverpb_AlarmRequest.self, Etcdserverpb_AlarmResponse.self),
         "maintenance/status": GatewayRoute(
-            "Maintenance/Status", Etcdserverpb_StatusRequest.self, Etcdserverpb_StatusResponse.self),
+            .status, Etcdserverpb_StatusRequest.self, Etcdserverpb_StatusResponse.self),
         "auth/authenticate": GatewayRoute(
-            "Auth/Authenticate", Etcdserverpb_AuthenticateRequest.self, Etcdserverpb_AuthenticateResponse.self),
+            .authenticate, Etcdserverpb_AuthenticateRequest.self, Etcdserverpb_AuthenticateResponse.self),
     ]
 
     /// The longest JSON text of one request. Base64 and the fields' names make it longer than its message.
