@@ -7,6 +7,7 @@ package import FrontEndKit
 import GRPCCore
 import KeyValue
 package import NIOCore
+import ServerConfig
 import StrataProtocol
 import Tracing
 
@@ -22,7 +23,7 @@ package final class EtcdCalls {
     /// Nil once the connection is closed.
     private var transport: (any EtcdTransport)?
     private var calls: [EtcdCallID: EtcdCall] = [:]
-    /// Those of `calls` that are open streams.
+    /// Those of `calls` that are open streams, or have steps.
     private var streams: [EtcdCallID: EtcdCall] = [:]
     private var serial: UInt32 = 0
     /// The large requests of `calls`, and those of cancelled calls, which the request layer may still hold.
@@ -50,7 +51,7 @@ package final class EtcdCalls {
         let call = EtcdCall(id, serial: serial, method, headers, tracer: service.tracer)
         calls[id] = call
         guard method != .authenticate else { return open(call) }
-        let field = service.authenticator.isActive ? call.authorization : nil
+        let field = service.authenticator.isActive ? headers.authorization : nil
         guard let caller = service.authenticator.knownCaller(field, on: connection) else {
             return identify(call, by: field)
         }
@@ -76,7 +77,7 @@ package final class EtcdCalls {
             case .reading: try perform(call, message)
             case .renewing(let renewals): try renewals.receive(message)
             case .watching(let watches): watches.receive(message)
-            case .opening, .answering, .submitted: break
+            case .opening, .answering, .submitted, .stepping: break
             }
         } catch {
             refuse(call, error)
@@ -90,13 +91,17 @@ package final class EtcdCalls {
         switch call.stage {
         case .reading: refuse(call, EtcdError.noMessage)
         case .renewing(let renewals): renewals.endInput()
-        case .opening, .answering, .submitted, .watching: break
+        case .opening, .answering, .submitted, .stepping, .watching: break
         }
     }
 
     /// Forgets a call that is gone.
     package func cancel(_ id: EtcdCallID) {
         guard let call = calls.removeValue(forKey: id) else { return }
+        if case .stepping(let steps) = call.stage {
+            streams[id] = nil
+            steps.close()
+        }
         guard call.method.isStream else { return releaseRequest(ofCancelled: call) }
         streams[id] = nil
         if case .renewing(let renewals) = call.stage { renewals.close() }
@@ -109,13 +114,14 @@ package final class EtcdCalls {
         for call in Array(streams.values) {
             if case .renewing(let renewals) = call.stage { renewals.resume() }
             if case .watching(let watches) = call.stage { watches.resume() }
+            if case .stepping(let steps) = call.stage { steps.resume() }
         }
     }
 
-    /// Ends the streams because the node stops. Unary calls get their answers, but are no longer held.
+    /// Ends the lasting calls because the node stops. The others get their answers, but are no longer held.
     package func drain() {
         isDraining = true
-        for call in Array(streams.values) {
+        for call in Array(streams.values) where call.method.isLasting {
             if case .watching(let watches) = call.stage { watches.drain() } else { finish(call, EtcdError.stopped) }
         }
     }
@@ -207,6 +213,9 @@ extension EtcdCalls: KeyClient {
             try admit(operation, of: call)
             return submit(operation, of: call, attemptBegun: call.begun)
         }
+        if let procedure = try call.method.procedure(for: message, service: service) {
+            return try start(procedure, of: call)
+        }
         call.enter(.answering)
         let reply: @Sendable (EtcdService.Reply) -> Void = callback(for: call) { [self] result in
             switch result {
@@ -216,18 +225,36 @@ extension EtcdCalls: KeyClient {
             case .failure(let failure): refuse(call, failure)
             }
         }
-        guard call.method == .authenticate else {
-            return service.describe(call.method, message, for: call.caller, completion: reply)
+        let (method, caller) = (call.method, call.caller)
+        switch method {
+        case .authenticate: Task { [service, connection] in reply(await service.signIn(message, on: connection)) }
+        case .defragment, .moveLeader: Task { [service] in reply(await service.manage(method, message, for: caller)) }
+        default: service.describe(method, message, for: caller, completion: reply)
         }
-        Task { [service, connection] in reply(await service.signIn(message, on: connection)) }
+    }
+
+    private func start(_ procedure: EtcdMethod.Procedure, of call: EtcdCall) throws(RPCError) {
+        guard let transport else { return }
+        guard !isDraining || !call.method.isLasting else { throw EtcdError.stopped }
+        try admit(bytes: call.receivedBytes, canWrite: true, of: call)
+        let steps = CallSteps(
+            call, requests: requests, metrics: service.metrics(of: call.method), on: loop,
+            outlet: outlet(of: call, transport))
+        streams[call.id] = call
+        call.enter(.stepping(steps))
+        procedure(steps)
     }
 
     /// Counts a large request, which may wait long: for room, for a reader or for a leader.
     private func admit(_ operation: KeyOperation, of call: EtcdCall) throws(RPCError) {
         // The parts of a transaction take more memory than their text.
         let bytes = call.method == .txn ? max(call.receivedBytes, operation.byteCount) : call.receivedBytes
+        try admit(bytes: bytes, canWrite: operation.canWrite, of: call)
+    }
+
+    private func admit(bytes: Int, canWrite: @autoclosure () -> Bool, of call: EtcdCall) throws(RPCError) {
         guard bytes > EtcdLimits.smallRequestBytesMax else { return }
-        let limit = operation.canWrite ? EtcdLimits.submittedBytesMax : EtcdLimits.submittedBytesMaxForReads
+        let limit = canWrite() ? EtcdLimits.submittedBytesMax : EtcdLimits.submittedBytesMaxForReads
         guard submittedBytes + bytes <= limit else { throw EtcdMethod.tooManyRequests }
         submittedBytes += bytes
         call.noteSubmitted(bytes: bytes)

@@ -36,6 +36,19 @@ enum EtcdError {
     static let stopped: RPCError = etcd(.unavailable, "server stopped")
     static let timedOut: RPCError = etcd(.unavailable, "request timed out")
 
+    static let notLeader: RPCError = etcd(.failedPrecondition, "not leader")
+    static let badTransferee: RPCError = etcd(.failedPrecondition, "bad leader transferee")
+    static let transferTimedOut: RPCError = etcd(.unavailable, "request timed out, leader transfer took too long")
+
+    // etcd's services of locks and elections give their failures the code UNKNOWN.
+    static let emptyQueueKey: RPCError = RPCError(code: .unknown, message: emptyKey.message)
+    static let queueLeaseNotFound: RPCError = RPCError(code: .unknown, message: leaseNotFound.message)
+    static let lockExpired: RPCError = RPCError(code: .unknown, message: "mutex: session is expired")
+    static let campaignExpired: RPCError = RPCError(code: .unknown, message: "election: session is expired")
+    static let notElected: RPCError = RPCError(code: .unknown, message: "election: not leader")
+    static let nobodyElected: RPCError = RPCError(code: .unknown, message: "election: no leader")
+    static let missingLeaderKey: RPCError = RPCError(code: .unknown, message: #""leader" field must be provided"#)
+
     static let malformed: RPCError = RPCError(
         code: .internalError, message: "grpc: error unmarshalling request: the message is malformed")
     static let historyIsOff: RPCError = RPCError(

@@ -27,6 +27,10 @@ enum EtcdLimits {
     static let rangeNanosecondsMax: UInt64 = 300_000_000_000
     /// Shorter leases are raised to this, as etcd does with its default timing.
     static let leaseSecondsMin: Int64 = 2
+    /// The lease of a Lock or a Campaign that names none, as in etcd.
+    static let ownLeaseSeconds: Int64 = 60
+    /// The records that HashKV reads at a time.
+    static let hashPageRecords: Int = 1024
     /// The renewals of one stream that have no answer yet. Further ones wait in the stream's window.
     static let openRenewalsMax: Int = 256
     /// How long a stream of renewals outlasts the leader. At a member that is cut off, its leases run down meanwhile.

@@ -17,13 +17,17 @@ package final class EtcdService: Sendable {
     let tracer: TraceFile?
     /// What the node's ``JoinedRange``s hold.
     let joinedBytes: Atomic<Int> = Atomic(0)
+    /// The node's metrics as Prometheus reads them.
+    let exposition: @Sendable () -> String
     private let status: OperationMetrics
     private let signIn: OperationMetrics
 
+    /// - Parameter exposition: the answer to `GET /metrics`.
     package init(
         node: any EtcdNodeSource, layer: RequestLayer, authenticator: Authenticator, metrics: RequestMetrics,
-        settings: EtcdSettings = EtcdSettings()
+        settings: EtcdSettings = EtcdSettings(), exposition: @escaping @Sendable () -> String = { "" }
     ) {
+        self.exposition = exposition
         self.settings = settings
         self.node = node
         self.layer = layer
@@ -48,14 +52,14 @@ package final class EtcdService: Sendable {
     /// Where a call counts that the request layer does not see.
     func metrics(of method: EtcdMethod) -> OperationMetrics {
         switch method {
-        case .range: operations.range
+        case .range, .leader: operations.range
         case .put: operations.put
         case .deleteRange: operations.delete
-        case .txn: operations.transaction
+        case .txn, .lock, .unlock, .campaign, .proclaim, .resign: operations.transaction
         case .compact: operations.history
-        case .watch: operations.watch
+        case .watch, .observe: operations.watch
         case .leaseGrant, .leaseRevoke, .leaseKeepAlive, .leaseTimeToLive, .leaseLeases: operations.lease
-        case .memberList, .alarm, .status: status
+        case .memberList, .alarm, .status, .defragment, .hashKV, .moveLeader: status
         case .authenticate: signIn
         }
     }

@@ -46,6 +46,12 @@ package struct EtcdHeaders: Sendable {
 
     package init() {}
 
+    /// Nil for a call without credentials. etcd's `token` has no scheme.
+    var authorization: String? {
+        guard let field = credentials, !field.isEmpty else { return nil }
+        return field.utf8.contains(UInt8(ascii: " ")) ? field : "Bearer " + field
+    }
+
     /// Takes note of a header, whose name is in lower case. Those of gRPC itself are the transport's to read.
     package mutating func note(_ name: String, _ value: String) {
         switch name {

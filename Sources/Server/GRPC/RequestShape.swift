@@ -1,6 +1,7 @@
 // Bounds the cost of decoding a request. Two bytes on the wire can become a hundred in memory, so the elements of a
 // message are counted before it is decoded. The descriptors say which fields are elements; no method has its own code.
 import Base
+import EtcdFrontEnd
 import GRPCCore
 import StrataProtocol
 import SwiftProtobuf
@@ -110,7 +111,7 @@ extension RequestShape {
         for file in set.file { declare(file.messageType, in: ".\(file.package)", into: &types) }
         var shapes: [String: RequestShape] = [:]
         // etcd's requests contain their own type. Their module reads them, with limits of its own.
-        for file in set.file where file.package != "etcdserverpb" {
+        for file in set.file where !EtcdMethod.packages.contains(file.package) {
             for service in file.service {
                 for method in service.method {
                     let path = "/\(file.package).\(service.name)/\(method.name)"

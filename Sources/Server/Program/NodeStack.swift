@@ -39,10 +39,7 @@ struct NodeStack {
         let authenticator = try Authenticator.ofNode(
             configuration, gate: gate, inbox: runtime.inbox, connections: connections, logger: logger)
         let layer = RequestLayer { gate.keyValue }
-        let node = EtcdNode(gate: gate, keepsHistory: configuration.keepsHistory)
-        let etcd = EtcdService(
-            node: node, layer: layer, authenticator: authenticator, metrics: metrics.requests,
-            settings: configuration.etcd)
+        let etcd = Self.etcd(configuration, gate, layer, runtime.inbox, metrics, authenticator)
         let fatal = FatalSignal(logger: logger)
         let group = MultiThreadedEventLoopGroup.singleton
         // Bind the peer listener before its port is advertised. A node without peers doesn't need it.
@@ -93,6 +90,27 @@ struct NodeStack {
         self.services = services
     }
 
+    /// etcd's API, which both the gRPC and the HTTP listener serve.
+    private static func etcd(
+        _ configuration: ServerConfiguration, _ gate: ServiceGate, _ layer: RequestLayer, _ inbox: HostInbox,
+        _ metrics: NodeMetrics, _ authenticator: Authenticator
+    ) -> EtcdService {
+        EtcdService(
+            node: EtcdNode(gate: gate, keepsHistory: configuration.keepsHistory), layer: layer,
+            authenticator: authenticator, metrics: metrics.requests, settings: configuration.etcd,
+            exposition: exposition(gate, inbox, metrics, authenticator))
+    }
+
+    /// The answer to `GET /metrics`.
+    private static func exposition(
+        _ gate: ServiceGate, _ inbox: HostInbox, _ metrics: NodeMetrics, _ authenticator: Authenticator
+    ) -> @Sendable () -> String {
+        {
+            metrics.exposition(gate: gate, host: inbox.counters, diagnostics: inbox.diagnostics)
+                + authenticator.exposition()
+        }
+    }
+
     /// The HTTP listener and the services behind its routes; nothing if the node has no such listener.
     private static func http(
         _ configuration: ServerConfiguration, _ gate: ServiceGate, _ layer: RequestLayer, _ etcd: EtcdService,
@@ -110,10 +128,7 @@ struct NodeStack {
             authenticator: authenticator, routes: [console.addRoutes, users.add], requests: metrics.requests,
             addresses: configuration.toldAddresses, connections: authenticator.connections,
             exposure: configuration.exposure, etcd: etcd,
-            metrics: {
-                metrics.exposition(gate: gate, host: inbox.counters, diagnostics: inbox.diagnostics)
-                    + authenticator.exposition()
-            },
+            metrics: exposition(gate, inbox, metrics, authenticator),
             onListening: { logger.info("HTTP is listening", metadata: ["port": "\($0)"]) })
         var services: [any Service] = [server, console]
         if let token { services.append(token) }

@@ -24,7 +24,7 @@ package struct EtcdNode: EtcdNodeSource {
         let group = services.statuses.status(of: .keyValue)
         let keys = services.keyValue.statistics.state
         (state.term, state.leader) = (group?.term ?? 0, group?.leader?.rawValue ?? 0)
-        state.revision = keys?.revision ?? 0
+        (state.revision, state.floor) = (keys?.revision ?? 0, keys?.floor ?? 0)
         if keys?.hasHistory == true {
             state.history = .on
         } else if !(keepsHistory ?? (services.status.status().lag != nil)) {
@@ -41,6 +41,7 @@ package struct EtcdNode: EtcdNodeSource {
                 ?? gate.directory.view.members.map { ClusterMember($0) })
         (status.commitIndex, status.problem, status.lacksRoom) = (node.commitIndex, node.problem, node.disk != .enough)
         status.hasKeys = ["Follower", "Candidate", "Leader"].contains(node.state)
+        status.hasLostKeys = node.outages.contains { $0.group == .keyValue }
         status.hasCaughtUp = node.lag == nil
         let services = gate.current
         status.appliedIndex = services?.statuses.status(of: .keyValue)?.appliedIndex ?? 0
@@ -52,5 +53,9 @@ package struct EtcdNode: EtcdNodeSource {
 
     package func membersLackingRoom(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {
         gate.overview { completion($0.map { $0.lackingRoom.map(\.rawValue).sorted() }) }
+    }
+
+    package func moveLeader(to name: String, completion: @escaping @Sendable (Result<Int, RequestError>) -> Void) {
+        gate.transfer(group: .keyValue, to: name, completion: completion)
     }
 }

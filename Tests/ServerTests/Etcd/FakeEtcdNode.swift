@@ -11,22 +11,30 @@ final class FakeEtcdNode: EtcdNodeSource {
     ]
 
     private let state: Mutex<EtcdNodeState>
+    private let status: Mutex<EtcdNodeStatus>
 
     /// The first of `members`, as a leader with history.
     init() {
         var leading = EtcdNodeState(clusterID: 77, memberID: Self.members[0].member.id.rawValue)
         (leading.term, leading.leader, leading.history) = (3, leading.memberID, .on)
         state = Mutex(leading)
+        var serving = EtcdNodeStatus(members: Self.members)
+        (serving.commitIndex, serving.appliedIndex, serving.storeBytes) = (17, 16, 4096)
+        status = Mutex(serving)
     }
 
     func change(_ change: (inout EtcdNodeState) -> Void) { state.withLock { change(&$0) } }
 
     func etcdState() -> EtcdNodeState { state.withLock { $0 } }
 
-    func etcdStatus() -> EtcdNodeStatus {
-        var status = EtcdNodeStatus(members: Self.members)
-        (status.commitIndex, status.appliedIndex, status.storeBytes) = (17, 16, 4096)
-        return status
+    func changeStatus(_ change: (inout EtcdNodeStatus) -> Void) { status.withLock { change(&$0) } }
+
+    func etcdStatus() -> EtcdNodeStatus { status.withLock { $0 } }
+
+    func moveLeader(to name: String, completion: @escaping @Sendable (Result<Int, RequestError>) -> Void) {
+        let target = etcdStatus().members.first { $0.member.name == name }
+        change { $0.leader = target?.member.id.rawValue ?? 0 }
+        completion(.success(1))
     }
 
     func membersLackingRoom(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {

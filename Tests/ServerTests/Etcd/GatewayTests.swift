@@ -37,6 +37,8 @@ import Testing
         func membersLackingRoom(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {
             completion(.success([]))
         }
+
+        func moveLeader(to name: String, completion: @escaping @Sendable (Result<Int, RequestError>) -> Void) {}
     }
 
     /// Stands for the socket. While the client does not read, no write completes.
@@ -112,7 +114,8 @@ import Testing
         let paths = """
             kv/range kv/put kv/deleterange kv/txn kv/compaction watch lease/grant kv/lease/revoke lease/keepalive \
             kv/lease/timetolive kv/lease/leases cluster/member/list maintenance/alarm maintenance/status \
-            auth/authenticate
+            auth/authenticate maintenance/defragment maintenance/hashkv maintenance/transfer-leadership lock/lock \
+            lock/unlock election/campaign election/proclaim election/leader election/observe election/resign
             """
         #expect(paths.split(separator: " ").map { GatewayRoute.named($0)?.method } == EtcdMethod.allCases)
     }
@@ -140,6 +143,9 @@ import Testing
             (get("/status"), 421, "--http"),
             (get("/v3/kv/range"), 501, "use POST"),
             (post("/v3/maintenance/snapshot", "{}"), 501, #""code":12"#),
+            (post("/v3/cluster/member/promote", "{}"), 501, "Server cluster promote"),
+            (post("/v3/election/resign", "{}"), 500, "field must be provided"),
+            (post("/metrics", ""), 405, "use GET"),
             (post("/v3/kv/range", ""), 400, #""code":3,"message":"etcdserver: key is not provided""#),
             (post("/v3beta/kv/range", #"{"other":[1]} rest"#), 400, #""error":"etcdserver: key is not provided""#),
             (post("/v3/kv/range", #"{"key":"#), 400, "unexpected EOF"),

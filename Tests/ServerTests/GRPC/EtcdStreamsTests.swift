@@ -25,6 +25,7 @@ extension EtcdService {
         }
         func etcdStatus() -> EtcdNodeStatus { EtcdNodeStatus(members: []) }
         func membersLackingRoom(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {}
+        func moveLeader(to name: String, completion: @escaping @Sendable (Result<Int, RequestError>) -> Void) {}
     }
 
     private final class Share {}

@@ -20,7 +20,7 @@ import Testing
             for service in file.service where service.name != "Peer" {
                 for method in service.method {
                     let name = "\(file.package).\(service.name)"
-                    if file.package == "etcdserverpb" {
+                    if EtcdMethod.packages.contains(file.package) {
                         #expect(EtcdMethod.byPath["/\(name)/\(method.name)"] != nil, "its calls check it")
                         continue
                     }

@@ -16,6 +16,8 @@ final class EtcdCall {
         case answering
         /// With the request layer, or waiting to be submitted again.
         case submitted(KeyOperation)
+        /// Its requests go to the request layer one after another.
+        case stepping(CallSteps)
         case renewing(LeaseRenewals)
         case watching(EtcdWatchStream)
     }
@@ -85,11 +87,5 @@ final class EtcdCall {
         leaderlessNanoseconds += EtcdLimits.holdPauseNanoseconds
         let limit = Int64(EtcdWatchLimits.leaderlessSecondsMax) * 1_000_000_000
         return method == .watch && leaderlessNanoseconds <= limit
-    }
-
-    /// Nil for a call without credentials. etcd's `token` has no scheme.
-    var authorization: String? {
-        guard let field = headers.credentials, !field.isEmpty else { return nil }
-        return field.utf8.contains(UInt8(ascii: " ")) ? field : "Bearer " + field
     }
 }

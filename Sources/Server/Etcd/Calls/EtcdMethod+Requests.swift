@@ -9,11 +9,12 @@ extension EtcdMethod {
     var needsHistory: Bool {
         switch self {
         case .range, .put, .deleteRange, .txn, .compact, .watch: true
+        case .hashKV, .lock, .unlock, .campaign, .proclaim, .leader, .observe, .resign: true
         default: false
         }
     }
 
-    /// Decodes and checks a request; nil for a method that the node answers without its store.
+    /// Decodes and checks a request; nil for a method that is not one operation of the store.
     /// - Parameter session: the header `strata-session`.
     func operation(
         for message: [UInt8], session: String? = nil, settings: EtcdSettings
@@ -62,7 +63,8 @@ extension EtcdMethod {
             let (id, withKeys) = try Self.numbers(in: message)
             request = .describeLease(id: id, withKeys: withKeys != 0)
         case .leaseLeases: request = .listLeases
-        case .watch, .memberList, .alarm, .status, .authenticate: return nil
+        case .watch, .memberList, .alarm, .status, .authenticate, .defragment, .hashKV, .moveLeader: return nil
+        case .lock, .unlock, .campaign, .proclaim, .leader, .observe, .resign: return nil
         }
         return .keyspace(request, session: session, consistency: isSerializable ? .stale : .linearizable)
     }

@@ -36,7 +36,6 @@ package final class GatewayCalls {
     /// The longest answer to a Range. It is turned into JSON on the event loop, in one go.
     static let rangeBytesMax: Int = 32 * 1024 * 1024
     private static let prefixes: [String] = ["/v3/", "/v3beta/"]
-    private static let probes: [Substring] = ["/version", "/health", "/readyz", "/livez"]
     private static let metadataPrefix: String = "grpc-metadata-"
 
     private let service: EtcdService
@@ -46,6 +45,7 @@ package final class GatewayCalls {
     private var calls: EtcdCalls?
     private var id: EtcdCallID = 0
     private var call: Call?
+    private var isReadingMetrics: Bool = false
     /// The request's bytes that count against the node's budget of unfinished messages.
     private var countedBytes: Int = 0
 
@@ -70,9 +70,11 @@ package final class GatewayCalls {
     }
 
     /// Whether a request still lacks the end of its answer.
-    package var isBusy: Bool { call != nil }
-    /// Whether the running call ends only when its client goes.
-    package var isWatching: Bool { call?.route.method == .watch }
+    package var isBusy: Bool { call != nil || isReadingMetrics }
+    /// Whether the running call waits for changes of keys, for as long as its client stays.
+    package var isWatching: Bool {
+        call.map { $0.route.method.isLasting && $0.route.method != .leaseKeepAlive } == true
+    }
     /// Whether the running call takes more of its body now.
     package var wantsBody: Bool { call != nil && calls?.wantsMessage(on: id) == true }
 
@@ -81,13 +83,21 @@ package final class GatewayCalls {
     /// Begins a request, or answers it at once.
     package func begin(_ request: HTTPRequest) {
         let path = Self.path(of: request.path ?? "")
-        if Self.probes.contains(path) { return answerProbe(path, request) }
+        if let probe = EtcdProbe(path: path, query: (request.path ?? "").dropFirst(path.count + 1)) {
+            guard admitRead(request) else { return }
+            let (status, body, contentType) = probe.answer(of: service.node, settings: service.settings)
+            return answer(status, body, [.contentType: contentType])
+        }
+        if path == "/metrics" {
+            if admitRead(request) { answerWithMetrics(Self.headers(of: request.headerFields)) }
+            return
+        }
         guard let prefix = Self.prefixes.first(where: { path.hasPrefix($0) }) else {
-            let reason = "this port has only etcd's /v3/, /version and probes; use the node's --http port"
+            let reason = "this port has only etcd's /v3/, /version, /metrics and probes; use the node's --http port"
             return refuse(RPCError(code: .notFound, message: reason), as: .misdirectedRequest)
         }
         guard let route = GatewayRoute.named(path.dropFirst(prefix.count)) else {
-            return refuse(RPCError(code: .unimplemented, message: "Strata does not serve this call of etcd's API"))
+            return refuse(UnservedCall.failure(ofGatewayPath: path.dropFirst(prefix.count)))
         }
         guard request.method == .post else {
             return refuse(RPCError(code: .unimplemented, message: "Method Not Allowed; use POST"))
@@ -194,37 +204,37 @@ package final class GatewayCalls {
 
     // MARK: Answers
 
-    private func answerProbe(_ path: Substring, _ request: HTTPRequest) {
-        guard request.method == .get || request.method == .head else {
-            let failure = RPCError(code: .unimplemented, message: "Method Not Allowed; use GET")
-            return answer(.methodNotAllowed, failure.gatewayBody, [.allow: "GET, HEAD"])
-        }
-        let isGood = passesProbe(path, query: (request.path ?? "").dropFirst(path.count + 1).split(separator: "&"))
-        // Anybody may ask, so the node's own reason, which names nodes and groups, is left out.
-        let reason = "the node does not serve; see its status"
-        if path == "/readyz" || path == "/livez" {
-            let line = ByteBuffer(string: isGood ? "ok\n" : reason + "\n")
-            return answer(isGood ? .ok : .serviceUnavailable, line, [.contentType: "text/plain; charset=utf-8"])
-        }
-        var text = JSONText()
-        if path == "/version" {
-            text.write("etcdserver", service.settings.version)
-            text.write("etcdcluster", service.settings.clusterVersion)
-        } else {
-            text.write("health", String(isGood))
-            text.write("reason", isGood ? "" : reason)
-        }
-        answer(isGood ? .ok : .serviceUnavailable, text.finished())
+    /// Refuses a request that is no GET or HEAD, and returns false then.
+    private func admitRead(_ request: HTTPRequest) -> Bool {
+        if request.method == .get || request.method == .head { return true }
+        let failure = RPCError(code: .unimplemented, message: "Method Not Allowed; use GET")
+        answer(.methodNotAllowed, failure.gatewayBody, [.allow: "GET, HEAD"])
+        return false
     }
 
-    /// A probe that asks for no quorum must not get a node restarted that only waits for its peers.
-    private func passesProbe(_ path: Substring, query: [Substring]) -> Bool {
-        guard path == "/health" || path == "/readyz" else { return true }
-        let status = service.node.etcdStatus()
-        if query.contains(path == "/health" ? "serializable=true" : "exclude=linearizable_read") {
-            return status.hasKeys
+    /// Checking credentials and collecting the metrics need a task.
+    private func answerWithMetrics(_ headers: EtcdHeaders) {
+        isReadingMetrics = true
+        let bound = NIOLoopBound(self, eventLoop: loop)
+        Task { [service, accepted] in
+            let result = await service.readMetrics(with: headers, on: accepted)
+            bound.eventLoop.execute { bound.value.finishMetrics(result) }
         }
-        return status.problem == nil && (path == "/health" || status.hasCaughtUp)
+    }
+
+    private func finishMetrics(_ result: Result<String, AccessRefusal>) {
+        switch result {
+        case .success(let text):
+            answer(.ok, ByteBuffer(string: text), [.contentType: "text/plain; version=0.0.4; charset=utf-8"])
+        case .failure(let refusal):
+            let failure = RPCError(refusing: refusal)
+            answer(
+                failure.httpStatus, failure.gatewayBody,
+                refusal.reason == .unauthenticated ? [.wwwAuthenticate: "Bearer"] : [:])
+        }
+        isReadingMetrics = false
+        connection?.resumeInput()
+        flush()
     }
 
     private func refuse(_ failure: RPCError, as status: HTTPResponse.Status? = nil) {
@@ -281,7 +291,7 @@ extension GatewayCalls: EtcdTransport {
         guard let json = try? route.json(of: head + body) else {
             return abandon(call, RPCError(code: .internalError, message: "the answer has no form in JSON; use gRPC"))
         }
-        guard route.method.isStream else {
+        guard route.method.answersWithStream else {
             self.call?.response = ByteBuffer(bytes: json)
             return
         }
@@ -299,7 +309,7 @@ extension GatewayCalls: EtcdTransport {
 
     package func finish(_ call: EtcdCallID, with failure: RPCError?) {
         guard call == id, let ended = self.call else { return }
-        if ended.route.method.isStream {
+        if ended.route.method.answersWithStream {
             writeLine(failure?.gatewayLine, status: failure?.httpStatus ?? .ok)
             connection?.write(.end(nil))
         } else if let failure {

@@ -106,17 +106,18 @@ enum GatewayJSON {
 
     /// The fields of etcd's messages, by both of their names.
     private static let messages: [String: [String: Kind]] = {
-        guard let set = try? Google_Protobuf_FileDescriptorSet(serializedBytes: ProtocolDescriptors.fileSet),
-            let file = set.file.first(where: { $0.package == "etcdserverpb" })
-        else { preconditionFailure("the descriptors that are compiled into the program lack etcd's API") }
+        guard let set = try? Google_Protobuf_FileDescriptorSet(serializedBytes: ProtocolDescriptors.fileSet)
+        else { preconditionFailure("the descriptors that are compiled into the program can't be parsed") }
         var messages: [String: [String: Kind]] = [:]
-        for message in file.messageType {
-            var fields: [String: Kind] = [:]
-            for field in message.field {
-                fields[field.name] = kind(of: field, enums: message.enumType + file.enumType)
-                fields[field.jsonName] = fields[field.name]
+        for file in set.file where EtcdMethod.packages.contains(file.package) {
+            for message in file.messageType {
+                var fields: [String: Kind] = [:]
+                for field in message.field {
+                    fields[field.name] = kind(of: field, enums: message.enumType + file.enumType)
+                    fields[field.jsonName] = fields[field.name]
+                }
+                messages[".\(file.package).\(message.name)"] = fields
             }
-            messages[".\(file.package).\(message.name)"] = fields
         }
         return messages
     }()

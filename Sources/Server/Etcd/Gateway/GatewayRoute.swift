@@ -49,6 +49,20 @@ struct GatewayRoute: Sendable {
             .status, Etcdserverpb_StatusRequest.self, Etcdserverpb_StatusResponse.self),
         "auth/authenticate": GatewayRoute(
             .authenticate, Etcdserverpb_AuthenticateRequest.self, Etcdserverpb_AuthenticateResponse.self),
+        "maintenance/defragment": GatewayRoute(
+            .defragment, Etcdserverpb_DefragmentRequest.self, Etcdserverpb_DefragmentResponse.self),
+        "maintenance/hashkv": GatewayRoute(.hashKV, Etcdserverpb_HashKVRequest.self, Etcdserverpb_HashKVResponse.self),
+        "maintenance/transfer-leadership": GatewayRoute(
+            .moveLeader, Etcdserverpb_MoveLeaderRequest.self, Etcdserverpb_MoveLeaderResponse.self),
+        "lock/lock": GatewayRoute(.lock, V3lockpb_LockRequest.self, V3lockpb_LockResponse.self),
+        "lock/unlock": GatewayRoute(.unlock, V3lockpb_UnlockRequest.self, V3lockpb_UnlockResponse.self),
+        "election/campaign": GatewayRoute(
+            .campaign, V3electionpb_CampaignRequest.self, V3electionpb_CampaignResponse.self),
+        "election/proclaim": GatewayRoute(
+            .proclaim, V3electionpb_ProclaimRequest.self, V3electionpb_ProclaimResponse.self),
+        "election/leader": GatewayRoute(.leader, V3electionpb_LeaderRequest.self, V3electionpb_LeaderResponse.self),
+        "election/observe": GatewayRoute(.observe, V3electionpb_LeaderRequest.self, V3electionpb_LeaderResponse.self),
+        "election/resign": GatewayRoute(.resign, V3electionpb_ResignRequest.self, V3electionpb_ResignResponse.self),
     ]
 
     /// The longest JSON text of one request. Base64 and the fields' names make it longer than its message.

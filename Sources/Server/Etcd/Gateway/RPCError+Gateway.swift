@@ -1,5 +1,6 @@
 // How the JSON gateway reports a failed call. Builds of etcd differ in the fields that they write, and clients read
 // either kind, so both are written.
+import FrontEndKit
 import GRPCCore
 import HTTPTypes
 import NIOCore
@@ -13,6 +14,18 @@ extension RPCError {
             case .tooLong: EtcdMethod.tooLarge(bytesMax: bytesMax)
             case .tooComplex: EtcdError.tooManyOperations
             }
+    }
+
+    /// With Strata's own message, for a request that is no call of etcd's.
+    init(refusing refusal: AccessRefusal) {
+        let code: Code =
+            switch refusal.reason {
+            case .unauthenticated: .unauthenticated
+            case .denied: .permissionDenied
+            case .limited: .resourceExhausted
+            case .unavailable: .unavailable
+            }
+        self.init(code: code, message: refusal.message)
     }
 
     /// The status that `google/rpc/code.proto` gives to the code.

@@ -18,6 +18,8 @@ package struct EtcdNodeState: Hashable, Sendable {
     package var leader: UInt64 = 0
     /// The newest revision that this node has applied.
     package var revision: UInt64 = 0
+    /// The oldest revision that can be read.
+    package var floor: UInt64 = 0
     package var history: History = .starting
 
     package init(clusterID: UInt64, memberID: UInt64) { (self.clusterID, self.memberID) = (clusterID, memberID) }
@@ -37,6 +39,8 @@ package struct EtcdNodeStatus: Hashable, Sendable {
     package var problem: String?
     /// Whether the node's own replica of the keys is in service, with or without a leader.
     package var hasKeys: Bool = true
+    /// Whether a failure of its storage has taken that replica out of service.
+    package var hasLostKeys: Bool = false
     /// Whether the node has caught up after its start.
     package var hasCaughtUp: Bool = true
 
@@ -51,4 +55,8 @@ package protocol EtcdNodeSource: Sendable {
 
     /// Finds the IDs of the members whose disks are nearly full. `completion` runs on any thread.
     func membersLackingRoom(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void)
+
+    /// Asks the key-value group's leader to hand over to a member, and counts the transfers that have begun.
+    /// `completion` runs on any thread.
+    func moveLeader(to name: String, completion: @escaping @Sendable (Result<Int, RequestError>) -> Void)
 }

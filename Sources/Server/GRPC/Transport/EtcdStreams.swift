@@ -120,7 +120,8 @@ extension EtcdStreams {
     func awaitedMessage(on stream: HTTP2Stream) -> UInt64? {
         guard let messages = stream.call.etcd?.messages, calls?.wantsMessage(on: stream.id) == true
         else { return nil }
-        return messages.isInMessage || !stream.carriesEtcdStream ? messages.messageCount : nil
+        if case .etcd(let method) = stream.call.route, method.isStream, !messages.isInMessage { return nil }
+        return messages.messageCount
     }
 
     /// Tells ``EtcdCalls`` of an end that it has not asked for.
@@ -263,7 +264,7 @@ extension EtcdStreams: EtcdTransport {
 
 extension HTTP2Stream {
     fileprivate var carriesEtcdStream: Bool {
-        if case .etcd(let method) = call.route { method.isStream } else { false }
+        if case .etcd(let method) = call.route { method.answersWithStream } else { false }
     }
 
     /// Whether the call can write and return records.

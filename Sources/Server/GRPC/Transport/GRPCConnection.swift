@@ -184,7 +184,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
             if keys == nil { keys = KeyStreams(self, keyMethods) }
             keys?.begin(KeyCall(method, call, trace: keyMethods.trace(in: headers), bytesMax: bytesMax), on: stream)
         case (.etcd(let method), let service?):
-            guard !method.isStream || admitStreamingCall(on: stream) else { return }
+            guard !method.isLasting || admitStreamingCall(on: stream) else { return }
             if etcd == nil {
                 etcd = EtcdStreams(self, service)
                 if isDraining { etcd?.drain() }
@@ -362,6 +362,7 @@ extension GRPCConnection {
 extension GRPCConnection {
     private func beginServiceCall(_ headers: HeaderBlock, on stream: HTTP2Stream) {
         let (path, id): (String, Int32) = (headers.path, stream.id)
+        if let failure = UnservedCall.failure(ofGRPCPath: path) { return finish(stream, with: failure) }
         guard !GRPCRules.streamingPaths.contains(path) || admitStreamingCall(on: stream) else { return }
         let bytesMax =
             path == GRPCServerSettings.peerPath && !gate.limitsMessages(of: accepted)
