@@ -23,7 +23,9 @@ GATEWAY_PATHS: dict[str, str] = {
     "Range": "kv/range", "Put": "kv/put", "DeleteRange": "kv/deleterange", "Txn": "kv/txn", "Compact": "kv/compaction",
     "Watch": "watch", "LeaseGrant": "lease/grant", "LeaseRevoke": "lease/revoke", "LeaseKeepAlive": "lease/keepalive",
     "LeaseTimeToLive": "lease/timetolive", "LeaseLeases": "lease/leases", "MemberList": "cluster/member/list",
-    "Status": "maintenance/status", "Alarm": "maintenance/alarm"}
+    "Status": "maintenance/status", "Alarm": "maintenance/alarm", "HashKV": "maintenance/hashkv",
+    "Defragment": "maintenance/defragment", "Lock": "lock/lock", "Unlock": "lock/unlock",
+    **{name: f"election/{name.lower()}" for name in ("Campaign", "Proclaim", "Leader", "Observe", "Resign")}}
 ALL_KEYS: dict[str, bytes] = {"key": b"\0", "range_end": b"\0"}
 
 
@@ -104,12 +106,12 @@ class Client:
     def __exit__(self, *_: object) -> None:
         self.channel.close()
 
-    def call(self, name: str, **fields: object) -> dict:
+    def call(self, name: str, /, **fields: object) -> dict:
         method: Method = self.api.methods[name]
         answer: bytes | dict = self.send(method.path, method.request(**fields).SerializeToString())
         return answer if isinstance(answer, dict) else as_json(method.response.FromString(answer))
 
-    def must(self, name: str, **fields: object) -> dict:
+    def must(self, name: str, /, **fields: object) -> dict:
         if "code" in (answer := self.call(name, **fields)):
             raise Failure(f"{name} at {self.address}: {answer}")
         return answer
@@ -153,7 +155,7 @@ class Gateway:
     def __init__(self, api: API, address: str) -> None:
         self.api, self.address = api, address
 
-    def call(self, name: str, **fields: object) -> dict:
+    def call(self, name: str, /, **fields: object) -> dict:
         return self.post(GATEWAY_PATHS[name], json.dumps(as_json(self.api.methods[name].request(**fields))))
 
     def post(self, path: str, body: str) -> dict:
@@ -167,8 +169,11 @@ class Gateway:
             return {"text": text, "status": response.status}
 
     def watch(self, **fields: object) -> Iterator[dict]:
-        request: dict = as_json(self.api.methods["Watch"].request(create_request=fields))
-        with self._response(GATEWAY_PATHS["Watch"], json.dumps(request)) as response:
+        return self.lines("Watch", create_request=fields)
+
+    def lines(self, name: str, /, **fields: object) -> Iterator[dict]:
+        request: dict = as_json(self.api.methods[name].request(**fields))
+        with self._response(GATEWAY_PATHS[name], json.dumps(request)) as response:
             yield from map(json.loads, response)
 
     @contextlib.contextmanager

@@ -47,7 +47,7 @@ def environment() -> dict[str, str]:
 
 
 @contextlib.contextmanager
-def reference(plan: Plan) -> Iterator[str]:
+def reference(plan: Plan, *flags: str) -> Iterator[str]:
     """The address of an empty etcd."""
     address, peer = f"{HOST}:{free_port()}", f"http://{HOST}:{free_port()}"
     with tempfile.TemporaryDirectory(prefix="strata-reference-") as folder, tempfile.TemporaryFile("w+") as log:
@@ -55,7 +55,7 @@ def reference(plan: Plan) -> Iterator[str]:
             [plan.reference, "--data-dir", folder, "--unsafe-no-fsync", "--logger", "zap", "--log-level", "panic",
              "--listen-client-urls", f"http://{address}", "--advertise-client-urls", f"http://{address}",
              "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", f"default={peer}",
-             "--heartbeat-interval", "20", "--election-timeout", "200"],
+             "--heartbeat-interval", "20", "--election-timeout", "200", *flags],
             stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment())
         try:
             wait(f"{plan.reference} to answer", lambda: _answers(plan, address) or process.poll() is not None)

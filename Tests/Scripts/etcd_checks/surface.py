@@ -1,4 +1,5 @@
 """What is served and what is not: our .proto files against etcd's, the other calls, and a cluster without history."""
+import re
 import subprocess
 import tempfile
 from collections.abc import Iterable, Iterator
@@ -23,8 +24,19 @@ def surface(part: Part, plan: Plan) -> None:
         for path in [*unknown, "/etcdserverpb.KV/RangeStream"]:
             answer: bytes | dict = client.send(path, b"")
             part.check(f"{path} is UNIMPLEMENTED", _has_code(answer, grpc.StatusCode.UNIMPLEMENTED), answer)
+            if path in unknown:
+                part.step(_check_advice, path, answer["message"])
         part.step(_without_history, plan, client, cluster.nodes[0].address("http"))
         part.notes.append(f"{len(ours)} declarations, {len(unknown)} calls that are not served")
+
+
+def _check_advice(part: Part, path: str, message: str) -> None:
+    commands: list[str] = re.findall(r"`Server ([^`]+)`", message)
+    part.check(f"{path} names a command", commands, message)
+    for command in commands:
+        words: str = command.partition(" --")[0]
+        usage: str = subprocess.run([part.server, *words.split(), "--help"], capture_output=True, text=True).stdout
+        part.check(f"Server {words} is a command", re.search(rf"USAGE: \S+ {words}\b", usage), usage)
 
 
 def _compare(part: Part, plan: Plan, ours: dict[str, object], theirs: dict[str, object]) -> None:
@@ -38,7 +50,7 @@ def _compare(part: Part, plan: Plan, ours: dict[str, object], theirs: dict[str, 
 
 def _our_files() -> Iterable[descriptor_pb2.FileDescriptorProto]:
     with tempfile.NamedTemporaryFile() as output:
-        subprocess.run(["protoc", "--include_imports", "-o", output.name, "etcd/etcd.proto"],
+        subprocess.run(["protoc", "--include_imports", "-o", output.name, "etcd/lock.proto", "etcd/election.proto"],
                        cwd=ROOT / "Sources/Protocol/Proto", check=True)
         return descriptor_pb2.FileDescriptorSet.FromString(output.read()).file
 

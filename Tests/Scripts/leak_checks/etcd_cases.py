@@ -18,11 +18,13 @@ REQUESTS: list[RPC] = [
     RPC("KV.Put", prev_kv=True, **PAIR), RPC("KV.Range", **SPAN),
     RPC("KV.Txn", compare=[SPAN],
         failure=[{"request_range": SPAN}, {"request_txn": {"success": [{"request_put": PAIR}]}}]),
-    *map(RPC, ("Lease.LeaseLeases", "Cluster.MemberList", "Maintenance.Alarm", "Maintenance.Status"))]
+    *map(RPC, ("Lease.LeaseLeases", "Cluster.MemberList", "Maintenance.Alarm", "Maintenance.Status",
+               "Maintenance.Defragment", "Maintenance.HashKV"))]
 REFUSED: list[RPC] = [
     RPC("KV.Put", lease=404, **PAIR), RPC("KV.Range", revision=999_999_999, **SPAN), RPC("KV.DeleteRange"),
     RPC("KV.Txn", success=[{"request_put": PAIR}] * 2), RPC("KV.Compact", revision=999_999_999),
-    RPC("Lease.LeaseGrant", TTL=1 << 62),
+    RPC("Lease.LeaseGrant", TTL=1 << 62), RPC("Maintenance.MoveLeader", targetID=5), RPC("Election.Proclaim"),
+    *(RPC(name, name=KEY.encode(), lease=404) for name in ("Lock.Lock", "Election.Campaign")),
     *(RPC(f"Lease.{name}", ID=404) for name in ("LeaseRevoke", "LeaseKeepAlive", "LeaseTimeToLive"))]
 WATCH: RPC = RPC("Watch.Watch", create_request=SPAN)
 SIGN_IN: RPC = RPC("Auth.Authenticate", name="admin", password=PASSWORD)
@@ -59,6 +61,36 @@ def compaction(client: Client, send: Send) -> None:
     send(client, RPC("KV.Compact", revision=revision))
 
 
+def own_leadership(client: Client, send: Send) -> None:
+    send(client, RPC("Maintenance.MoveLeader", targetID=send(client, RPC("Maintenance.Status")).leader))
+
+
+def lock_and_election(client: Client, send: Send) -> None:
+    """With an observer, and with a waiter that leaves."""
+    name = fresh().encode()
+    holder, waiter = (send(client, RPC("Lease.LeaseGrant", TTL=900)).ID or 404 for _ in range(2))
+    send(client, RPC("Lock.Unlock", key=send(client, RPC("Lock.Lock", name=name, lease=holder)).key))
+    leader = send(client, RPC("Election.Campaign", name=name, lease=holder, value=VALUE.encode())).leader
+    waiting, observe = client.start(RPC("Lock.Lock", name=name, lease=waiter)), RPC("Election.Observe", name=name)
+    if leader.key and send is post:
+        with client.http_stream(*as_http(observe)):
+            pass
+    elif leader.key:
+        client.read(observe, observer := client.start(observe), 1)
+        observer.cancel()
+    send(client, RPC("Election.Proclaim", leader=leader, value=VALUE.encode()))
+    send(client, RPC("Election.Leader", name=name))
+    waiting.cancel()
+    send(client, RPC("Election.Resign", leader=leader))
+    for number in (holder, waiter):
+        send(client, RPC("Lease.LeaseRevoke", ID=number))
+
+
+def metrics(client: Client) -> None:
+    client.http("GET", "/metrics", listener="grpc")
+    client.drop("grpc", client.http_bytes("GET", "/metrics"))
+
+
 def watches_of_a_stream(client: Client) -> None:
     """One gets an event and is cancelled, one is refused, and one starts in the past."""
     messages: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
@@ -84,14 +116,15 @@ def watch(client: Client) -> None:
         post(client, RPC("KV.Put", **PAIR))
 
 
+STEPS: list[Callable[[Client, Send], None]] = [lease, compaction, own_leadership, lock_and_election]
 CASES: list[Case] = [
     *forms(REQUESTS, REFUSED, [WATCH]), *named(watches_of_a_stream),
-    *(case(steps.__name__, steps, Client.send) for steps in (lease, compaction))]
+    *(case(steps.__name__, steps, Client.send) for steps in STEPS)]
 GATEWAY_CASES: list[Case] = [
     *(case(f"{request.method} on the {port} port", post, request, port)
       for request in REQUESTS for port in ("grpc", "http")),
     *(case(f"refused {request.method}", post, request) for request in REFUSED),
     *(case(f"malformed and dropped {name}", refuse_and_drop, request)
       for name, request in {request.method: request for request in [*REFUSED, *REQUESTS, WATCH]}.items()),
-    *(case(steps.__name__, steps, post) for steps in (lease, compaction)), *named(watch)]
+    *(case(steps.__name__, steps, post) for steps in STEPS), *named(watch, metrics)]
 USER_CASES: list[Case] = [*forms([SIGN_IN], [], []), case("Auth.Authenticate as JSON", post, SIGN_IN)]

@@ -133,7 +133,7 @@ def strangers(part):
         for method in METHODS:
             for request in etcd.calls(method) if method in etcd.OWN_METHODS else [RPC(method)]:
                 tells_nothing(request, STRANGER, UNAUTHENTICATED)
-        for request in etcd.reads("k"):
+        for request in [*etcd.reads("k"), etcd.Metrics()]:
             tells_nothing(request, STRANGER, UNAUTHENTICATED)
         swift = [Command("topics", "list"), Command("cluster", "status")]
         forged = cluster.token[:-8] + cluster.token[-8:][::-1]

@@ -6,7 +6,20 @@ import json
 from google.protobuf import json_format
 from secured_cluster import HOST, WAIT_SECONDS
 
-from .clients import CLOSED, DENIED, METHODS, OK, RPC, UNAUTHENTICATED, UNCLEAR, Curl, Outcome, Request, message_class
+from .clients import (
+    CLOSED,
+    DENIED,
+    INVALID,
+    METHODS,
+    OK,
+    RPC,
+    UNAUTHENTICATED,
+    UNCLEAR,
+    Curl,
+    Outcome,
+    Request,
+    message_class,
+)
 
 PATHS = {
     "KV.Range": "kv/range", "KV.Put": "kv/put", "KV.DeleteRange": "kv/deleterange", "KV.Txn": "kv/txn",
@@ -14,14 +27,19 @@ PATHS = {
     "Lease.LeaseRevoke": "lease/revoke", "Lease.LeaseKeepAlive": "lease/keepalive",
     "Lease.LeaseTimeToLive": "lease/timetolive", "Lease.LeaseLeases": "lease/leases",
     "Cluster.MemberList": "cluster/member/list", "Maintenance.Alarm": "maintenance/alarm",
-    "Maintenance.Status": "maintenance/status", "Auth.Authenticate": "auth/authenticate"}
-OWN_METHODS = [name for name, (path, _) in METHODS.items() if path.startswith("/etcdserverpb.")]
+    "Maintenance.Status": "maintenance/status", "Auth.Authenticate": "auth/authenticate",
+    "Maintenance.Defragment": "maintenance/defragment", "Maintenance.HashKV": "maintenance/hashkv",
+    "Maintenance.MoveLeader": "maintenance/transfer-leadership", "Lock.Lock": "lock/lock", "Lock.Unlock": "lock/unlock",
+    **{f"Election.{name}": f"election/{name.lower()}"
+       for name in ("Campaign", "Proclaim", "Leader", "Observe", "Resign")}}
+OWN_METHODS = [name for name, (path, _) in METHODS.items() if path.startswith(("/etcdserverpb.", "/v3"))]
 
 
 def judged(outcome):
     """etcd calls missing credentials an invalid argument, and refuses a watch in a message of a sound stream."""
     for words, verdict in (("user name is empty", UNAUTHENTICATED), ("authentication failed", UNAUTHENTICATED),
-                           ("invalid auth token", UNAUTHENTICATED), ("permission denied", DENIED)):
+                           ("invalid auth token", UNAUTHENTICATED), ("permission denied", DENIED),
+                           ("requested lease not found", INVALID)):
         if f"etcdserver: {words}" in outcome.text:
             return outcome._replace(verdict=verdict)
     return outcome._replace(verdict=UNCLEAR) if "canceled" in outcome.text else outcome
@@ -44,11 +62,11 @@ class Gateway(Request):
     """The same call as JSON. A token travels without a scheme, as etcd's clients send it."""
 
     def __init__(self, listener, method, /, **fields):
-        self.listener, self.path = listener, f"/v3/{PATHS[method]}"
+        self.verb, self.listener, self.path = "POST", listener, f"/v3/{PATHS[method]}"
         self.body = json.dumps(json_format.MessageToDict(message_class(METHODS[method][1].input_type)(**fields)))
 
     def __str__(self):
-        return f"POST {self.path} on the {self.listener} port"
+        return f"{self.verb} {self.path} on the {self.listener} port"
 
     def send(self, node, caller):
         address = (HOST, node.ports[self.listener])
@@ -59,11 +77,18 @@ class Gateway(Request):
         headers = {"Authorization": caller.token} if caller.token else dict(caller.metadata)
         with contextlib.closing(connection):
             try:
-                connection.request("POST", self.path, self.body.encode(), headers)
+                connection.request(self.verb, self.path, self.body.encode(), headers)
                 answer = connection.getresponse()
                 return judged(Outcome(Curl.VERDICTS.get(answer.status, UNCLEAR), answer.readline().decode()))
             except (OSError, http.client.HTTPException) as error:
                 return Outcome(UNCLEAR if isinstance(error, TimeoutError) else CLOSED, repr(error))
+
+
+class Metrics(Gateway):
+    """The metrics where etcd has them."""
+
+    def __init__(self):
+        self.verb, self.listener, self.path, self.body = "GET", "grpc", "/metrics", ""
 
 
 def calls(method, /, **fields):
@@ -111,6 +136,17 @@ def reads_by_writing(key):
             + transaction(compare=[keys(key)], success=[{"request_put": {"key": key.encode()}}]))
 
 
+def queues_for(name):
+    """These need both permissions for the keys below the name. The lease is unknown, so none of them waits."""
+    entry, term = {"name": name.encode(), "lease": 404}, {"key": f"{name}/404".encode(), "rev": 1}
+    return (calls("Lock.Lock", **entry) + calls("Election.Campaign", **entry) + calls("Election.Resign", leader=term)
+            + calls("Election.Proclaim", leader={**term, "rev": 0, "lease": 404}))
+
+
+def observes(name):
+    return calls("Election.Leader", name=name.encode()) + calls("Election.Observe", name=name.encode())
+
+
 def sign_in(user, password):
     return calls("Auth.Authenticate", name=user, password=password)
 
@@ -125,4 +161,5 @@ def token_of(outcome):
 USES_LEASES = (calls("Lease.LeaseGrant", TTL=3600) + calls("Lease.LeaseKeepAlive", ID=7)
                + calls("Lease.LeaseRevoke", ID=7))
 LOOKS_AT_LEASES = calls("Lease.LeaseLeases") + calls("Lease.LeaseTimeToLive", ID=7, keys=True)
+MANAGES = calls("Maintenance.Defragment") + calls("Maintenance.MoveLeader", targetID=5)
 DESCRIBES = calls("Cluster.MemberList") + calls("Maintenance.Status") + calls("Maintenance.Alarm")

@@ -135,6 +135,13 @@ CASES = [
     ("write other keys by etcd's API", "",
      etcd.writes("apps") + etcd.deletes("app/x", "app00") + etcd.deletes("exact", "exactl")),
     ("read by writing in etcd's API", "", etcd.reads_by_writing("app/g")),
+    ("queue by etcd's API", "", etcd.queues_for("app/q")),
+    ("unlock by etcd's API", "writer", etcd.calls("Lock.Unlock", key=b"app/q/404")),
+    ("observe by etcd's API", "reader", etcd.observes("app/office")),
+    ("observe or unlock other keys by etcd's API", "", etcd.observes("other") + etcd.calls("Lock.Unlock", key=b"apps")),
+    ("hash the keys by etcd's API", "", etcd.calls("Maintenance.HashKV")),
+    ("manage the cluster by etcd's API", "operator", etcd.MANAGES),
+    ("read the metrics on the gRPC port", "watcher", [etcd.Metrics()]),
     ("use etcd's leases", "writer", etcd.USES_LEASES),
     ("look at etcd's leases", "reader writer", etcd.LOOKS_AT_LEASES),
     ("compact history", "", [Curl("POST", "/v1/compact", {"revision": 1}), *etcd.calls("KV.Compact", revision=1)]),
@@ -216,7 +223,7 @@ def permissions(part):
             add_topic(node, topic)
         # As in Kafka, a group that does not exist is reported before a topic's permission is checked.
         part.expect("a commit for archive", kafka.joins("archive", "salaries")[0](node, callers["admin"]), OK)
-        for key in ("app/a", "app/other", "app", "exact", "exactly"):
+        for key in ("app/a", "app/other", "app", "exact", "exactly", "app/office/1", "other/1"):
             node.must("POST", "/set", {"key": key, "value": "1"})
 
         def state():
