@@ -2860,10 +2860,52 @@ public enum Etcdserverpb_Maintenance: Sendable {
                 type: .unary
             )
         }
+        /// Namespace for "Defragment" metadata.
+        public enum Defragment: Sendable {
+            /// Request type for "Defragment".
+            public typealias Input = Etcdserverpb_DefragmentRequest
+            /// Response type for "Defragment".
+            public typealias Output = Etcdserverpb_DefragmentResponse
+            /// Descriptor for "Defragment".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "etcdserverpb.Maintenance"),
+                method: "Defragment",
+                type: .unary
+            )
+        }
+        /// Namespace for "HashKV" metadata.
+        public enum HashKV: Sendable {
+            /// Request type for "HashKV".
+            public typealias Input = Etcdserverpb_HashKVRequest
+            /// Response type for "HashKV".
+            public typealias Output = Etcdserverpb_HashKVResponse
+            /// Descriptor for "HashKV".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "etcdserverpb.Maintenance"),
+                method: "HashKV",
+                type: .unary
+            )
+        }
+        /// Namespace for "MoveLeader" metadata.
+        public enum MoveLeader: Sendable {
+            /// Request type for "MoveLeader".
+            public typealias Input = Etcdserverpb_MoveLeaderRequest
+            /// Response type for "MoveLeader".
+            public typealias Output = Etcdserverpb_MoveLeaderResponse
+            /// Descriptor for "MoveLeader".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "etcdserverpb.Maintenance"),
+                method: "MoveLeader",
+                type: .unary
+            )
+        }
         /// Descriptors for all methods in the "etcdserverpb.Maintenance" service.
         public static let descriptors: [GRPCCore.MethodDescriptor] = [
             Alarm.descriptor,
-            Status.descriptor
+            Status.descriptor,
+            Defragment.descriptor,
+            HashKV.descriptor,
+            MoveLeader.descriptor
         ]
     }
 }
@@ -2921,6 +2963,48 @@ extension Etcdserverpb_Maintenance {
             request: GRPCCore.StreamingServerRequest<Etcdserverpb_StatusRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Etcdserverpb_StatusResponse>
+
+        /// Handle the "Defragment" method.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Etcdserverpb_DefragmentRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Etcdserverpb_DefragmentResponse` messages.
+        func defragment(
+            request: GRPCCore.StreamingServerRequest<Etcdserverpb_DefragmentRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Etcdserverpb_DefragmentResponse>
+
+        /// Handle the "HashKV" method.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Etcdserverpb_HashKVRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Etcdserverpb_HashKVResponse` messages.
+        func hashKV(
+            request: GRPCCore.StreamingServerRequest<Etcdserverpb_HashKVRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Etcdserverpb_HashKVResponse>
+
+        /// Handle the "MoveLeader" method.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Etcdserverpb_MoveLeaderRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Etcdserverpb_MoveLeaderResponse` messages.
+        func moveLeader(
+            request: GRPCCore.StreamingServerRequest<Etcdserverpb_MoveLeaderRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Etcdserverpb_MoveLeaderResponse>
     }
 
     /// Service protocol for the "etcdserverpb.Maintenance" service.
@@ -2962,6 +3046,48 @@ extension Etcdserverpb_Maintenance {
             request: GRPCCore.ServerRequest<Etcdserverpb_StatusRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.ServerResponse<Etcdserverpb_StatusResponse>
+
+        /// Handle the "Defragment" method.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Etcdserverpb_DefragmentRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Etcdserverpb_DefragmentResponse` message.
+        func defragment(
+            request: GRPCCore.ServerRequest<Etcdserverpb_DefragmentRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Etcdserverpb_DefragmentResponse>
+
+        /// Handle the "HashKV" method.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Etcdserverpb_HashKVRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Etcdserverpb_HashKVResponse` message.
+        func hashKV(
+            request: GRPCCore.ServerRequest<Etcdserverpb_HashKVRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Etcdserverpb_HashKVResponse>
+
+        /// Handle the "MoveLeader" method.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Etcdserverpb_MoveLeaderRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Etcdserverpb_MoveLeaderResponse` message.
+        func moveLeader(
+            request: GRPCCore.ServerRequest<Etcdserverpb_MoveLeaderRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Etcdserverpb_MoveLeaderResponse>
     }
 
     /// Simple service protocol for the "etcdserverpb.Maintenance" service.
@@ -3001,6 +3127,48 @@ extension Etcdserverpb_Maintenance {
             request: Etcdserverpb_StatusRequest,
             context: GRPCCore.ServerContext
         ) async throws -> Etcdserverpb_StatusResponse
+
+        /// Handle the "Defragment" method.
+        ///
+        /// - Parameters:
+        ///   - request: A `Etcdserverpb_DefragmentRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Etcdserverpb_DefragmentResponse` to respond with.
+        func defragment(
+            request: Etcdserverpb_DefragmentRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Etcdserverpb_DefragmentResponse
+
+        /// Handle the "HashKV" method.
+        ///
+        /// - Parameters:
+        ///   - request: A `Etcdserverpb_HashKVRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Etcdserverpb_HashKVResponse` to respond with.
+        func hashKV(
+            request: Etcdserverpb_HashKVRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Etcdserverpb_HashKVResponse
+
+        /// Handle the "MoveLeader" method.
+        ///
+        /// - Parameters:
+        ///   - request: A `Etcdserverpb_MoveLeaderRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Etcdserverpb_MoveLeaderResponse` to respond with.
+        func moveLeader(
+            request: Etcdserverpb_MoveLeaderRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Etcdserverpb_MoveLeaderResponse
     }
 }
 
@@ -3025,6 +3193,39 @@ extension Etcdserverpb_Maintenance.StreamingServiceProtocol {
             serializer: GRPCProtobuf.ProtobufSerializer<Etcdserverpb_StatusResponse>(),
             handler: { request, context in
                 try await self.status(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Etcdserverpb_Maintenance.Method.Defragment.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Etcdserverpb_DefragmentRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Etcdserverpb_DefragmentResponse>(),
+            handler: { request, context in
+                try await self.defragment(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Etcdserverpb_Maintenance.Method.HashKV.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Etcdserverpb_HashKVRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Etcdserverpb_HashKVResponse>(),
+            handler: { request, context in
+                try await self.hashKV(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Etcdserverpb_Maintenance.Method.MoveLeader.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Etcdserverpb_MoveLeaderRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Etcdserverpb_MoveLeaderResponse>(),
+            handler: { request, context in
+                try await self.moveLeader(
                     request: request,
                     context: context
                 )
@@ -3057,6 +3258,39 @@ extension Etcdserverpb_Maintenance.ServiceProtocol {
         )
         return GRPCCore.StreamingServerResponse(single: response)
     }
+
+    public func defragment(
+        request: GRPCCore.StreamingServerRequest<Etcdserverpb_DefragmentRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Etcdserverpb_DefragmentResponse> {
+        let response = try await self.defragment(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    public func hashKV(
+        request: GRPCCore.StreamingServerRequest<Etcdserverpb_HashKVRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Etcdserverpb_HashKVResponse> {
+        let response = try await self.hashKV(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    public func moveLeader(
+        request: GRPCCore.StreamingServerRequest<Etcdserverpb_MoveLeaderRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Etcdserverpb_MoveLeaderResponse> {
+        let response = try await self.moveLeader(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
 }
 
 // Default implementation of methods from 'ServiceProtocol'.
@@ -3081,6 +3315,45 @@ extension Etcdserverpb_Maintenance.SimpleServiceProtocol {
     ) async throws -> GRPCCore.ServerResponse<Etcdserverpb_StatusResponse> {
         return GRPCCore.ServerResponse<Etcdserverpb_StatusResponse>(
             message: try await self.status(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    public func defragment(
+        request: GRPCCore.ServerRequest<Etcdserverpb_DefragmentRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Etcdserverpb_DefragmentResponse> {
+        return GRPCCore.ServerResponse<Etcdserverpb_DefragmentResponse>(
+            message: try await self.defragment(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    public func hashKV(
+        request: GRPCCore.ServerRequest<Etcdserverpb_HashKVRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Etcdserverpb_HashKVResponse> {
+        return GRPCCore.ServerResponse<Etcdserverpb_HashKVResponse>(
+            message: try await self.hashKV(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    public func moveLeader(
+        request: GRPCCore.ServerRequest<Etcdserverpb_MoveLeaderRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Etcdserverpb_MoveLeaderResponse> {
+        return GRPCCore.ServerResponse<Etcdserverpb_MoveLeaderResponse>(
+            message: try await self.moveLeader(
                 request: request.message,
                 context: context
             ),
@@ -3138,6 +3411,63 @@ extension Etcdserverpb_Maintenance {
             deserializer: some GRPCCore.MessageDeserializer<Etcdserverpb_StatusResponse>,
             options: GRPCCore.CallOptions,
             onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Etcdserverpb_StatusResponse>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "Defragment" method.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Etcdserverpb_DefragmentRequest` message.
+        ///   - serializer: A serializer for `Etcdserverpb_DefragmentRequest` messages.
+        ///   - deserializer: A deserializer for `Etcdserverpb_DefragmentResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func defragment<Result>(
+            request: GRPCCore.ClientRequest<Etcdserverpb_DefragmentRequest>,
+            serializer: some GRPCCore.MessageSerializer<Etcdserverpb_DefragmentRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Etcdserverpb_DefragmentResponse>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Etcdserverpb_DefragmentResponse>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "HashKV" method.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Etcdserverpb_HashKVRequest` message.
+        ///   - serializer: A serializer for `Etcdserverpb_HashKVRequest` messages.
+        ///   - deserializer: A deserializer for `Etcdserverpb_HashKVResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func hashKV<Result>(
+            request: GRPCCore.ClientRequest<Etcdserverpb_HashKVRequest>,
+            serializer: some GRPCCore.MessageSerializer<Etcdserverpb_HashKVRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Etcdserverpb_HashKVResponse>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Etcdserverpb_HashKVResponse>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "MoveLeader" method.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Etcdserverpb_MoveLeaderRequest` message.
+        ///   - serializer: A serializer for `Etcdserverpb_MoveLeaderRequest` messages.
+        ///   - deserializer: A deserializer for `Etcdserverpb_MoveLeaderResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func moveLeader<Result>(
+            request: GRPCCore.ClientRequest<Etcdserverpb_MoveLeaderRequest>,
+            serializer: some GRPCCore.MessageSerializer<Etcdserverpb_MoveLeaderRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Etcdserverpb_MoveLeaderResponse>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Etcdserverpb_MoveLeaderResponse>) async throws -> Result
         ) async throws -> Result where Result: Sendable
     }
 
@@ -3220,6 +3550,96 @@ extension Etcdserverpb_Maintenance {
                 onResponse: handleResponse
             )
         }
+
+        /// Call the "Defragment" method.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Etcdserverpb_DefragmentRequest` message.
+        ///   - serializer: A serializer for `Etcdserverpb_DefragmentRequest` messages.
+        ///   - deserializer: A deserializer for `Etcdserverpb_DefragmentResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func defragment<Result>(
+            request: GRPCCore.ClientRequest<Etcdserverpb_DefragmentRequest>,
+            serializer: some GRPCCore.MessageSerializer<Etcdserverpb_DefragmentRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Etcdserverpb_DefragmentResponse>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Etcdserverpb_DefragmentResponse>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Etcdserverpb_Maintenance.Method.Defragment.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
+
+        /// Call the "HashKV" method.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Etcdserverpb_HashKVRequest` message.
+        ///   - serializer: A serializer for `Etcdserverpb_HashKVRequest` messages.
+        ///   - deserializer: A deserializer for `Etcdserverpb_HashKVResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func hashKV<Result>(
+            request: GRPCCore.ClientRequest<Etcdserverpb_HashKVRequest>,
+            serializer: some GRPCCore.MessageSerializer<Etcdserverpb_HashKVRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Etcdserverpb_HashKVResponse>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Etcdserverpb_HashKVResponse>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Etcdserverpb_Maintenance.Method.HashKV.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
+
+        /// Call the "MoveLeader" method.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Etcdserverpb_MoveLeaderRequest` message.
+        ///   - serializer: A serializer for `Etcdserverpb_MoveLeaderRequest` messages.
+        ///   - deserializer: A deserializer for `Etcdserverpb_MoveLeaderResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func moveLeader<Result>(
+            request: GRPCCore.ClientRequest<Etcdserverpb_MoveLeaderRequest>,
+            serializer: some GRPCCore.MessageSerializer<Etcdserverpb_MoveLeaderRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Etcdserverpb_MoveLeaderResponse>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Etcdserverpb_MoveLeaderResponse>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Etcdserverpb_Maintenance.Method.MoveLeader.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
     }
 }
 
@@ -3271,6 +3691,81 @@ extension Etcdserverpb_Maintenance.ClientProtocol {
             request: request,
             serializer: GRPCProtobuf.ProtobufSerializer<Etcdserverpb_StatusRequest>(),
             deserializer: GRPCProtobuf.ProtobufDeserializer<Etcdserverpb_StatusResponse>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "Defragment" method.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Etcdserverpb_DefragmentRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func defragment<Result>(
+        request: GRPCCore.ClientRequest<Etcdserverpb_DefragmentRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Etcdserverpb_DefragmentResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.defragment(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Etcdserverpb_DefragmentRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Etcdserverpb_DefragmentResponse>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "HashKV" method.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Etcdserverpb_HashKVRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func hashKV<Result>(
+        request: GRPCCore.ClientRequest<Etcdserverpb_HashKVRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Etcdserverpb_HashKVResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.hashKV(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Etcdserverpb_HashKVRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Etcdserverpb_HashKVResponse>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "MoveLeader" method.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Etcdserverpb_MoveLeaderRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func moveLeader<Result>(
+        request: GRPCCore.ClientRequest<Etcdserverpb_MoveLeaderRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Etcdserverpb_MoveLeaderResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.moveLeader(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Etcdserverpb_MoveLeaderRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Etcdserverpb_MoveLeaderResponse>(),
             options: options,
             onResponse: handleResponse
         )
@@ -3332,6 +3827,93 @@ extension Etcdserverpb_Maintenance.ClientProtocol {
             metadata: metadata
         )
         return try await self.status(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "Defragment" method.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func defragment<Result>(
+        _ message: Etcdserverpb_DefragmentRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Etcdserverpb_DefragmentResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Etcdserverpb_DefragmentRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.defragment(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "HashKV" method.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func hashKV<Result>(
+        _ message: Etcdserverpb_HashKVRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Etcdserverpb_HashKVResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Etcdserverpb_HashKVRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.hashKV(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "MoveLeader" method.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func moveLeader<Result>(
+        _ message: Etcdserverpb_MoveLeaderRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Etcdserverpb_MoveLeaderResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Etcdserverpb_MoveLeaderRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.moveLeader(
             request: request,
             options: options,
             onResponse: handleResponse
