@@ -284,8 +284,8 @@ let package = Package(
             [
                 "AccessControl", "Base", "Broker", "Cluster", "CommandOptions", "ConsumerGroups", "DocumentInput",
                 "FileIO", "FrontEndKit", "IOBackend", "KeyValue", "PosixIO", "Raft", "SegmentedLog", "ServerConfig",
-                "Storage", "StrataClient", "StrataNode", "UserInput", arguments, http1, signals,
-            ] + nio + httpClient + tls),
+                "Storage", "StrataClient", "StrataNode", "StrataProtocol", "UserInput", arguments, http1, signals,
+            ] + grpc + nio + httpClient + tls),
         part(
             "ServerProgram", in: "Server/Program",
             [

@@ -129,8 +129,8 @@ package final class DataFolder: Sendable {
         if (try? fileSystem.exists("\(path)/\(Self.restoringName)/node")) == true {
             throw ServerError.dataFolder(
                 path,
-                "\(ProgramName.server) restore has not finished in "
-                    + "it; run that command again")
+                "\(ProgramName.server) restore has not finished in it, or \(ProgramName.server) etcd import; "
+                    + "run that command again")
         }
         do {
             try fileSystem.createDirectory(path + "/node")

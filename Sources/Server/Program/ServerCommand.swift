@@ -16,7 +16,7 @@ package struct ServerCommand: AsyncParsableCommand {
         subcommands: [
             ServeCommand.self, ProduceCommand.self, ConsumeCommand.self, TopicsCommand.self, GroupsCommand.self,
             TransactionsCommand.self, ClusterCommand.self, StorageCommand.self, ConfigCommand.self, BackupCommand.self,
-            RestoreCommand.self,
+            RestoreCommand.self, EtcdCommand.self,
             RecoverCommand.self, DoctorCommand.self, UsersCommand.self, GetCommand.self, SetCommand.self,
             DeleteCommand.self, ScanCommand.self, WatchCommand.self, LockCommand.self,
         ],
