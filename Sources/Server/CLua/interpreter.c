@@ -67,9 +67,10 @@ void require_memory(lua_State *L, double bytes) {
 
 /// It also runs before each call, because some of Lua's loops in C call functions but execute no instruction.
 static void hook(lua_State *L, lua_Debug *event) {
-    (void)event;
     strata_lua *lua = interpreter_of(L);
+    // An error of a library skips the end of its wrapper; the function that has caught it returns first.
     lua->must_allocate = false;
+    if (event->event == LUA_HOOKRET || event->event == LUA_HOOKTAILRET) return;
     bool is_deep = lua->script && lua->stack_start - (uintptr_t)__builtin_frame_address(0) > stack_bytes_max;
     if (is_deep) cut_off(lua, strata_lua_end_memory);
     check_limits(lua);
@@ -255,7 +256,7 @@ strata_lua *strata_lua_open(void) {
         return NULL;
     }
     // Coroutines inherit it.
-    lua_sethook(lua->state, hook, LUA_MASKCOUNT | LUA_MASKCALL, instructions_per_check);
+    lua_sethook(lua->state, hook, LUA_MASKCOUNT | LUA_MASKCALL | LUA_MASKRET, instructions_per_check);
     return lua;
 }
 

@@ -64,6 +64,15 @@ import Testing
         #expect(try redis.ask("DBSIZE; GET kept") == ":1 1")
     }
 
+    @Test func flushAllEmptiesALargeDatabaseAndAllOthers() throws {
+        let redis = try SteppedRedis()
+        for part in 0..<2 {
+            #expect(try redis.ask(words: ["MSET"] + (0..<33_000).flatMap { ["k\(part)-\($0)", "v"] }) == "+OK")
+        }
+        for database in 1...15 { try redis.ask("SELECT \(database); SET a 1") }
+        #expect(try redis.ask("FLUSHALL; INFO keyspace") == "+OK # Keyspace")
+    }
+
     @Test func aClusterOfTheLastReleaseStillFlushesAndStoresNoOtherDatabase() throws {
         let redis = try SteppedRedis(SteppedNode(level: FeatureLevel.keyspace))
         #expect(try redis.ask("SET a 1; FLUSHALL; GET a") == "+OK +OK nil")

@@ -109,6 +109,7 @@ extension SteppedRedis {
     @Test(arguments: [
         "string.rep('x', 2^30)", "while true do pcall(string.rep, 'x', 2^30) end",
         "local s = string.rep('x', 2^20) local t = {} for i = 1, 100 do t[i] = s end return t",
+        "local s = string.rep('x', 2^24) pcall(cjson.decode, 'x') s = s..s s = s..s s = s..s",
         "local function f() return string.gsub('a', 'a', f) end return f()",
     ])
     func aScriptThatNeedsTooMuchMemoryWritesNothingAndSparesItsNeighbours(text: String) throws {
@@ -152,11 +153,15 @@ extension SteppedRedis {
         #expect(unknown.endsConnection && unknown.bytes.isEmpty)
     }
 
-    @Test func aReservationThatNobodyEndsLapses() throws {
+    @Test func aWriteWaitsForOneReservationThatNobodyEndsAndNotForTheNext() throws {
         let node = try SteppedNode()
         var begin = KeyTransaction(then: [])
         begin.reservation = .begin(7)
         try node.perform(.transaction(begin))
+        for number: UInt64 in 8...20 {
+            begin.reservation = .begin(number)
+            node.keys.perform(.transaction(begin), session: nil, consistency: .linearizable) { _ in }
+        }
         let answers = Received<Result<UInt64, RequestError>>()
         node.keys.put(key: [1], value: [1]) { answers.add($0) }
         node.run(milliseconds: 200)

@@ -96,16 +96,18 @@ struct ProposalQueue {
         return false
     }
 
-    /// If one of the drained proposals begins a reservation, takes back those behind it. Returns whether one does.
+    /// Begins the first reservation that the drained proposals ask for, and returns whether there is one. It goes last,
+    /// and the other reservations go back, so that no write waits for more than one.
     mutating func beginReservation(in due: inout [Proposal], now: UInt64, of machine: any ReservingMachine) -> Bool {
-        for place in due.indices {
-            guard case .begin(let number)? = machine.reservation(in: due[place].payload) else { continue }
-            reserved = (number, now + Reservation.nanosecondsMax)
-            putInFront(Array(due[(place + 1)...]))
-            due.removeSubrange((place + 1)...)
-            return true
+        func number(_ proposal: Proposal) -> UInt64? {
+            if case .begin(let number)? = machine.reservation(in: proposal.payload) { number } else { nil }
         }
-        return false
+        guard let first = due.lazy.compactMap(number).first else { return false }
+        let beginnings = due.filter { number($0) != nil }
+        due = due.filter { number($0) == nil } + beginnings.prefix(1)
+        putInFront(Array(beginnings.dropFirst()))
+        reserved = (first, now + Reservation.nanosecondsMax)
+        return true
     }
 
     /// Proposals lingered, and nothing is left to wait for.

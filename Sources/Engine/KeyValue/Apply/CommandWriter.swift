@@ -226,7 +226,8 @@ final class CommandWriter: KeyspaceWriter {
         if isCleared || database != .zero || rows.userKeyCountMin - changes.count <= KeyspaceLimits.keysDeletedMax {
             cost = try rows.measure { () throws(KeyspaceError) in records = try fewRecords(in: database) }
         }
-        if records == nil { cost = limits.deletionStep }
+        // One command pays it once, so that it can clear all databases.
+        if records == nil { cost = cleared.isEmpty ? limits.deletionStep : Work() }
         try rows.count(rows: cost.rowsRead, bytes: cost.bytesRead)
         return records
     }

@@ -51,9 +51,12 @@ package final class KeyDraft {
         return KeyTransaction(if: rows.revisions.map(Self.comparison) + rows.conditions, then: steps)
     }
 
-    /// Holds if the keys that the draft took for expired are gone, and deletes them. Nil if there were none.
+    /// Holds if the keys that the draft took for expired are gone, and deletes them; nil if there were none. A writer
+    /// may have deleted them, so the other keys must be unchanged too, if they are few enough to tell.
     package var expiries: KeyTransaction? {
-        rows.expired.isEmpty ? nil : KeyTransaction(if: rows.expired.map { Self.comparison(($0, 0)) }, then: [])
+        guard !rows.expired.isEmpty else { return nil }
+        let others = rows.revisions.count <= KeyspaceLimits.expiredKeysMax ? rows.revisions.map(Self.comparison) : []
+        return KeyTransaction(if: rows.expired.map { Self.comparison(($0, 0)) } + others, then: [])
     }
 
     /// Whether the draft has met more expired keys than ``expiries`` names.
@@ -163,8 +166,12 @@ private final class DraftRows: KeyspaceWriter {
         readCount += 1
         let isExpired = record?.isExpired(at: now) == true
         if isExpired, expired.count < KeyspaceLimits.expiredKeysMax { expired.append(key) }
-        if revisions.count <= KeyspaceLimits.stepsMax, revisions[key] == nil {
-            revisions[key] = isExpired ? 0 : record?.modRevision ?? 0
+        let found = isExpired ? 0 : record?.modRevision ?? 0
+        if let earlier = revisions[key] {
+            // A key that is missing again at the end would pass the condition.
+            guard earlier == found else { throw .refused(.tooLarge("a key has changed between two reads")) }
+        } else if revisions.count <= KeyspaceLimits.stepsMax {
+            revisions[key] = found
             try add(bytes: key.count)
         }
         return record != nil && !isExpired

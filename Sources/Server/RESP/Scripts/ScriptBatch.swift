@@ -9,7 +9,8 @@ import FrontEndKit
 import KeyValue
 
 final class ScriptBatch {
-    private static let timeout: UInt64 = UInt64(RESPLimits.answerMillisecondsMax) * 1_000_000
+    /// For the wait in a queue, and again for the attempts.
+    static let timeout: UInt64 = UInt64(RESPLimits.answerMillisecondsMax) * 1_000_000
 
     private let scheduler: ScriptScheduler
     /// Those without an answer.
@@ -47,6 +48,9 @@ final class ScriptBatch {
         // Only the first caller's rights are checked again with the write.
         if groups.count > 1, !isConfirmed { confirm() } else { attempt() }
     }
+
+    /// Answers scripts that have waited too long for their turn.
+    func giveUp() { finish(all: .failed(.unavailable("earlier scripts on this key took too long; try again"))) }
 
     // MARK: Attempts
 

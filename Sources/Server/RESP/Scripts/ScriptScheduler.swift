@@ -1,5 +1,6 @@
 // Decides which scripts of one event loop run together. Scripts on the same key would only make each other start again,
 // so they wait in a queue, and all that have waited then share one draft and one write.
+import Base
 import FrontEndKit
 import KeyValue
 import NIOCore
@@ -30,7 +31,7 @@ struct ScriptGroup {
     }
 }
 
-/// The scripts of one event loop. The connections bound their number.
+/// The scripts of one event loop. The connections and the deadline bound their number.
 final class ScriptScheduler {
     let engine: ScriptEngine
     let requests: KeyDispatcher
@@ -54,7 +55,12 @@ final class ScriptScheduler {
 
     /// Lets the next batch of a queue begin. It holds the groups of one user, who proposes their writes.
     func release(_ queue: Int) {
-        guard let waiting = queues.removeValue(forKey: queue), let first = waiting.first else { return }
+        guard var waiting = queues.removeValue(forKey: queue), !waiting.isEmpty else { return }
+        let now = MonotonicClock.now()
+        let late = Array(waiting.prefix { $0.begun + ScriptBatch.timeout <= now })
+        waiting.removeFirst(late.count)
+        defer { if !late.isEmpty { ScriptBatch(late, queue: nil, of: self).giveUp() } }
+        guard let first = waiting.first else { return }
         var (groups, rest, count): ([ScriptGroup], [ScriptGroup], Int) = ([], [], 0)
         for group in waiting {
             if count < ScriptLimits.batchMax, group.caller.user == first.caller.user {
