@@ -1,4 +1,5 @@
 // `Server etcd import` publishes a folder only if it equals etcd, whatever happens to etcd meanwhile.
+import Cluster
 import FileIO
 import Foundation
 import KeyValue

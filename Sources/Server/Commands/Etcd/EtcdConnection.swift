@@ -221,7 +221,7 @@ final class EtcdConnection: EtcdSource {
         }
     }
 
-    /// Why the first call got no answer.
+    /// Why the first call got no answer. The transport tells its cases apart only by their messages.
     private static func reason(of error: RPCError, at address: ListenAddress, side: Side) -> String {
         var last = error
         while let cause = last.cause as? RPCError { last = cause }
@@ -231,7 +231,7 @@ final class EtcdConnection: EtcdSource {
             if last.message.hasPrefix("Could not establish") { return EndpointProbe.reason(cause, at: address) }
         }
         if error.code == .deadlineExceeded { return "no answer came; check that it has a leader" }
-        guard error.cause != nil else { return error.message }
+        guard last.cause != nil || last.message.hasPrefix("The server accepted") else { return last.message }
         return "the connection was closed; check the port, and for TLS give \(flag)ca-file, \(flag)cert-file and "
             + "\(flag)key-file"
     }
