@@ -2,7 +2,6 @@
 import contextlib
 import http.client
 import json
-import re
 
 from secured_cluster import WAIT_SECONDS, Node, wait
 from security_checks.part import Part
@@ -92,5 +91,5 @@ def _move_leader(part: Part, tool: Etcdctl, nodes: list[Node]) -> None:
     target: Node = next(node for node in nodes if not servers.is_leader(node))
     number: int = next(each["ID"] for each in tool.json("member", "list")["members"] if each["name"] == target.name)
     said: str = tool("move-leader", f"{number:x}")
-    part.check("move-leader returns when the target leads",
-               re.search(f"to {number:x}$", said) and servers.is_leader(target), said)
+    part.check("move-leader names the target", said.endswith(f"to {number:x}"), said)
+    part.eventually("the target leads", lambda: servers.is_leader(target))

@@ -14,7 +14,7 @@ extension EtcdService {
             try await caller.confirm()
             try caller.require(.manage, .cluster)
             try caller.admit(isUrgent: true)
-            // Defragment has no work to do: the store has no free pages, and compacts its files after deletes by itself.
+            // Defragment has no work to do: the store has no free pages, and compacts after deletes by itself.
             if method == .moveLeader {
                 let target = try EtcdMethod.numbers(in: RequestFields(message)).first
                 try await moveLeader(to: UInt64(bitPattern: target), for: caller)

@@ -153,7 +153,8 @@ final class CallSteps: KeyClient {
             self.proceed(after: step, answer)
             self.sendAnswers()
         }
-        return 0
+        guard case .keyspace(let read) = answer else { return 0 }
+        return read.page(ofStep: 0).records.first?.responseBytes ?? 0
     }
 
     func sendAnswers() { transport?.flush() }

@@ -40,7 +40,7 @@ struct KeyQueue {
         ])
         steps.perform(.transaction(entry), undo: Self.departure) { answer in
             guard let own = answer.page(ofStep: 1).records.first else { return steps.fail(expired) }
-            if answer.page(ofStep: 2).records.first == own { return turn(own, answer.revision) }
+            if answer.page(ofStep: 2).records.first?.key == own.key { return turn(own, answer.revision) }
             wait(as: own, expired: expired, then: turn)
         }
     }
@@ -48,7 +48,7 @@ struct KeyQueue {
     /// Takes a key out of the queue, unless its lease had the turn before the call or has asked again since.
     private static func departure(after entry: KeyspaceAnswer) -> KeyTransaction? {
         guard let own = entry.page(ofStep: 1).records.first else { return nil }
-        if own.version > 1, entry.page(ofStep: 2).records.first == own { return nil }
+        if own.version > 1, entry.page(ofStep: 2).records.first?.key == own.key { return nil }
         return KeyTransaction(
             if: [KeyComparison(.key(own.key), .equal, .modRevision(own.modRevision))], then: [.delete(.key(own.key))])
     }
