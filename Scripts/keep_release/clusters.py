@@ -221,6 +221,9 @@ def write(server: pathlib.Path, work: pathlib.Path, engine: str) -> list[pathlib
         write_further_settings(contents)
     if "\n  transactions " in run([str(server), "--help"], work):
         write_transactions(contents)
+    if "\n  etcd " in run([str(server), "--help"], work):
+        contents.put_by_script(1, "shared", "one")
+        contents.put_by_script(15, "shared", "fifteen")
     session = write_flushed_keys(contents, token)
     write_logged_keys(contents, "early", 12, token, level)
     if level >= 5:
@@ -231,6 +234,8 @@ def write(server: pathlib.Path, work: pathlib.Path, engine: str) -> list[pathlib
     # A backup flushes, so these are the keys that are in the log alone.
     write_logged_keys(contents, "late", 22, token, level)
     contents.increment(session)
+    if contents.databases:
+        contents.put_by_script(1, "late", "one")
     write_records(contents, "events", 0, some_records("late", 3, LONG_AGO))
     if contents.transactional_ids:
         contents.transact("clerk", "transfers", some_records("open", 2, LONG_AGO), "auditors", "open")

@@ -27,6 +27,8 @@ class Contents:
     def __init__(self, nodes: Nodes) -> None:
         self.nodes = nodes
         self.keys: dict[bytes, bytes | None] = {}
+        # The values in the databases 1 to 15, by the database's number and the key.
+        self.databases: dict[str, dict[str, str]] = {}
         self.sessions: list[Document] = []
         self.topics: dict[str, Document] = {}
         self.producers: list[Document] = []
@@ -40,7 +42,7 @@ class Contents:
         document = {
             "keys": [{"key": text(key), "value": text(value)} for key, value in self.keys.items()],
             "sessions": self.sessions, "topics": self.topics, "producers": self.producers, "groups": self.groups,
-            "transactionalIDs": self.transactional_ids,
+            "transactionalIDs": self.transactional_ids, "databases": self.databases,
             "roles": self.roles, "users": self.users, "keyspace": self.keyspace.document() if self.keyspace else None}
         (folder / "contents.json").write_text(json.dumps(document))
 
@@ -53,6 +55,11 @@ class Contents:
     def delete(self, key: bytes, command: bytes = b"DELETE") -> None:
         self.nodes.resp(command, key)
         self.keys[key] = None
+
+    def put_by_script(self, database: int, key: str, value: str) -> None:
+        script = b"redis.call('SELECT', ARGV[1]) return redis.call('SET', KEYS[1], ARGV[2])"
+        self.nodes.resp(b"EVAL", script, b"1", key.encode(), b"%d" % database, value.encode())
+        self.databases.setdefault(str(database), {})[key] = value
 
     def open_session(self, counter: str, token: str) -> Document:
         """Opens a session whose writes each add 1 to the key `counter`."""

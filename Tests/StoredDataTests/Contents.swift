@@ -130,6 +130,8 @@ struct Contents: Decodable {
     }
 
     var keys: [Key]
+    /// The values in the databases 1 to 15, by the database's number and the key.
+    var databases: [String: [String: String]]?
     /// Nil if the store keeps no revisions.
     var keyspace: Keyspace?
     var sessions: [Session]

@@ -24,6 +24,12 @@ extension OpenedCluster {
             let found = try await client.get(Array(written.key)).map { Data($0) }
             #expect(found == written.value, "key \(String(decoding: written.key, as: UTF8.self))")
         }
+        for (database, values) in contents.databases ?? [:] {
+            let reads = values.keys.sorted().map { "GET \($0)\\n" }.joined()
+            let line = "printf 'SELECT \(database)\\n\(reads)DBSIZE\\n' | nc -N 127.0.0.1 \(nodes[0].resp)"
+            let expected = values.sorted { $0.key < $1.key }.map { "$\($1.utf8.count)\r\n\($1)\r\n" }.joined()
+            #expect(try Program.shell(line, folder: "/").output == "+OK\r\n\(expected):\(values.count)\r\n")
+        }
         var hashes: [StoreHash] = []
         try await until("all nodes have applied the same entries") {
             hashes = try nodes.map { try get(StoreHash.self, "/hash?group=kv", at: $0) }
