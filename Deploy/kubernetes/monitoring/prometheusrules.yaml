@@ -13,41 +13,41 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $labels.instance }} does not answer"
-            runbook_url: Docs/Operations.md#stratanodedown
+            runbook_url: Docs/Alerts.md#stratanodedown
         - alert: StrataNodeNotServing
           expr: strata_node_healthy == 0
           for: 1m
           labels: {severity: critical}
           annotations:
             summary: "{{ $labels.instance }} runs but knows no leader, or its storage does not work"
-            runbook_url: Docs/Operations.md#stratanodenotserving
+            runbook_url: Docs/Alerts.md#stratanodenotserving
         - alert: StrataPartitionsWithoutLeader
           expr: max by (job) (strata_partitions_leaderless) > 0
           for: 1m
           labels: {severity: critical}
           annotations:
             summary: "{{ $value }} partitions have no leader: nobody can write to them or read from them"
-            runbook_url: Docs/Operations.md#stratapartitionswithoutleader
+            runbook_url: Docs/Alerts.md#stratapartitionswithoutleader
         - alert: StrataGroupsUnavailable
           expr: strata_groups_unavailable > 0
           for: 1m
           labels: {severity: critical}
           annotations:
             summary: "{{ $value }} groups are out of service on {{ $labels.instance }}"
-            runbook_url: Docs/Operations.md#stratagroupsunavailable
+            runbook_url: Docs/Alerts.md#stratagroupsunavailable
         - alert: StrataRequestsFail
           expr: instance:strata_requests_failed:ratio_rate5m > 0.01
           for: 5m
           labels: {severity: critical}
           annotations:
             summary: "{{ $value | humanizePercentage }} of the requests at {{ $labels.instance }} fail"
-            runbook_url: Docs/Operations.md#stratarequestsfail
+            runbook_url: Docs/Alerts.md#stratarequestsfail
         - alert: StrataRestarts
           expr: changes(process_start_time_seconds{job="strata"}[15m]) > 2
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} was started {{ $value }} times within 15 minutes"
-            runbook_url: Docs/Operations.md#stratarestarts
+            runbook_url: Docs/Alerts.md#stratarestarts
 
     - name: strata-replication
       rules:
@@ -57,27 +57,27 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $value }} partitions lack a replica"
-            runbook_url: Docs/Operations.md#stratareplicasmissing
+            runbook_url: Docs/Alerts.md#stratareplicasmissing
         - alert: StrataFollowerBehind
           expr: sum by (peer) (strata_follower_lag_entries) > 100000
           for: 10m
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.peer }} is {{ $value | humanize }} entries behind"
-            runbook_url: Docs/Operations.md#stratafollowerbehind
+            runbook_url: Docs/Alerts.md#stratafollowerbehind
         - alert: StrataElectionsRepeat
           expr: sum by (job) (increase(strata_raft_leaderships_total[15m])) > 3 * max by (job) (strata_groups)
           for: 5m
           labels: {severity: warning}
           annotations:
             summary: "Groups changed their leader {{ $value | humanize }} times within 15 minutes"
-            runbook_url: Docs/Operations.md#strataelectionsrepeat
+            runbook_url: Docs/Alerts.md#strataelectionsrepeat
         - alert: StrataSnapshotsFail
           expr: increase(strata_snapshots_failed_total[30m]) > 3
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} had {{ $value | humanize }} snapshots that ended without being installed"
-            runbook_url: Docs/Operations.md#stratasnapshotsfail
+            runbook_url: Docs/Alerts.md#stratasnapshotsfail
 
     - name: strata-resources
       rules:
@@ -86,42 +86,42 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "The disk of {{ $labels.instance }} is full but for {{ $value | humanize1024 }}B: no records are taken"
-            runbook_url: Docs/Operations.md#stratadiskfull
+            runbook_url: Docs/Alerts.md#stratadiskfull
         - alert: StrataDiskFilling
           expr: instance:strata_disk_free:ratio < 0.15 or predict_linear(strata_disk_free_bytes[1h], 4 * 3600) < 0
           for: 15m
           labels: {severity: warning}
           annotations:
             summary: "The disk of {{ $labels.instance }} is filling up"
-            runbook_url: Docs/Operations.md#stratadiskfilling
+            runbook_url: Docs/Alerts.md#stratadiskfilling
         - alert: StrataDiskSlow
           expr: instance:strata_log_write_seconds:p99_5m > 0.2
           for: 10m
           labels: {severity: warning}
           annotations:
             summary: "One log write of a hundred takes {{ $value | humanizeDuration }} on {{ $labels.instance }}"
-            runbook_url: Docs/Operations.md#stratadiskslow
+            runbook_url: Docs/Alerts.md#stratadiskslow
         - alert: StrataWritesHeldBack
           expr: rate(strata_writes_held_seconds_total[5m]) > 0.2
           for: 10m
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} slows writers down because its store is behind"
-            runbook_url: Docs/Operations.md#stratawritesheldback
+            runbook_url: Docs/Alerts.md#stratawritesheldback
         - alert: StrataCleaningFails
           expr: increase(strata_compaction_failures_total[5m]) > 0
           for: 15m
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} keeps failing to clean a compacted topic"
-            runbook_url: Docs/Operations.md#stratacleaningfails
+            runbook_url: Docs/Alerts.md#stratacleaningfails
         - alert: StrataFilesRunOut
           expr: process_open_fds{job="strata"} / process_max_fds{job="strata"} > 0.8
           for: 5m
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its file descriptors open"
-            runbook_url: Docs/Operations.md#stratafilesrunout
+            runbook_url: Docs/Alerts.md#stratafilesrunout
 
     - name: strata-clients
       rules:
@@ -131,7 +131,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "One {{ $labels.api }} of a hundred takes {{ $value | humanizeDuration }}"
-            runbook_url: Docs/Operations.md#stratarequestsslow
+            runbook_url: Docs/Alerts.md#stratarequestsslow
         - alert: StrataConsumersFallBehind
           expr: >-
             max by (group) (deriv(strata_consumer_group_lag_records[15m])) > 0
@@ -140,7 +140,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "The consumer group {{ $labels.group }} falls further behind"
-            runbook_url: Docs/Operations.md#strataconsumersfallbehind
+            runbook_url: Docs/Alerts.md#strataconsumersfallbehind
         # The longest timeout that a producer may ask for is 900 s.
         - alert: StrataTransactionStaysOpen
           expr: strata_transaction_oldest_open_seconds > 900
@@ -148,7 +148,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} has a transaction that is open for {{ $value | humanizeDuration }}"
-            runbook_url: Docs/Operations.md#stratatransactionstaysopen
+            runbook_url: Docs/Alerts.md#stratatransactionstaysopen
 
     - name: strata-security
       rules:
@@ -157,28 +157,28 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-            runbook_url: Docs/Operations.md#stratacertificateexpires
+            runbook_url: Docs/Alerts.md#stratacertificateexpires
         - alert: StrataCertificateUnusable
           expr: strata_tls_reload_failed == 1
           for: 5m
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} can't use its new certificate files, and would not start again"
-            runbook_url: Docs/Operations.md#stratacertificateunusable
+            runbook_url: Docs/Alerts.md#stratacertificateunusable
         - alert: StrataNotSecured
           expr: strata_insecure_listen == 1
           for: 15m
           labels: {severity: warning}
           annotations:
             summary: "Anybody who reaches {{ $labels.instance }} can read and change everything"
-            runbook_url: Docs/Operations.md#stratanotsecured
+            runbook_url: Docs/Alerts.md#stratanotsecured
         - alert: StrataAccessRefused
           expr: sum by (instance, reason) (rate(strata_access_refused_total{reason!="unavailable"}[5m])) > 0.1
           for: 10m
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} refuses {{ $value | humanize }} requests a second as {{ $labels.reason }}"
-            runbook_url: Docs/Operations.md#strataaccessrefused
+            runbook_url: Docs/Alerts.md#strataaccessrefused
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

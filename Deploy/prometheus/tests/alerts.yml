@@ -72,28 +72,28 @@ tests:
           - exp_labels: {severity: warning, job: strata, instance: node2}
             exp_annotations:
               summary: "node2 has a transaction that is open for 18m 0s"
-              runbook_url: Docs/Operations.md#stratatransactionstaysopen
+              runbook_url: Docs/Alerts.md#stratatransactionstaysopen
       - alertname: StrataCertificateExpires
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: warning, job: strata, instance: node2}
             exp_annotations:
               summary: "The certificate of node2 expires in 10d 0h 0m 0s"
-              runbook_url: Docs/Operations.md#stratacertificateexpires
+              runbook_url: Docs/Alerts.md#stratacertificateexpires
       - alertname: StrataAccessRefused
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, instance: node2, reason: denied}
             exp_annotations:
               summary: "node2 refuses 2 requests a second as denied"
-              runbook_url: Docs/Operations.md#strataaccessrefused
+              runbook_url: Docs/Alerts.md#strataaccessrefused
       - alertname: StrataRequestsFail
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: critical, instance: node2}
             exp_annotations:
               summary: "10% of the requests at node2 fail"
-              runbook_url: Docs/Operations.md#stratarequestsfail
+              runbook_url: Docs/Alerts.md#stratarequestsfail
 
   - name: all is well
     interval: 1m
