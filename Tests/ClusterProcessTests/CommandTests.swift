@@ -24,7 +24,8 @@ extension ProcessTests {
 
         @Test func aBrokerOfOneNode() throws {
             let folder = try TemporaryFolder()
-            let server = try start(["--port", "9092", "--data", "./data"], in: folder.path, name: "server")
+            let server = try start(
+                ["--port", "9092", "--data", "./data", "--history", "on"], in: folder.path, name: "server")
             try eventually("the server is healthy: \(server.errors)") {
                 try Program.shell("curl -sf localhost:8080/health", folder: folder.path).status == 0
             }
@@ -35,6 +36,7 @@ extension ProcessTests {
             let again = try shell("Server consume -topic events -from-beginning -max-messages=1", folder)
             #expect(again == "Hello, World!\n")
             #expect(try shell("Server topics --list", folder).contains("events"))
+            #expect(try shell("Server topics list", folder).contains("events"))
             let session = try shell(
                 "printf 'SET user_id 42069\\r\\nGET user_id\\r\\nDELETE user_id\\r\\n' | nc -N localhost 6379", folder
             )
