@@ -113,9 +113,9 @@ enum PeersStage {
             return ["\(version): appendfsync always, one node; it has no quorum of synced nodes to compare."]
         case .etcd:
             return [
-                "\(version): syncs on a majority, linearizable reads; both sides of a pair get the same protocol "
-                    + "from the same client. By HTTP, etcd's JSON gateway translates each request to gRPC, which costs "
-                    + "it processor time."
+                "\(version): syncs on a majority, linearizable reads. In the rows 'etcd API' both sides get the same "
+                    + "protocol; in the rows 'kv' each gets its own. By HTTP, etcd's JSON gateway translates each "
+                    + "request to gRPC, which costs it processor time."
             ]
         case .nats:
             return [
