@@ -121,8 +121,8 @@ extension RESPCommand {
             return .reply(.error("ERR Invalid number of arguments specified for command"))
         }
         if isScript {
-            guard case .script(let call) = row.request(parser) else { return .reply(.array([])) }
-            return .reply(.array(call.arguments.prefix(call.keyCount).map(RESPReply.bulk)))
+            let (words, count) = (parser.arguments(from: 3), Int(parser.integer(2) ?? 0))
+            return .reply(.array((0...words.count).contains(count) ? words.prefix(count).map(RESPReply.bulk) : []))
         }
         let last = row.keys.last < 0 ? parser.argumentCount - 1 : row.keys.last
         let keys: [RESPReply] = stride(from: row.keys.first, through: last, by: row.keys.step).map {
@@ -134,7 +134,8 @@ extension RESPCommand {
     // MARK: CONFIG
 
     private static let configurationRows: [RESPCommand] = [
-        RESPCommand("config|get", -3, "", .noKey, "Reads the settings that match patterns.", read: configuration),
+        RESPCommand(
+            "config|get", -3, "noscript", .noKey, "Reads the settings that match patterns.", read: configuration),
         RESPCommand("config|set", -4, "", .noKey, "Is refused; settings are given on the command line.") { _ in
             .reply(.error("ERR CONFIG knows GET only; settings are given on the server's command line"))
         },

@@ -46,7 +46,9 @@ final class RESPCommand: Sendable {
         self.arity = arity
         self.flags = flags.split(separator: " ").map { String($0) }
         writes = self.flags.contains("write")
-        isBarredFromScripts = !Set(self.flags).isDisjoint(with: ["noscript", "no_multi", "no_auth"])
+        isBarredFromScripts =
+            !Set(self.flags).isDisjoint(with: ["noscript", "no_multi", "no_auth"])
+            || subcommands.contains(where: \.isBarredFromScripts)
         self.keys = keys
         self.summary = summary
         self.subcommands = subcommands

@@ -56,6 +56,8 @@ final class ScriptRun {
     private var caller: Caller = .unauthenticated
     private var database: KeyDatabase = .zero
     private var mayWrite: Bool = false
+    /// The first reply to TIME. As in Redis, time stands still in a script.
+    private var time: RESPReply?
 
     /// - Parameter kills: ``ScriptEngine/kills`` when the attempt was wanted.
     init(_ engine: ScriptEngine, store: any KeyValueBatchService, stage: ScriptStage, now: Int64?, kills: UInt64) {
@@ -175,6 +177,7 @@ final class ScriptRun {
             return RESPReply.error("ERR Can not execute a script with write flag using *_ro command.").bytes
         }
         (caller, database, mayWrite) = (job.caller, call.database, call.mode == .writes && script.writes != false)
+        time = nil
         let ended = engine.withInterpreter {
             $0.run(script, call, version: job.version, bytesMax: stage.bytes, deadline: deadline, host: self)
         }
@@ -220,7 +223,11 @@ extension ScriptRun: ScriptHost {
         guard mayWrite || !row.writes else {
             return .error("ERR Write commands are not allowed from read-only scripts.")
         }
-        guard plan.needsStore else { return plan.reply(RESPPlan.Outcome()) }
+        guard plan.needsStore else {
+            guard row.name == "time" else { return plan.reply(RESPPlan.Outcome()) }
+            time = time ?? plan.reply(RESPPlan.Outcome())
+            return time
+        }
         if let refusal = store.refusal(of: .transaction(transaction)) { return RESPReply(refusal, by: plan.reply) }
         guard let outcome = run(transaction), let draft else { return nil }
         return RESPReply(KeyspaceAnswer(revision: 0, now: draft.now, outcome: outcome), by: plan.reply)
