@@ -1,39 +1,80 @@
-"""Turns a comparison into a table. Every verdict is LoadGen's: this file must never judge or advise by itself."""
-import math
+"""Words for the rows of a comparison. Every verdict is LoadGen's: this file must never judge or advise by itself."""
+import re
+from collections.abc import Callable
 
 from .results import Document
+from .text import listed, number
+
+# LoadGen's names of rows, and those of the pages; applied in this order.
+NAMES: tuple[tuple[str, str], ...] = (
+    (r"^server, (6 partitions, )?", ""), ("^kv_write", "writes"), ("^kv_read", "reads"), ("^skiplist", "skip list"),
+    (" server CPU$", " CPU"))
+UNPROVEN: dict[str, str] = {"same": "the same", "unclear": "not clearly different", "none": "without a verdict"}
 
 
-def number(value: float) -> str:
-    """Three significant digits; the machine's noise is larger than the fourth."""
-    value = float(f"{value:.3g}")
-    digits: int = max(0, 2 - math.floor(math.log10(value))) if value > 0 else 0
-    return f"{value:,.{digits}f}"
+def side_rows(document: Document) -> list[Document]:
+    """Leaves out the generator's cost, which is no property of either side."""
+    return [row for row in document["rows"] if not row["row"].endswith("generator CPU")]
 
 
-def table(head: str, rows: list[list[str]]) -> str:
-    """The names in `head` are separated by |. One that begins with # is that of a column of numbers."""
-    names: list[str] = head.split("|")
-    lines: list[list[str]] = [[name.lstrip("#") for name in names], *rows]
-    text: list[str] = ["| " + " | ".join(cell.replace("|", "\\|") for cell in line) + " |" for line in lines]
-    text.insert(1, "|" + "|".join("--:" if name.startswith("#") else "---" for name in names) + "|")
-    return "\n".join(text)
+def name(row: Document) -> str:
+    text: str = row["row"]
+    for pattern, replacement in NAMES:
+        text = re.sub(pattern, replacement, text)
+    return text
 
 
-def rows_table(document: Document) -> str:
-    """Leaves out the generator's cost, which is no property of either side. It says where that was the limit."""
-    lines: list[list[list[str]]] = []
-    for row in document["rows"]:
-        limited: list[str] = row.get("generator_limited", [])
-        lines.append([] if row["row"].endswith("generator CPU") else [[
-            row["row"], row["quantity"], f"{row['baseline_side']} {number(row['baseline'])}",
-            f"{row['other_side']} {number(row['other'])}", f"{row['ratio']:.2f}", str(len(row["samples"]["side"])),
-            row["finding"] + (f"; the generator limited {' and '.join(limited)}" if limited else "")]])
-    for row in reversed(document.get("untouched", [])):
-        lines.insert(row["place"], [[row["row"], "", "", "", "", "", row["reason"]]])
-    return table("row|unit|#baseline|#other side|#ratio|#blocks|the other side is", sum(lines, []))
+def differs(row: Document) -> bool:
+    return row["verdict"] in ("better", "worse")
 
 
-def warnings(document: Document) -> str:
-    failed: list[Document] = [check for check in document.get("checks", []) if not check["passed"]]
-    return "Warnings: " + "; ".join(check["detail"] for check in failed) + "." if failed else ""
+def is_primary(row: Document) -> bool:
+    """In results of earlier versions, the rates are."""
+    return bool(row.get("is_primary", row["quantity"] == "ops/s"))
+
+
+def main_rows(rows: list[Document]) -> list[Document]:
+    """The primary rows, and every other row with a proven difference."""
+    return [row for row in rows if is_primary(row) or differs(row)]
+
+
+def by_side(rows: list[Document]) -> dict[str, list[Document]]:
+    sides: dict[str, list[Document]] = {}
+    for row in rows:
+        sides.setdefault(row["other_side"], []).append(row)
+    return sides
+
+
+def finding(row: Document) -> str:
+    limited: list[str] = row.get("generator_limited", [])
+    return str(row["finding"]) + (f"; the generator limited {listed(limited)}" if limited else "")
+
+
+def predicate(rows: list[Document], preposition: str, subject: Callable[[Document], str]) -> str:
+    """The findings in words that can follow `is`: each proven difference, then the other rows by their verdicts."""
+    parts: list[str] = [re.sub(r"\b(less|more)\b", row["verdict"], row["finding"]) + f" {preposition} {subject(row)}"
+                        for row in rows if differs(row)]
+    for verdict, words in UNPROVEN.items():
+        # What is left of a finding is its interval.
+        subjects: list[str] = [subject(row) + re.sub(r"^[^(]*?(?= \(|$)", "", row["finding"])
+                               for row in rows if row["verdict"] == verdict]
+        if subjects:
+            parts.append(f"{words} {preposition} {listed(subjects)}")
+    return listed(parts)
+
+
+def sentence(rows: list[Document]) -> str:
+    """`Against posix, uring is faster by 9 % (4 … 14 %) in writes.`"""
+    clauses: list[str] = [f"{side} is {predicate(own, 'in', name)}" for side, own in by_side(main_rows(rows)).items()]
+    return f"Against {rows[0]['baseline_side']}, {'; '.join(clauses)}."
+
+
+def medians(row: Document) -> list[str]:
+    unit: str = {"ops/s": "/s", "CPU µs/op": " µs", "CPU s": " s"}.get(row["quantity"], f" {row['quantity']}")
+    return [number(row[side]) + unit for side in ("baseline", "other")]
+
+
+def blocks(rows: list[Document]) -> str:
+    """`13 blocks`, `10 to 36 blocks`"""
+    counts: list[int] = sorted({len(row["samples"]["side"]) for row in rows})
+    return f"{counts[0]}{f' to {counts[-1]}' if len(counts) > 1 else ''} blocks"

@@ -1,5 +1,6 @@
-"""The measurements behind Docs/Performance.md. Each is one command of LoadGen and one folder of Results/published."""
+"""The measurements behind the pages of figures. Each is one command of LoadGen and one folder of Results/published."""
 import dataclasses
+import itertools
 import shlex
 
 
@@ -15,29 +16,58 @@ class Measurement:
     def words(self) -> list[str]:
         return shlex.split(self.command)
 
+    @property
+    def subject(self) -> list[str]:
+        """The words that say what is measured. The others say for how long, or choose rows."""
+        operands = itertools.takewhile(lambda word: not word.startswith("-"), self.words)
+        options = [pair for pair in itertools.pairwise(self.words) if pair[0] in ("--fault", "--protocol", "--side")]
+        return [*operands, *itertools.chain(*options)]
 
+
+def single(name: str, command: str, seconds: int) -> Measurement:
+    return Measurement(name, name, command, seconds)
+
+
+SWEEP: str = "--duration 5 --slo 'p99<50ms,errors<0.1%'"
+RECORD_RATES: str = "--rates 25k,50k,100k,150k,200k,300k,400k,600k"
+# Each count divides the number of clients, so all sides have equally many batches in flight.
+PARTITION_SIDES: str = " ".join(f"--side 'name={count} --partitions {count}'" for count in (1, 4, 16, 64, 256))
+
+# With a --budget, LoadGen gives the blocks to the rows that have no verdict yet.
 PLAN: tuple[Measurement, ...] = (
-    Measurement("headline", "headline", "suite main --trials 10", 80),
-    Measurement("restarts", "restarts", "failover --fault rolling-restart --trials 9", 30),
-    Measurement("backends", "backends", "compare backends --quick", 245),
-    Measurement("allocators", "allocators", "compare allocators --quick", 290),
-    Measurement("engines", "engines", "compare engines --quick --rows =store", 80),
-    Measurement("transports", "transports", "compare transports --quick", 290),
-    Measurement("tls", "tls", "compare security --quick", 290),
-    Measurement("growth", "growth-keys", "run kv_a --keys 30k --clients 64 --duration 3", 7),
-    Measurement("growth", "growth-keys-10x", "run kv_a --keys 300k --clients 64 --duration 3", 20),
-    Measurement("growth", "growth-connections-10x", "run kv_a --keys 30k --clients 640 --duration 3", 7),
-    Measurement("growth", "growth-partitions", "run produce --partitions 6 --duration 3", 7),
-    Measurement("growth", "growth-partitions-10x", "run produce --partitions 60 --duration 3", 7),
-    Measurement("peers-kv", "peers-kv", "peers kv --quick --blocks 6 --rows 'Redis by RESP;etcd by gRPC'", 95),
-    Measurement("peers-etcd", "peers-etcd", "peers etcd --quick", 275),
-    Measurement("peers-log", "peers-log",
-                "peers log --quick --blocks 6 --seconds 0.5 --rows 'Redis Streams;three nodes'", 150),
-    Measurement("peers-storage", "peers-storage",
-                "peers storage --quick --blocks 6 --rows 'storage random;storage large'", 150),
-    Measurement("peers-io", "peers-io",
-                "peers io --quick --blocks 6 --rows 'direct random read QD32;fdatasync, recycled, posix'", 40),
+    single("backends", "compare backends --quick --rows '=ingest;=kv_write' --budget 280s", 285),
+    single("allocators", "compare allocators --quick --rows '=skiplist;=kv_write' --budget 280s", 285),
+    single("latency-keys", f"sweep kv_write --protocol resp --rates 1k,2k,4k,8k,12k,16k,24k,32k {SWEEP}", 55),
+    single("latency-records", f"sweep produce --protocol grpc {RECORD_RATES} {SWEEP}", 65),
+    single("latency-kafka", f"sweep produce --protocol kafka {RECORD_RATES} {SWEEP}", 65),
+    single("partitions", f"compare run produce --clients 256 {PARTITION_SIDES} --quick --duration 2 --budget 260s",
+           265),
+    single("failover-kill", "failover --fault kill --trials 30", 70),
+    single("failover-pause", "failover --fault pause --trials 30", 70),
+    single("failover-cut", "failover --fault partition --trials 30", 70),
+    single("restarts", "failover --fault rolling-restart --trials 21", 50),
+    single("headline", "suite main --trials 10", 95),
+    single("engines", "compare engines --quick --rows =store --budget 60s", 60),
+    single("transports", "compare transports --quick --rows '=ingest;=kv_write;=kv_read' --budget 200s", 205),
+    single("tls", "compare security --quick --rows '=ingest;=kv_write;=kv_read' --budget 280s", 285),
+    single("kafka", "compare kafka --quick --budget 160s", 165),
+    Measurement("growth", "growth-keys", "run kv_a --keys 30k --clients 64 --duration 10", 16),
+    Measurement("growth", "growth-keys-10x", "run kv_a --keys 300k --clients 64 --duration 10", 45),
+    Measurement("growth", "growth-connections-10x", "run kv_a --keys 30k --clients 640 --duration 10", 16),
+    single("peers-kv", "peers kv --quick --blocks 15 --rows 'Redis by RESP;etcd by gRPC'", 210),
+    single("peers-etcd", "peers etcd --quick --blocks 15", 380),
+    single("peers-log", "peers log --quick --blocks 15 --rows 'Redis Streams;three nodes'", 400),
+    single("peers-storage", "peers storage --quick --blocks 15 --rows 'storage random;storage large'", 320),
+    single("peers-io", "peers io --quick --blocks 15 --rows 'direct random read QD32;fdatasync, recycled, posix'", 80),
 )
 SECTIONS: list[str] = list(dict.fromkeys(each.section for each in PLAN))
 # The sections that consist of one measurement.
 SINGLE_SECTIONS: list[str] = [name for name in SECTIONS if sum(each.section == name for each in PLAN) == 1]
+# Each name that --only takes, with its sections.
+CHOICES: dict[str, list[str]] = {
+    choice: [name for name in SECTIONS if choice in (name, name.split("-")[0])]
+    for choice in ("latency", "failover", "peers", *SECTIONS)}
+
+
+def minutes(sections: list[str]) -> float:
+    return sum(each.seconds for each in PLAN if each.section in sections) / 60

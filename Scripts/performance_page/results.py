@@ -2,6 +2,8 @@
 import dataclasses
 import json
 import pathlib
+import re
+import shlex
 import shutil
 from typing import Any
 
@@ -13,6 +15,7 @@ PAGES: dict[str, str] = {"run.json": "report.html", "result.json": "index.html",
 ORIGIN: str = "origin.json"
 # The share of the processors at which the check no_steal voids a run; for comparisons that have no checks.
 STEAL_MAX: float = 0.1
+UNKNOWN: str = "unknown"
 
 
 class ResultError(Exception):
@@ -25,6 +28,28 @@ class Result:
     document: Document
     command: str
     commit: str
+
+    @property
+    def words(self) -> list[str]:
+        return shlex.split(self.command)
+
+    def option(self, flag: str) -> str | None:
+        return self.words[self.words.index(flag) + 1] if flag in self.words else None
+
+
+# By the names of their folders.
+Published = dict[str, Result]
+
+
+def quantile(latency: Document, share: float) -> float | None:
+    """In seconds. LoadGen leaves a percentile out unless ten values lie beyond it."""
+    return next((each["seconds"] for each in latency.get("quantiles", []) if each["quantile"] == share), None)
+
+
+def short_commit(text: str) -> str:
+    """Eight digits, and a + for uncommitted changes. Zeros are a build's placeholder and name no commit."""
+    found: re.Match[str] | None = re.fullmatch(r"([0-9a-f]{7,8})[0-9a-f]*(\+?)", text)
+    return found[1] + found[2] if found and found[1].strip("0") else UNKNOWN
 
 
 def read_json(file: pathlib.Path) -> Document:
@@ -85,13 +110,14 @@ def load(folder: pathlib.Path) -> Result | None:
     return Result(file, document, origin["command"], origin["commit"])
 
 
-def stage(output: pathlib.Path, folder: pathlib.Path, command: str, server_commit: str) -> None:
-    """Makes `folder` of what LoadGen wrote below `output`, if that is valid."""
+def stage(output: pathlib.Path, folder: pathlib.Path, command: str, programs_commit: str) -> None:
+    """Makes `folder` of what LoadGen wrote below `output`, if that is valid. A commit that it names wins."""
     file, document = valid_result(output)
     environment: Document = document["environment"]
-    commit: str = server_commit
-    if environment["commit"] != "unknown":
-        commit = environment["commit"][:8] + ("+" if environment["dirty"] else "")
+    is_changed: bool = environment["dirty"] or environment["commit"].endswith("+")
+    commit: str = short_commit(environment["commit"].rstrip("+") + ("+" if is_changed else ""))
+    if commit == UNKNOWN:
+        commit = programs_commit
     folder.mkdir(parents=True)
     for each in (file, file.with_name(PAGES[file.name])):
         if each.exists():
