@@ -13,14 +13,14 @@ from .text import number
 WIDTH: int = 820
 # The colours of LoadGen's reports, which colour-blind readers can tell apart.
 STYLE: str = """
-svg { --paper: #fff; --ink: #1b1f24; --faint: #59636e; --rule: #d8dee4; --blue: #0072b2; --orange: #d55e00 }
-@media (prefers-color-scheme: dark) {
-  svg { --paper: #0d1117; --ink: #e6edf3; --faint: #9198a1; --rule: #30363d; --blue: #58b0e8; --orange: #ff8b3d } }
-* { color: var(--ink) } text { font: 13px system-ui, sans-serif; fill: currentColor } .head { font-weight: 600 }
+text { font: 13px system-ui, sans-serif; fill: currentColor } .head { font-weight: 600 }
 line, polyline, circle { stroke: currentColor } circle { fill: currentColor; stroke-width: 1.5 }
-polyline { fill: none; stroke-width: 2 } .thick { stroke-width: 3 } .sample { opacity: .45; stroke: none }
-.paper, .hollow { fill: var(--paper) } .rule { color: var(--rule) } .faint, .unclear, .none { color: var(--faint) }
-.blue, .better { color: var(--blue) } .orange, .worse { color: var(--orange) }
+polyline { fill: none; stroke-width: 2 } .thick { stroke-width: 3 } .sample { opacity: .6; stroke: none }
+svg { color: #1b1f24 } .paper, .hollow { fill: #fff } .rule { color: #d8dee4 } .faint, .unclear { color: #59636e }
+.blue, .better { color: #0072b2 } .orange, .worse { color: #d55e00 }
+@media (prefers-color-scheme: dark) {
+  svg { color: #e6edf3 } .paper, .hollow { fill: #0d1117 } .rule { color: #30363d } .faint, .unclear { color: #9198a1 }
+  .blue, .better { color: #58b0e8 } .orange, .worse { color: #ff8b3d } }
 """
 
 Point = tuple[float, float]
