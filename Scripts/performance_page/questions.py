@@ -131,8 +131,8 @@ QUESTIONS: dict[str, Question] = {
         "list show a memtable alone, without a server."),
     "latency": Question(
         "How does latency grow with the rate?", list(CURVES), latency, "Median and p99 over the offered rate",
-        "Writes arrive at random, and their time counts from when they were due. Values have 256 B. Records have 100 B "
-        "and go in batches of 100 to six partitions."),
+        "Writes arrive at random, and their time counts from when they were due. They are given up after a second. "
+        "Values have 256 B. Records have 100 B and go in batches of 100 to six partitions."),
     "partitions": Question(
         "What do more partitions cost?", ["partitions"], partitions,
         "Rate, p99 and processor time over the number of partitions",
