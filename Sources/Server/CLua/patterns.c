@@ -25,7 +25,9 @@ typedef struct {
 
 static bool is_in_class(int byte, int letter) {
     static const char letters[] = "acdlpsuwx";
-    static int (*const tests[])(int) = {isalpha, iscntrl, isdigit, islower, ispunct, isspace, isupper, isalnum, isxdigit};
+    static int (*const tests[])(int) = {
+        isalpha, iscntrl, isdigit, islower, ispunct, isspace, isupper, isalnum, isxdigit,
+    };
     int small = tolower(letter);
     const char *found = small ? strchr(letters, small) : NULL;
     if (!found && small != 'z') return byte == letter;
@@ -292,7 +294,8 @@ static int substitute(lua_State *L) {
     Search search;
     begin(&search, L, 1, 2);
     lua_Integer most = luaL_optinteger(L, 4, search.end - search.start + 1), count = 0;
-    luaL_argcheck(L, lua_isstring(L, 3) || lua_istable(L, 3) || lua_isfunction(L, 3), 3, "string/function/table expected");
+    luaL_argcheck(L, lua_isstring(L, 3) || lua_istable(L, 3) || lua_isfunction(L, 3), 3,
+                  "string/function/table expected");
     bool is_anchored = drop_anchor(&search);
     luaL_Buffer result;
     luaL_buffinit(L, &result);

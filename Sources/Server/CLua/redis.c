@@ -30,7 +30,9 @@ static bool ask(lua_State *L, strata_lua_request request) {
             lua_replace(L, index);
         }
         arguments[index - 1].start = lua_tolstring(L, index, &arguments[index - 1].count);
-        if (!arguments[index - 1].start) return push_table(L, "err", "ERR Command arguments must be strings or integers");
+        if (!arguments[index - 1].start) {
+            return push_table(L, "err", "ERR Command arguments must be strings or integers");
+        }
         bytes += arguments[index - 1].count;
     }
     // One string may be many arguments.

@@ -61,7 +61,8 @@ strata_lua *_Nullable strata_lua_open(void);
 void strata_lua_close(strata_lua *_Nonnull);
 
 /// - Parameter reply: in RESP; valid until the interpreter's next use.
-strata_lua_end strata_lua_run(strata_lua *_Nonnull, const strata_lua_script *_Nonnull, strata_lua_bytes *_Nonnull reply);
+strata_lua_end strata_lua_run(
+    strata_lua *_Nonnull, const strata_lua_script *_Nonnull, strata_lua_bytes *_Nonnull reply);
 
 /// False if a script was cut off, or has left settings or much memory behind. Such an interpreter can only be closed.
 bool strata_lua_is_reusable(const strata_lua *_Nonnull);

@@ -1,8 +1,8 @@
 // Takes some scripts from their first attempt to their answers, on their event loop. Decision 28 has the reasons.
 //
-//   attempt ── writes ──────▶ propose the effects ── they hold ──▶ answer
-//      ▲   ├── only reads ──▶ answer, if a read was confirmed first        └─ conflict ─▶ again; later with a reservation
-//      └───┴── too much ────▶ the next stage, or fewer scripts at a time
+//   an attempt that writes       proposes its effects; after a conflict it is repeated, later with a reservation
+//   an attempt that only reads   is the answer, if a read was confirmed before it
+//   an attempt that is too much  is repeated at the next stage, or with fewer scripts at a time
 import Base
 import Cluster
 import FrontEndKit
