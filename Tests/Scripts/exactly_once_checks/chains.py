@@ -39,9 +39,10 @@ FENCED_BY_ID: str = r"_FENCED|ProducerFenced|InvalidProducerEpoch"
 FENCED_BY_GROUP: str = r"ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|CommitFailed"
 # What faults may cause besides. Any other error, such as INVALID_TXN_STATE or a wrong sequence number, fails the check.
 # aiokafka names the missing leader when a batch has timed out. Quix Streams ends if a query finds no leader,
-# or if librdkafka drops a broker during a call.
+# or if librdkafka drops a broker during a call. librdkafka calls a subscribed topic unknown while its cache lacks it.
 OUTAGE: str = (r"TIMED_OUT|Timeout|TimedOut|_TRANSPORT|KafkaConnection|NodeNotReady|LeaderNotAvailable|"
-               r"NotLeaderForPartition|NOT_LEADER_FOR_PARTITION|_UNKNOWN_PARTITION|_DESTROY|librdkafka-5511")
+               r"NotLeaderForPartition|NOT_LEADER_FOR_PARTITION|_UNKNOWN_PARTITION|_DESTROY|librdkafka-5511|"
+               r"Subscribed topic not available")
 
 
 @dataclasses.dataclass(frozen=True)

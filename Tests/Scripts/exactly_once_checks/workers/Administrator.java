@@ -71,15 +71,15 @@ public final class Administrator {
                   && open.transactionStartTimeMs().orElse(0) >= begin - 1000,
               open);
         expectError("an unknown id is not found", TransactionalIdNotFoundException.class, () -> describe("unknown"));
-        var found = list(new ListTransactionsOptions().filterStates(Set.of(TransactionState.ONGOING)));
+        var found = list(new ListTransactionsOptions().filterStates(Set.of(TransactionState.ONGOING)), List.of(ID));
         check("listTransactions filters by state", found.equals(List.of(ID)), found);
-        found = list(new ListTransactionsOptions().filterProducerIds(Set.of(open.producerId())));
+        found = list(new ListTransactionsOptions().filterProducerIds(Set.of(open.producerId())), List.of(ID));
         check("listTransactions filters by producer", found.equals(List.of(ID)), found);
         found = list(new ListTransactionsOptions().filterOnDuration(TIMEOUT_MS));
         check("listTransactions filters by duration", !found.contains(ID), found);
-        found = list(new ListTransactionsOptions());
-        check("listTransactions names each id once",
-              found.equals(List.of(ID, "source", "worker-0", "worker-1", "worker-2")), found);
+        var all = List.of(ID, "source", "worker-0", "worker-1", "worker-2");
+        found = list(new ListTransactionsOptions(), all);
+        check("listTransactions names each id once", found.equals(all), found);
         var state = state();
         check("describeProducers shows the transaction's first offset",
               state.producerId() == open.producerId() && state.producerEpoch() == open.producerEpoch()
@@ -109,6 +109,16 @@ public final class Administrator {
     private List<String> list(ListTransactionsOptions options) throws Exception {
         var found = admin.listTransactions(options).all().get();
         return found.stream().map(TransactionListing::transactionalId).sorted().toList();
+    }
+
+    /** The client asks each broker at another moment, so it misses a coordinator that moves meanwhile. */
+    private List<String> list(ListTransactionsOptions options, List<String> wanted) throws Exception {
+        var found = list(options);
+        for (int attempt = 0; attempt < 60 && !found.containsAll(wanted); attempt++) {
+            Thread.sleep(500);
+            found = list(options);
+        }
+        return found;
     }
 
     private ProducerState state() throws Exception {
