@@ -281,11 +281,11 @@ extension EtcdCalls: KeyClient {
             operation: call.joined == nil ? service.operations.of(operation) : nil,
             receivedBytes: call.receivedBytes, begun: begun)
         (request.sender.id, request.sender.trace) = (call.headers.requestID, call.trace)
-        if let timeout = call.headers.timeout {
-            // A client may allow a long read more than the default.
-            let limit = call.method == .range ? EtcdLimits.rangeNanosecondsMax : request.sender.timeout
-            request.sender.timeout = min(timeout - min(timeout, begun - call.begun), limit)
-        }
+        // A client may allow a long read more than the default.
+        let isLong = call.method == .range && call.headers.timeout != nil
+        let limit = isLong ? EtcdLimits.rangeNanosecondsMax : request.sender.timeout
+        let (timeout, spent) = (call.headers.timeout ?? .max, begun - call.begun)
+        request.sender.timeout = min(timeout - min(timeout, spent), limit + max(call.arrivalNanoseconds, spent) - spent)
         requests.submit(operation, request)
     }
 

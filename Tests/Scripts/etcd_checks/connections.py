@@ -1,11 +1,13 @@
 """The calls of one connection don't hold each other up, and what a request says is obeyed or refused."""
 import contextlib
+import http.client
 import os
 import pathlib
 import shutil
 import socket
 import struct
 import subprocess
+import time
 from collections.abc import Iterator
 from unittest import mock
 
@@ -19,10 +21,12 @@ from .servers import Plan
 NEW_NGHTTP2: str = "1.68.1"
 DATA, HEADERS, SETTINGS, WINDOW_UPDATE = 0, 1, 4, 8
 END_STREAM, END_HEADERS = 1, 4
+# More than the node's own limit for a request.
+UPLOAD_SECONDS: int = 11
 
 
 def connections(part: Part, plan: Plan) -> None:
-    with servers.strata(part, plan, 1) as (node,):
+    with _slow_upload(part, plan), servers.strata(part, plan, 1) as (node,):
         for check in (_escapes, _enums, _old_http, _no_call, _turns, _many_streams):
             part.step(check, plan, node)
 
@@ -40,6 +44,21 @@ def new_nghttp2(part: Part, plan: Plan) -> None:
         part.check("the node has loaded it", folder.name in pathlib.Path(f"/proc/{node.process.pid}/maps").read_text())
         for check in (_no_call, _turns, _many_streams):
             part.step(check, plan, node)
+
+
+@contextlib.contextmanager
+def _slow_upload(part: Part, plan: Plan) -> Iterator[None]:
+    """The other checks run between the two halves of a request. A quick disk would answer before any deadline."""
+    body: bytes = b'{"key":"c2xvdw==","value":"MQ=="}'
+    with (servers.strata(part, plan, 1, "--fault", "disk-slow=200") as (node,),
+          contextlib.closing(http.client.HTTPConnection(node.address("grpc"), timeout=WAIT_SECONDS)) as connection):
+        connection.request("POST", "/v3/kv/put", body[:10], {"Content-Length": str(len(body))})
+        end: float = time.monotonic() + UPLOAD_SECONDS
+        yield
+        time.sleep(max(0, end - time.monotonic()))
+        connection.send(body[10:])
+        answer = connection.getresponse()
+        part.check("a write that was long on its way succeeds", answer.status == 200, answer.read())
 
 
 def _escapes(part: Part, plan: Plan, node: Node) -> None:

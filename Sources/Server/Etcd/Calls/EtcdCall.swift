@@ -32,6 +32,8 @@ final class EtcdCall {
     private(set) var caller: Caller = .unauthenticated
     let trace: InstrumentationContext?
     private(set) var receivedBytes: Int = 0
+    /// From the headers until the request was whole. The client's deadline includes this time; the node's limits don't.
+    private(set) var arrivalNanoseconds: UInt64 = 0
     private(set) var isInputOver: Bool = false
     /// Set for a Range that needs more than one page.
     private(set) var joined: JoinedRange?
@@ -54,7 +56,7 @@ final class EtcdCall {
 
     func identify(as known: Caller) { caller = known }
 
-    func noteRequest(bytes: Int) { receivedBytes = bytes }
+    func noteRequest(bytes: Int) { (receivedBytes, arrivalNanoseconds) = (bytes, MonotonicClock.now() - begun) }
 
     /// Notes what the request counts against ``EtcdLimits/submittedBytesMax``.
     func noteSubmitted(bytes: Int) { submittedBytes = bytes }
@@ -76,7 +78,7 @@ final class EtcdCall {
 
     /// Whether there is time for a pause and another attempt.
     var mayWait: Bool {
-        let limit = min(headers.timeout ?? .max, EtcdLimits.holdNanoseconds)
+        let limit = min(headers.timeout ?? .max, arrivalNanoseconds + EtcdLimits.holdNanoseconds)
         return MonotonicClock.now() - begun + 2 * UInt64(EtcdLimits.holdPauseNanoseconds) < limit
     }
 
