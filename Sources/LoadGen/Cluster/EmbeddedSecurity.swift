@@ -76,13 +76,16 @@ package struct EmbeddedSecurity {
     ) throws(LoadGenError) -> [UInt8] {
         let deadline = MonotonicClock.now() + UInt64(EmbeddedCluster.startSeconds * 1e9)
         var first: String?
+        var isRepeated = false
         while MonotonicClock.now() < deadline {
             try Interruption.check()
             try cluster.checkAlive()
             if let answer = probe.answer(method, path, json: json, seconds: EmbeddedCluster.startSeconds) {
-                if answer.isOK { return answer.body }
+                // An attempt with an unknown outcome may have made the user. The next request shows whether it did.
+                if answer.isOK || (isRepeated && answer.isConflict) { return answer.body }
                 first = first ?? String(decoding: answer.body, as: UTF8.self)
             }
+            isRepeated = true
             MonotonicClock.sleep(seconds: pauseSeconds)
         }
         throw .cluster(

@@ -104,7 +104,7 @@ package struct NodeProbe: Sendable {
     /// Nil when the request can't be sent, fails, or is not answered in time.
     package func answer(
         _ method: String, _ path: String, json: String, seconds: Double
-    ) -> (isOK: Bool, body: [UInt8])? {
+    ) -> (isOK: Bool, isConflict: Bool, body: [UInt8])? {
         let access = access ?? .current
         // Nodes come and go, so no plain connection is kept. With TLS, a handshake for each probe would load the node.
         var headers: HTTPHeaders = access.tls == nil ? ["Connection": "close"] : [:]
@@ -120,6 +120,7 @@ package struct NodeProbe: Sendable {
             request: request, delegate: ResponseAccumulator(request: request, maxBodySize: Self.responseBytesMax),
             deadline: .now() + .nanoseconds(Int64(seconds * 1e9)))
         guard let response = try? answer.wait() else { return nil }
-        return ((200..<300).contains(response.status.code), response.body.map { Array($0.readableBytesView) } ?? [])
+        let body = response.body.map { Array($0.readableBytesView) } ?? []
+        return ((200..<300).contains(response.status.code), response.status.code == 409, body)
     }
 }
