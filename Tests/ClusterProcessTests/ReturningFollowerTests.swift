@@ -38,7 +38,7 @@ extension ProcessTests {
         @Test(arguments: [["--transport", "tcp"], ["--transport", "grpc"]])
         func aFollowerThatWasStoppedIsSentLittleMoreThanItLacks(arguments: [String]) throws {
             let cluster = try TestCluster()
-            for node in cluster.nodes { node.extraArguments = arguments }
+            for node in cluster.nodes { node.extraArguments = arguments + TestNode.steadyLeader }
             try cluster.start()
             let leader = try cluster.waitForLeader()
             let follower = try #require(cluster.nodes.first { $0 !== leader })
