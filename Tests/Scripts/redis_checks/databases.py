@@ -25,7 +25,7 @@ def databases(part: Part) -> None:
     with servers.strata(part, 1, "--history", "on") as (node,):
         _run(part, node, _apart, _scan, _expiry, _keyspace_section, _other_protocols, _watch, _restart)
     if part.is_full:
-        with servers.strata(part, 3) as nodes:
+        with servers.strata(part, 3, "--history", "on") as nodes:
             _run(part, nodes[0], _apart, _scan, _expiry, _keyspace_section, _other_protocols, _restart)
         with servers.strata(part, 1, "--engine", "hashlog") as (node,):
             _run(part, node, _apart, _expiry, _keyspace_section, _restart)
