@@ -184,6 +184,12 @@ def of_scripts() -> Iterator[Case]:
         yield f"WATCH, then a script that calls {call}", [
             lines(0, "SET s x; WATCH s"), lines(1, f'EVAL "redis.call({call})" 0'),
             lines(0, """MULTI; EVAL "return redis.call('incr', 'n')" 0; EXEC; GET n""")]
+    for database in (0, 1):
+        for call in ("'del', 'k'", "'getdel', 'k'", "'rename', 'k', 'j'", "'move', 'k', 2", "'expire', 'k', -1"):
+            yield f"WATCH in database {database}, then a script that makes the key and calls {call}", [
+                lines(0, f"SELECT {database}; WATCH k"),
+                lines(1, f"""SELECT {database}; EVAL "redis.call('set', 'k', 1) redis.call({call})" 0"""),
+                lines(0, "MULTI; SET done 1; EXEC; MGET done k j")]
 
 
 def of_databases() -> Iterator[Case]:

@@ -45,6 +45,10 @@ package final class KeyDraft {
         steps.reserveCapacity(steps.count + rows.changes.count)
         for (row, record) in rows.changes {
             let key = KeyDatabase.key(ofRow: row)
+            if record == nil, rows.shortLived.contains(row) {
+                // The deletion of a missing key is no change, so a transaction that watches it would not notice.
+                steps.append(TransactionStep.put(KeyPut(key: key, value: [])).inside(KeyDatabase(ofRow: row)))
+            }
             let put = record.map { KeyPut(key: key, value: $0.value, expiry: expiry(of: $0), lease: $0.lease) }
             steps.append((put.map(TransactionStep.put) ?? .delete(.key(key))).inside(KeyDatabase(ofRow: row)))
         }
@@ -83,6 +87,8 @@ private final class DraftRows: KeyspaceWriter {
     /// Nil for a deletion.
     private(set) var changes: [[UInt8]: KeyRecord?] = [:]
     private(set) var cleared: [KeyDatabase] = []
+    /// Keys that the draft has written and then deleted, and has not found in the rows below.
+    private(set) var shortLived: Set<[UInt8]> = []
     /// The revision that each key had when it was first read; 0 if it was missing.
     private(set) var revisions: [[UInt8]: UInt64] = [:]
     /// That no key has entered a range, or has left without being read.
@@ -191,7 +197,10 @@ private final class DraftRows: KeyspaceWriter {
             key, to: KeyRecord(key: key, value: value, modRevision: revision + 1, lease: lease, deadline: deadline))
     }
 
-    func delete(_ record: KeyRecord) throws(KeyspaceError) { try change(record.key, to: nil) }
+    func delete(_ record: KeyRecord) throws(KeyspaceError) {
+        if changes[record.key] != nil, revisions[record.key, default: 0] == 0 { shortLived.insert(record.key) }
+        try change(record.key, to: nil)
+    }
 
     func deleteAll(in database: KeyDatabase, countsNet: Bool) throws(KeyspaceError) {
         changes = changes.filter { KeyDatabase(ofRow: $0.key) != database }
