@@ -12,6 +12,8 @@ from .wire import Command, Connection, Reply, command
 
 MB: int = 1_000_000
 OK: Reply = Reply("+", b"OK")
+# An election on a busy machine would fail the writes in flight.
+STEADY_LEADER: list[str] = ["--election-timeout", "2000", "--stall-limit", "60000"]
 
 
 def sizes(part: Part) -> None:
@@ -23,7 +25,7 @@ def sizes(part: Part) -> None:
 def large_writes(part: Part) -> None:
     """Through a follower. It writes gigabytes."""
     for history in ("off", "on"):
-        with servers.strata(part, 3, "--history", history) as nodes:
+        with servers.strata(part, 3, "--history", history, *STEADY_LEADER) as nodes:
             for step in (_reading_pipeline, _writing_pipelines, _unordered_transactions):
                 _run(part, step, nodes[0])
             if history == "on":
