@@ -5,13 +5,14 @@ No reply depends on speed. A deadline is in the past or at least a day away, and
 near each other. These are never sent, because Strata is known to differ:
 - the empty key, values above 16 MiB, and HELLO inside MULTI;
 - FLUSHDB, or SET with a past deadline, while a key is watched: Strata aborts the EXEC even if the key is missing;
-- DBSIZE right after SET with a past deadline: the key counts until it is deleted, so an EXISTS comes between.
+- DBSIZE right after SET with a past deadline: the key counts until it is deleted, so an EXISTS comes between;
+- on the hash log, DBSIZE in a script or in a transaction with one: it is refused if there is also a write.
 """
 import random
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from .programs import Program
+from .programs import Evaluation, Program
 from .wire import Command, command
 
 # In the year 2100. A later deadline was given as a date, and an earlier one as a time to live.
@@ -44,6 +45,7 @@ class Sequence:
         self._days: list[int] = self._random.sample(range(1, 5000), 2000)
         self._databases: list[int] = self._pick([0], [9], [0, 1], [0, 15], [1, 10, 11])
         self._is_current: bool = is_current
+        self._has_order: bool = has_order
         self._is_watching: bool = False
         self._makers: list[Callable[[], list[object]]] = [
             self._set, self._set, self._set, self._string, self._string, self._several, self._number, self._part,
@@ -51,6 +53,16 @@ class Sequence:
             self._between_databases, *([self._listing] if has_order else [])]
 
     def bursts(self) -> Iterator[Burst]:
+        """The reads of a pipeline run together, so a count waits for the EXISTS that deletes an expired key."""
+        for connection, commands in self._bursts():
+            begin: int = 0
+            for place, words in enumerate(commands):
+                if words[0].upper() == b"DBSIZE" and any(own[0] == b"EXISTS" for own in commands[begin:place]):
+                    yield Burst(connection, commands[begin:place])
+                    begin = place
+            yield Burst(connection, commands[begin:])
+
+    def _bursts(self) -> Iterator[Burst]:
         for connection in (0, 1):
             yield Burst(connection, [command("HELLO", self._pick(2, 3)), command("SELECT", self._databases[0]),
                                      command("SCRIPT", "FLUSH")])
@@ -73,6 +85,8 @@ class Sequence:
             if self._chance(0.15):
                 yield Burst(own, [command(self._pick("UNWATCH", "DISCARD", "EXEC", "WATCH"))])
         queued: list[Command] = [command("MULTI"), *self._commands(self._pick(0, 1, 3, 6, 10), wrong=0.03)]
+        if any(isinstance(words, Evaluation) for words in queued):
+            queued = self._beside_script(queued)
         if self._chance(0.15):
             misplaced: list[list[object]] = [["MULTI"], ["WATCH", self._key()]] if self._is_current else []
             queued.append(command(*self._pick(["UNWATCH"], ["NOSUCH", "x"], *misplaced)))
@@ -100,8 +114,11 @@ class Sequence:
     def _script(self) -> list[Command]:
         program: Program = Program(self._random, self._keys)
         for _ in range(self._pick(1, 1, 2, 4, 8)):
-            program.add(self._step(wrong=0.05))
+            program.add(self._beside_script(self._step(wrong=0.05)))
         return program.commands()
+
+    def _beside_script(self, commands: list[Command]) -> list[Command]:
+        return [words if self._has_order or words[0].upper() != b"DBSIZE" else command("PING") for words in commands]
 
     def _spoil(self, words: list[object]) -> None:
         """No change makes a small number a time to live."""

@@ -28,7 +28,7 @@ def databases(part: Part) -> None:
         with servers.strata(part, 3, "--history", "on") as nodes:
             _run(part, nodes[0], _apart, _scan, _expiry, _keyspace_section, _other_protocols, _restart)
         with servers.strata(part, 1, "--engine", "hashlog") as (node,):
-            _run(part, node, _apart, _expiry, _keyspace_section, _restart)
+            _run(part, node, _apart, _expiry, _keyspace_section, _counting_script, _restart)
 
 
 def _run(part: Part, node: Node, *steps: object) -> None:
@@ -98,6 +98,19 @@ def _keyspace_section(part: Part, node: Node) -> None:
     for sections in (["keyspace"], ["all"], []):
         part.eventually(f"INFO {sections} counts the keys and deadlines of each database",
                         lambda sections=sections: counts(*sections) == {"db0": (1, 0), "db11": (3, 1)})
+
+
+def _counting_script(part: Part, node: Node) -> None:
+    """Without an order of the keys, a write can't depend on all of them."""
+    client: redis.Redis = _client(node, 0)
+    client.set("one", 1)
+    equal(part, "a script that only counts", client.eval("return redis.call('DBSIZE')", 0), 1)
+    try:
+        answer: object = client.eval("return redis.call('SET', 'count', redis.call('DBSIZE'))", 0)
+    except redis.ResponseError as error:
+        answer = error
+    part.check("a script that counts and writes is refused", "LSM engine" in str(answer), answer)
+    equal(part, "the keys after it", client.dbsize(), 1)
 
 
 def _other_protocols(part: Part, node: Node) -> None:
