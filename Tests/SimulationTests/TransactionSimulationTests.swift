@@ -118,6 +118,45 @@ private let (millisecond, second) = (TransactionRun.millisecond, TransactionRun.
         try run.check()
     }
 
+    /// A copy of an old batch is refused between two transactions, and the next one's first batch waits behind it.
+    @Test func theRefusalOfALateBatchSparesTheNextTransaction() throws {
+        let (run, producer) = try spreadRun(seed: 3)
+        try run.perform(producer.add([left]))
+        let late = producer.write(["first"], to: left)
+        try run.perform(late)
+        try run.perform(producer.end(commits: true))
+        let refusal = capture(in: run, withholds: true) {
+            run.lose(late)
+            run.world.run(for: 30 * millisecond)
+        }
+        try run.perform(producer.add([left]))
+        var answer: Result<UInt64, RequestError>?
+        run.start(producer.write(["second"], to: left)) { answer = $0 }
+        run.world.run(for: 30 * millisecond)
+        try #require(answer == nil)
+        deliver(refusal, in: run)
+        try run.wait("the answer") { answer != nil }
+        try #require(answer == .success(2))
+        try run.perform(producer.end(commits: true))
+        #expect(try run.keys(of: left) == ["first", "second"])
+    }
+
+    /// It has not seen the transaction begin, so the request looks to it like one for another transaction.
+    @Test func aDeposedCoordinatorRefusesNoEndForGood() throws {
+        let (run, producer) = try spreadRun(seed: 4)
+        let deposed = try #require(run.nodes[0].node)
+        run.nodes[0].pausedUntil = run.world.now + 3 * second
+        try run.write(["first"], to: left, by: producer)
+        try #require(run.world.now < run.nodes[0].pausedUntil)
+        let end = producer.end(commits: true)
+        var answer: Result<UInt64, RequestError>?
+        run.start(SimulatedCall(target: end.target) { _, done in end.send(deposed, done) }, until: 0) { answer = $0 }
+        try run.wait("the answer") { answer != nil }
+        #expect(answer?.invalidity == nil)
+        try run.perform(end)
+        #expect(try run.keys(of: left) == ["first"])
+    }
+
     /// K17754, which Jepsen found with Bufstream.
     @Test(arguments: [false, true], [false, true])
     func aLateEndLeavesTheNextTransactionOpen(commits: Bool, cutsPower: Bool) throws {

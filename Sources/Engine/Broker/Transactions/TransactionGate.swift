@@ -78,10 +78,14 @@ final class TransactionGate: Sendable {
             return open(
                 key, .invalid(.outsideTransaction, "the cluster has no transactions until all nodes are upgraded"))
         }
+        let waitingCount = state.withLock { $0.queues[key]?.count ?? 0 }
         coordinators.transactionNumber(of: key.producer, in: partition) { [self] result in
             switch result {
             case .success(let number): grant(number, for: key, in: partition, term: term)
-            case .failure(.invalid(let kind, let why)): open(key, .invalid(kind, why))
+            case .failure(.invalid(let kind, let why)):
+                // A batch that came after the question may belong to a transaction that began after the answer.
+                guard refuse(first: waitingCount, of: key, .invalid(kind, why)) else { return }
+                ask(for: key, in: partition, term: term)
             case .failure(let error): open(key, .unavailable("the transaction's coordinator did not answer (\(error))"))
             }
         }
@@ -101,6 +105,18 @@ final class TransactionGate: Sendable {
         var note = Proposal(payload: []) { [self] _ in open(key, nil) }
         note.frameKind = Self.noteKind
         inbox.post(.propose(key.group, note))
+    }
+
+    /// Returns whether later batches still wait.
+    private func refuse(first count: Int, of key: Key, _ refusal: RequestError) -> Bool {
+        let (leaving, hasMore) = state.withLock { state in
+            let queue = state.queues[key] ?? []
+            state.queues[key] = queue.count > count ? Array(queue[count...]) : nil
+            state.bytes -= queue.prefix(count).reduce(0) { $0 + $1.bytes }
+            return (queue.prefix(count), queue.count > count)
+        }
+        for batch in leaving { batch.pass(refusal) }
+        return hasMore
     }
 
     /// The queue stays until it is empty, so that no batch overtakes those that are leaving.

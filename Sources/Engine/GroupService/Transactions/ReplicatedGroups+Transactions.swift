@@ -126,7 +126,10 @@ extension ReplicatedGroups: TransactionService {
             let (id, time) = led.atDesk { desk, time in (desk.transactions[producer.id], time) }
             if let id, id.producer == producer, !proof.covers(id, time: time, now: clock()) {
                 let why = "this request to end a transaction may be meant for an earlier one; nothing was changed"
-                return completion(.failure(.invalid(.lateEnd, why)))
+                // A deposed leader may not have seen the transaction begin.
+                return confirm(led.coordinator, term: led.term) {
+                    completion($0.flatMap { .failure(.invalid(.lateEnd, why)) })
+                }
             }
             propose(.end(producer, number: id?.number ?? 0, commits: commits, time: time), to: led.coordinator) {
                 [self] result in
