@@ -39,7 +39,8 @@ package struct RateTable {
     /// Adds units to a bucket. A negative amount takes them back.
     package mutating func add(_ amount: Int, to name: String, now: UInt64) {
         guard nanosecondsPerUnit > 0, amount != 0 else { return }
-        if emptyAt.count >= Self.namesMax, now >= nextSweep {
+        // Empty buckets go before the table grows.
+        if emptyAt.count >= min(emptyAt.capacity, Self.namesMax), now >= nextSweep {
             emptyAt = emptyAt.filter { $0.value > now }
             nextSweep = now + MonotonicClock.nanosecondsPerSecond
         }
