@@ -159,10 +159,10 @@ class Client:
         self.note(f"Kafka's API {message.kind.API_KEY}", answer is not None and not codes(answer))
         return answer
 
-    def drop(self, listener: str, request: bytes, source: str = "") -> None:
+    def drop(self, listener: str, request: bytes) -> None:
         """Ends one connection right after the request, and another before the request's last byte."""
         for sent in (request, request[:-1]):
-            with connect(self.node, listener, Caller(is_plain=True), source or fresh_source()) as plain:
+            with connect(self.node, listener, Caller(is_plain=True), fresh_source()) as plain:
                 with contextlib.suppress(*ENDED), self._secured(plain, sent) as connection:
                     connection.sendall(sent)
                     if sent is not request:

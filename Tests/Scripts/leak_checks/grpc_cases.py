@@ -66,10 +66,8 @@ def frames(client: Client, request: RPC, stream: int, timeout: str) -> bytes:
 
 def abandon(client: Client, request: RPC) -> None:
     """One call is cancelled, one misses its deadline, and one loses its connection."""
-    # A node remembers the addresses that have signed in, up to `PasswordChecks.cachedMax`. That is no leak.
-    source = "127.0.0.1" if request.method == "Auth.Authenticate" else ""
     client.drop("grpc", PREFACE + frames(client, request, 1, "1H") + frame(RST_STREAM, 0, 1, struct.pack(">I", CANCEL))
-                + frames(client, request, 3, "1u") + frames(client, request, 5, "99999999H"), source)
+                + frames(client, request, 3, "1u") + frames(client, request, 5, "99999999H"))
 
 
 def expire(client: Client, request: RPC) -> None:

@@ -118,6 +118,9 @@ def repetition(part: Part, setup: Setup, protocols: list[str], pattern: str, cov
             prepare(admin)
             gauge = Gauge(admin)
             for protocol in protocols:
+                # The short form allows more for a round than an address takes.
+                if protocol == "users" and part.is_full:
+                    sign_in_cases.fill_password_cache(node)
                 with Client(node, token, coverage.note) as client:
                     check(part, client, gauge, protocol, [case for case in PROTOCOLS[protocol] if pattern in case.name])
 

@@ -1,8 +1,24 @@
 """New connections to a secured node, with and without credentials."""
 from kafka_checks import messages
 from redis_checks.wire import command
+from secured_cluster import PASSWORD, Failure, Node, fresh_source
+from security_checks.clients import Caller, connect
 
 from .client import KEY, Case, Client, named
+
+# `PasswordChecks.cachedMax`.
+ADDRESSES_REMEMBERED: int = 16_384
+
+
+def fill_password_cache(node: Node) -> None:
+    """A node remembers each address that gave a right password, up to a bound. Only growth past it is a leak."""
+    context = node.cluster.context()
+    for _ in range(ADDRESSES_REMEMBERED):
+        with connect(node, "resp", Caller(is_plain=True), fresh_source()) as plain:
+            with context.wrap_socket(plain, server_hostname=plain.getpeername()[0]) as connection:
+                connection.sendall(f'AUTH admin "{PASSWORD}"\r\n'.encode())
+                if (answer := connection.recv(256)) != b"+OK\r\n":
+                    raise Failure(f"{node.name} answers a right password with {answer!r}")
 
 
 def sign_in(client: Client) -> None:
