@@ -2,13 +2,14 @@
 import contextlib
 import pathlib
 import re
+import time
 from collections.abc import Iterator
 
-from secured_cluster import WAIT_SECONDS, Node
+from secured_cluster import WAIT_SECONDS, Failure, Node
 from security_checks.part import Part
 
 from . import servers
-from .api import Client, Unavailable, WatchStream, revision_of
+from .api import Client, WatchStream, revision_of
 from .servers import Plan
 
 MIB: int = 1 << 20
@@ -19,6 +20,9 @@ REQUESTS_MIB_MAX: int = 96
 WATCHERS_MIB_MAX: int = 192
 # How a stream ends instead if the writes take so long that the node drops it.
 TIMED_OUT: str = "etcdserver: request timed out"
+# And if that error is not read either until `EtcdStreams.stallSecondsMax` is over.
+RESET: str = "RST_STREAM with error code 2"
+RESET_SECONDS: int = 70
 # Numbers of fields: TxnRequest.compare and success; RequestOp.request_put and request_txn.
 COMPARE, SUCCESS, PUT, TXN = 1, 2, 2, 4
 
@@ -96,7 +100,7 @@ def _stalled_watchers(part: Part, plan: Plan, node: Node) -> None:
         clients = [stack.enter_context(Client(plan.api, node.address("grpc"))) for _ in range(STALLED_WATCHERS)]
         stalled, reader = [watcher(client) for client in clients], watcher(clients[0])
         before: int = _peak_mib(node)
-        written, seen = [], []
+        written, seen, began = [], [], time.monotonic()
         for number in range(written_mib * MIB // VALUE_BYTES):
             written.append(revision_of(clients[0].must("Put", key=b"busy", value=b"%0*d" % (VALUE_BYTES, number))))
             seen += [event.kv.mod_revision for event in next(reader).events]
@@ -107,9 +111,10 @@ def _stalled_watchers(part: Part, plan: Plan, node: Node) -> None:
         clients[0].must("Compact", revision=written[-1])
         for responses in stalled[:2]:
             seen, end = _rest(responses, written[-1])
-            part.check("a stalled watcher gets events without a gap, and then etcd's error",
-                       seen == written[:len(seen)] and end in (f"compacted to {written[-1]}", TIMED_OUT),
-                       f"{len(seen)} events, then {end}")
+            is_due: bool = end in (f"compacted to {written[-1]}", TIMED_OUT) or (
+                RESET in end and time.monotonic() - began >= RESET_SECONDS)
+            part.check("a stalled watcher gets events without a gap, and then an error",
+                       seen == written[:len(seen)] and is_due, f"{len(seen)} events, then {end}")
 
 
 def _rest(responses: Iterator, last: int) -> tuple[list[int], str]:
@@ -122,6 +127,6 @@ def _rest(responses: Iterator, last: int) -> tuple[list[int], str]:
                 return seen, response.cancel_reason or f"compacted to {response.compact_revision}"
             if seen[-1:] == [last]:
                 break
-    except Unavailable as error:
+    except Failure as error:
         return seen, str(error)
     return seen, "no error"
