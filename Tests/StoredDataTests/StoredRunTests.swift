@@ -159,4 +159,20 @@ import Testing
         let sums = zip(parts[0].scenarios, parts[1].scenarios).map { $0.counts.merging($1.counts, uniquingKeysWith: +) }
         #expect(!sums.isEmpty && merged.scenarios.map(\.counts) == sums)
     }
+
+    @Test func mergeTellsTwoRunsOfOneNameFromOneRunTwice() throws {
+        let results = try Results(try #require(KeptRelease.all().last))
+        let first = try #require(results.runs.first { $0.name == "first" })
+        let second = try #require(results.runs.first { $0.name == "second" })
+        func copy(_ run: Run) throws -> String {
+            let path = "\(results.folder.path)/\(run.run).log"
+            try results.text("runs/\(run.run)/run.json").replacing(run.run, with: first.run)
+                .write(toFile: path, atomically: false, encoding: .utf8)
+            return path
+        }
+        #expect(try results.loadGen("merge", first.run, copy(second), "--no-write").contains("2 generators"))
+        let twice = try Program.run(
+            Program.loadGen, ["merge", first.run, copy(first), "--results", "."], folder: results.folder.path)
+        #expect(twice.status == 2 && twice.errors.contains("a run is named twice"), "\(twice.errors)")
+    }
 }

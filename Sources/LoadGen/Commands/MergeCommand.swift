@@ -36,7 +36,10 @@ struct MergeCommand: ParsableCommand, DirectCommand {
         var parts: [RunReport] = []
         for run in runs { parts.append(try read(run)) }
         guard var merged = parts.first, parts.count > 1 else { throw .usage("name two runs or more") }
-        guard Set(parts.map(\.run)).count == parts.count else { throw .usage("a run is named twice") }
+        // Generators that start in the same second may get the same name.
+        for named in Dictionary(grouping: parts, by: \.run).values {
+            guard Set(named.map(\.scenarios)).count == named.count else { throw .usage("a run is named twice") }
+        }
         merged.name = name
         merged.command = [ProgramName.loadGen] + arguments
         merged.scenarios = []
