@@ -9,11 +9,18 @@ from collections.abc import Iterator
 
 PATIENCE_SECONDS = 300
 PIPELINE = 500
+_given_ports: set[int] = set()
 
 
 def free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+    """No port comes twice: the kernel would offer it again until its node has started."""
+    ports: list[int] = []
+    while len(ports) < count:
+        with socket.create_server(("127.0.0.1", 0)) as probe:
+            if (port := probe.getsockname()[1]) not in _given_ports:
+                _given_ports.add(port)
+                ports.append(port)
+    return ports
 
 
 class Node:
