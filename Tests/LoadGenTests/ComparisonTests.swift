@@ -19,7 +19,8 @@ private func command(_ line: String...) throws -> CompareCommand { try CompareCo
             ["backends", "HEAD"], ["commits", "HEAD"], ["runs"], ["backends", "--blocks", "1"],
             ["backends", "--loadgen", "/none"], ["runs", "A", "B", "--quick"], ["commits", "A", "B", "--loadgen", "C"],
             ["backends", "--side", ""], ["backends", "--clients", "8"], ["run", "kv_a", "--side", ""],
-            ["commits", "A", "--qick"],
+            ["commits", "A", "--qick"], ["programs", "--side", "a"], ["programs", "a", "--side", "a", "--side", "b"],
+            ["backends", "--figure", "p99=ms"],
         ] {
             let command = try CompareCommand.parse(line)
             #expect(throws: LoadGenError.self, "\(line)") { try command.check() }

@@ -16,6 +16,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
         abstract: "Measures two or more things in turn and says whether they differ, or whether it is noise.",
         usage: """
             \(ProgramName.loadGen) compare run <workload> [<options of run>] --side <side> --side <side> [<options>]
+            \(ProgramName.loadGen) compare programs --side <command> --side <command> [--figure <figure>] [<options>]
             \(ProgramName.loadGen) compare <preset> [<options>]
             """,
         discussion: """
@@ -27,6 +28,8 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
             run takes the workloads and options of `\(ProgramName.loadGen) run`, and the workload failover. Each side \
             adds options of its own. A flag that run does not know goes to the servers. For one that both know, write \
             --side '--server-options "--compression zstd"'.
+
+            programs runs a command for each sample. The last line that it prints has one number for each --figure.
 
             Presets:
             backends: posix, uring
@@ -45,7 +48,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
             The first side is the baseline. Docs/Comparing.md says how to read the result.
             """)
 
-    @Argument(help: "run, or a preset.")
+    @Argument(help: "run, programs, or a preset.")
     package var kind: ComparisonKind
 
     @Argument(
@@ -55,8 +58,16 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
 
     @Option(
         name: .customLong("side"), parsing: .unconditionalSingleValue,
-        help: "For run, twice or more: a side's options in quotes. '' is the defaults, and name=WORD labels a side.")
+        help: """
+            Twice or more, in quotes. For run: a side's options, and '' is the defaults. For programs: its command. \
+            name=WORD labels a side.
+            """)
     package var sides: [String] = []
+
+    @Option(
+        name: .customLong("figure"),
+        help: "For programs: NAME=UNIT of each number that they print, the primary one first (default: rate=ops/s).")
+    var figures: [String] = []
 
     @OptionGroup package var options: BlockOptions
 
@@ -104,11 +115,18 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
     /// Validates the arguments.
     package func check() throws(LoadGenError) {
         let name = "\(ProgramName.loadGen) compare"
-        guard kind == .run || sides.isEmpty else {
+        guard kind == .run || kind == .programs || sides.isEmpty else {
             throw .usage("\(kind.rawValue) has its own sides; for yours write \(name) run WORKLOAD --side … --side …")
         }
+        guard kind == .programs || figures.isEmpty else { throw .usage("--figure is only for \(name) programs") }
         switch kind {
         case .peers, .kafka: break
+        case .programs:
+            guard sides.count >= 2, words.isEmpty, options.rows == nil, options.loadgen == nil else {
+                throw .usage(
+                    "programs takes two or more commands in quotes, and no workload, --rows or --loadgen: "
+                        + "\(name) programs --side './bench old' --side './bench new'")
+            }
         case .run:
             guard sides.count >= 2 else {
                 throw .usage("give --side twice or more: \(name) run kv_write --side '' --side '--io uring'")

@@ -43,7 +43,7 @@ package struct ComparisonSide: Hashable, Sendable {
 }
 
 extension ComparisonSide {
-    private static let label: String = "name="
+    static let label: String = "name="
 
     /// Parses the values of `--side`. A side without a label is named by its options.
     static func parse(_ texts: [String], executable: String) throws(LoadGenError) -> [ComparisonSide] {
@@ -65,9 +65,10 @@ extension ComparisonSide {
     }
 }
 
-/// The subject of a comparison: the user's own sides (`run`), or a preset.
+/// The subject of a comparison: the user's own sides (`run`, `programs`), or a preset.
 package enum ComparisonKind: String, CaseIterable, Codable, Sendable {
     case run, backends, allocators, engines, transports, security, matrix, keys, commits, runs, aa, peers, kafka
+    case programs
 
     /// The options that differ between the sides. Measurements that depend on none of them are skipped.
     package var runtimeOptions: Set<ComparedOption> {
@@ -79,7 +80,7 @@ package enum ComparisonKind: String, CaseIterable, Codable, Sendable {
         case .security: [.security]
         case .matrix: [.io, .allocator]
         case .commits, .aa: Set(ComparedOption.allCases)
-        case .run, .keys, .runs, .peers, .kafka: []
+        case .run, .programs, .keys, .runs, .peers, .kafka: []
         }
     }
 
@@ -104,7 +105,7 @@ package enum ComparisonKind: String, CaseIterable, Codable, Sendable {
         case .aa: return ["A", "A again"].map { ComparisonSide(name: $0, executable: executable) }
         // Each of its measurements varies this side in a way of its own.
         case .keys: return [ComparisonSide(name: "", executable: executable)]
-        case .run, .commits, .runs, .peers, .kafka: return []
+        case .run, .programs, .commits, .runs, .peers, .kafka: return []
         }
     }
 }

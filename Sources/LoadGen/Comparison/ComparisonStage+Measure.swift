@@ -21,8 +21,9 @@ extension ComparisonStage {
         defer { machine.close() }
         ComparisonRun(works, length: length, seed: result.seed, machine: machine).measure(into: &result)
         result.steal = machine.steal
-        // With another build, this process only waits; but it drives some peers itself.
-        if RunEnvironment.isDebugBuild, kind == .peers || (kind != .commits && options.loadgen == nil) {
+        // With another build or program, this process only waits; but it drives some peers itself.
+        let onlyWaits = kind == .commits || kind == .programs || options.loadgen != nil
+        if RunEnvironment.isDebugBuild, kind == .peers || !onlyWaits {
             let check = Check("release_build", passed: false, detail: "LoadGen was built for debug")
             result.checks = [check] + (result.checks ?? []).filter { $0.check != check.check }
         }

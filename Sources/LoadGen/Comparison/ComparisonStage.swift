@@ -16,6 +16,11 @@ package enum ComparisonStage {
             result.rows = runs.rows(seed: seed)
             return try finish(result, options: command.options)
         }
+        if command.kind == .programs {
+            let work = try SampledPrograms(sides: command.sides, figures: command.figures).work
+            let result = try measure([work], kind: .programs, options: command.options, arguments: arguments)
+            return try finish(result, options: command.options)
+        }
         var measurements = try command.measurements()
         let sides = try sides(command, arguments: arguments)
         var notes: [String] = []

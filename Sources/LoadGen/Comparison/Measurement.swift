@@ -7,7 +7,7 @@ import LabKit
 package import LoadCore
 
 /// What a figure counts.
-package enum Quantity: String, Codable, Sendable {
+package enum Quantity: String, CaseIterable, Codable, Sendable {
     case rate = "ops/s"
     case latency = "ms"
     case memory = "MiB"

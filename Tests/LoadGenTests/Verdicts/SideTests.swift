@@ -98,6 +98,23 @@ private func report() -> RunReport {
         #expect(try SampledWorkload("kv_write").outcome(of: run, on: side).checks == run.checks)
     }
 
+    @Test func aProgramsLastLineHasItsFigures() throws {
+        let programs = try SampledPrograms(
+            sides: ["'name=a b' ./bench", "./bench 2", "./bench 2"], figures: ["p99=ms", "server=CPU us/op"])
+        #expect(programs.work.sides == ["a b", "./bench 2", "./bench 2 again"])
+        #expect(programs.work.rows.map(\.quantity) == [.latency, .cost])
+        #expect(programs.work.rows.map(\.isPrimary) == [true, false])
+        #expect(try programs.figures(in: "3 4\r\n 1.5\t2e3\r\n\n") == [1.5, 2000])
+        for output in ["", "1", "1 2 3", "1 ms", "1 2\ndone"] {
+            #expect(throws: LoadGenError.self, "\(output)") { try programs.figures(in: output) }
+        }
+    }
+
+    @Test(arguments: [("", "a=ms"), ("name=a", "a=ms"), ("name= x", "a=ms"), ("x", "a"), ("x", "a=s"), ("x", "b=ms")])
+    func aWrongProgramOrFigureIsRefused(side: String, figure: String) {
+        #expect(throws: LoadGenError.self) { try SampledPrograms(sides: [side, "x"], figures: [figure, "b=ms"]) }
+    }
+
     @Test func aComparisonIsRepeatedWithItsSeedAndItsVariables() throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent(UUID().uuidString).path
         defer { try? FileManager.default.removeItem(atPath: folder) }
