@@ -98,6 +98,14 @@ private func report() -> RunReport {
         #expect(try SampledWorkload("kv_write").outcome(of: run, on: side).checks == run.checks)
     }
 
+    @Test func transactionsAreReadBackAndHaveAMedian() throws {
+        var run = report()
+        run.scenarios[0].generatorSecondsPerOperation = 7e-6
+        let workload = SampledWorkload("transact")
+        #expect(workload.readsBack)
+        #expect(try workload.outcome(of: run, on: sides("")[0]).figures.suffix(2).map { $0?.rounded() } == [100, 7])
+    }
+
     @Test func aProgramsLastLineHasItsFigures() throws {
         let programs = try SampledPrograms(
             sides: ["'name=a b' ./bench", "./bench 2", "./bench 2"], figures: ["p99=ms", "server=CPU us/op"])

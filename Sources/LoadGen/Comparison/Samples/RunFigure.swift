@@ -3,7 +3,9 @@ import LabKit
 
 enum RunFigure: Sendable {
     // Of the run's first scenario. Processor time and memory are those of all servers together.
-    case rate, p99, p999, meanLatency, processor, residentMemory, anonymousMemory
+    case rate, p50, p99, p999, meanLatency, processor, residentMemory, anonymousMemory
+    /// The processor time of LoadGen and its client library for one operation.
+    case generatorProcessor
     /// The median time without an acknowledged write around a fault.
     case gap
     // Of a memtable in the process of LoadGen.
@@ -12,8 +14,8 @@ enum RunFigure: Sendable {
     var quantity: Quantity {
         switch self {
         case .rate, .memtablePuts, .memtableGets: .rate
-        case .p99, .p999, .meanLatency, .gap, .memtableFree: .latency
-        case .processor: .cost
+        case .p50, .p99, .p999, .meanLatency, .gap, .memtableFree: .latency
+        case .processor, .generatorProcessor: .cost
         case .residentMemory, .anonymousMemory, .memtableMemory: .memory
         }
     }
@@ -25,10 +27,12 @@ enum RunFigure: Sendable {
         let (cost, latency) = (report.scenarios.first?.cost, Self.latency(in: report))
         switch self {
         case .rate: return report.scenarios.first?.operationsPerSecond
+        case .p50: return Self.milliseconds(at: 0.5, of: latency)
         case .p99: return Self.milliseconds(at: 0.99, of: latency)
         case .p999: return Self.milliseconds(at: 0.999, of: latency)
         case .meanLatency: return latency.map { $0.mean * 1000 }
         case .processor: return cost?.cpuSeconds.map { $0 * 1e6 }
+        case .generatorProcessor: return report.scenarios.first?.generatorSecondsPerOperation.map { $0 * 1e6 }
         case .residentMemory: return mebibytes(cost?.memory?.residentBytes)
         case .anonymousMemory: return mebibytes(cost?.memory?.anonymousBytes)
         case .gap: return report.failover.flatMap { Sample($0.trials.map { $0.gapSeconds * 1000 }).median }

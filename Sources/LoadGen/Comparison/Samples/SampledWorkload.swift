@@ -43,6 +43,11 @@ struct SampledWorkload: Sendable {
             let speeds: [Row] = [(name, .rate), ("\(name) p99", .p99)]
             rows = (isPaced ? speeds.reversed() : speeds) + [("\(name) server CPU", .processor)]
         }
+        if workload == Workload.transact.row {
+            rows += [("\(name) p50", .p50), ("\(name) generator CPU", .generatorProcessor)]
+            // Only reading back shows that the transactions were atomic.
+            readsBack = true
+        }
     }
 
     /// What the user asks for with `compare run`.
