@@ -7,7 +7,7 @@ import pathlib
 import subprocess
 from collections.abc import Iterator
 
-from secured_cluster import HOST, WAIT_SECONDS, Cluster, Failure, Node, dev_certs, free_port, wait
+from harness import HOST, WAIT_SECONDS, Cluster, Failure, Node, dev_certs, free_port, wait
 
 COMMAND_SECONDS = 600
 

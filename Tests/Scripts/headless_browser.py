@@ -9,7 +9,7 @@ import shutil
 import signal
 import time
 
-from secured_cluster import Failure
+from harness import Failure
 
 ANSWER_SECONDS = 120
 KEY_CODES = {"Tab": 9, "Enter": 13, "Escape": 27, " ": 32}

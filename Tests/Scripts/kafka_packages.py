@@ -2,11 +2,11 @@
 
 The variable KAFKA_CLIENTS names another folder for them.
 """
-import client_packages
+from harness import packages
 
 PACKAGES: list[str] = ["confluent-kafka==2.16.2", "kafka-python==3.0.13", "aiokafka==0.15.0", "cramjam==2.15.1",
                        "lz4==4.4.5", "python-snappy==0.7.3", "zstandard==0.26.0", "crc32c==2.9.post0"]
 
 
 def provide() -> None:
-    client_packages.provide("Kafka", PACKAGES)
+    packages.provide("Kafka", PACKAGES)

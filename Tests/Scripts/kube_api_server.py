@@ -5,7 +5,8 @@ import ssl
 import subprocess
 
 from deploy_files import PROGRAMS
-from namespace_hosts import WAIT_SECONDS, run, wait
+from harness import WAIT_SECONDS, Failure, wait
+from namespace_hosts import run
 
 
 def launch(work, program, *arguments):
@@ -55,7 +56,7 @@ class ApiServer:
 
     def is_ready(self):
         if self.process.poll() is not None:
-            raise RuntimeError(f"the API server has ended with status {self.process.returncode}")
+            raise Failure(f"the API server has ended with status {self.process.returncode}")
         try:
             connection = self.connection()
             connection.request("GET", "/readyz", headers={**self.headers, "Connection": "close"})

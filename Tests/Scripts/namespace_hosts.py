@@ -8,10 +8,10 @@ import pathlib
 import signal
 import subprocess
 import threading
-import time
+
+from harness import Failure
 
 GATEWAY = "10.77.0.1"
-WAIT_SECONDS = 90
 # What a host sees of its own: names, an account's folder, what Kubernetes mounts.
 HOST = """set -e
 hostname "$1"
@@ -33,18 +33,8 @@ exec sleep infinity
 def run(*command):
     result = subprocess.run([str(part) for part in command], capture_output=True, text=True, check=False)
     if result.returncode != 0:
-        raise RuntimeError(f"{' '.join(map(str, command))[:200]}\n{result.stdout}{result.stderr}")
+        raise Failure(f"{' '.join(map(str, command))[:200]}\n{result.stdout}{result.stderr}")
     return result.stdout
-
-
-def wait(what, condition):
-    """Returns what `condition` does once that is something."""
-    deadline = time.monotonic() + WAIT_SECONDS
-    while time.monotonic() < deadline:
-        if result := condition():
-            return result
-        time.sleep(0.2)
-    raise RuntimeError(f"waited {WAIT_SECONDS} seconds until {what}")
 
 
 def call(address, method, path, body=None, tls=None, port=8080):
@@ -121,7 +111,7 @@ class Host:
             ["unshare", "--net", "--mount", "--uts", "sh", "-c", HOST, "sh", *map(str, arguments)],
             stdout=subprocess.PIPE, text=True)
         if self.holder.stdout.readline() != "ready\n":
-            raise RuntimeError("this machine can't make hosts of namespaces")
+            raise Failure("this machine can't make hosts of namespaces")
         self.link = f"host{number}"
         run("ip", "link", "add", self.link, "type", "veth", "peer", "name", "eth0", "netns", self.holder.pid)
         self.connect(True)

@@ -12,7 +12,8 @@ import threading
 import time
 from pathlib import Path
 
-from namespace_hosts import GATEWAY, Host, call, run, wait
+from harness import poll, wait
+from namespace_hosts import GATEWAY, Host, call, run
 
 # The longest delay of a late network.
 DELAY_SECONDS = 12
@@ -149,9 +150,7 @@ class Pod:
 
     def keep(self, command, is_late):
         if is_late:
-            deadline = time.monotonic() + DELAY_SECONDS
-            while self.host.program() != "strata" and time.monotonic() < deadline:
-                time.sleep(0.1)
+            poll(lambda: self.host.program() == "strata", seconds=DELAY_SECONDS)
             time.sleep(1)
             self.host.connect(True)
         while not self.is_stopping and not self.cluster.network.is_closed:

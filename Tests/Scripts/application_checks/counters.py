@@ -9,13 +9,12 @@ import pathlib
 import re
 import shutil
 
-import client_packages
+from harness import Part, packages
 from kafka_checks import messages
 from kafka_checks.clients import Confluent
 from kafka_checks.logs import leader
 from kafka_checks.stage import Stage, write
 from kafka_checks.wire import Wire
-from security_checks.part import Part
 
 from .scene import Program, cleaned, disturb, hasten
 
@@ -35,8 +34,8 @@ def faust(part: Part) -> None:
     run(part, ["faust-streaming==0.15.3", "aiokafka==0.12.0"], "counter-seen-changelog", ends_in_hole=False)
 
 
-def run(part: Part, packages: list[str], changelog: str, ends_in_hole: bool) -> None:
-    python = client_packages.install(part.name.title(), packages) / "bin" / client_packages.PYTHON
+def run(part: Part, wanted: list[str], changelog: str, ends_in_hole: bool) -> None:
+    python = packages.install(part.name.title(), wanted) / "bin" / packages.PYTHON
     source = pathlib.Path(__file__).resolve().with_name(f"{part.name}_counter.py")
     with part.cluster(3, tls="off") as cluster:
         stage = Stage(cluster)

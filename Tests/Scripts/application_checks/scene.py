@@ -6,9 +6,9 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
+from harness import WAIT_SECONDS, Failure, wait
 from kafka_checks.logs import Log, leader, log_of, newest
 from kafka_checks.stage import Stage
-from secured_cluster import WAIT_SECONDS, Failure, wait
 
 # A JVM on a busy machine starts slowly, and a group may first wait for a member's session to end.
 PROGRAM_WAIT_SECONDS: int = 3 * WAIT_SECONDS

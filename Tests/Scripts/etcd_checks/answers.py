@@ -13,7 +13,7 @@ import queue
 import threading
 import time
 
-from secured_cluster import WAIT_SECONDS, Failure
+from harness import WAIT_SECONDS, Failure
 
 from .api import Client, WatchStream, as_json, revision_of
 

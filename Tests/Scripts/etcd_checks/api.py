@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 import grpc
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message, message_factory
-from secured_cluster import WAIT_SECONDS, Failure
+from harness import WAIT_SECONDS, Failure
 
 PACKAGES: list[str] = ["mvccpb", "authpb", "etcdserverpb", "v3lockpb", "v3electionpb"]
 GATEWAY_PATHS: dict[str, str] = {

@@ -3,16 +3,13 @@ import contextlib
 import http.client
 import os
 import pathlib
-import shutil
 import socket
 import struct
-import subprocess
 import time
 from collections.abc import Iterator
 from unittest import mock
 
-from secured_cluster import HOST, ROOT, WAIT_SECONDS, Failure, Node
-from security_checks.part import Part
+from harness import HOST, ROOT, WAIT_SECONDS, Node, Part, packages
 
 from . import servers
 from .api import Client, Gateway, WatchStream
@@ -34,11 +31,7 @@ def connections(part: Part, plan: Plan) -> None:
 def new_nghttp2(part: Part, plan: Plan) -> None:
     """From version 1.65 on, the library has another scheduler."""
     folder = ROOT / f".build/libnghttp2-{NEW_NGHTTP2}"
-    if not (folder / "lib/libnghttp2.so.14").exists():
-        if not shutil.which("micromamba"):
-            raise Failure(f"install micromamba, or put libnghttp2 {NEW_NGHTTP2} into {folder}/lib")
-        subprocess.run(["micromamba", "create", "--yes", "--quiet", "--no-deps", "--prefix", folder,
-                        "--override-channels", "--channel", "conda-forge", f"libnghttp2={NEW_NGHTTP2}"], check=True)
+    packages.install_from_conda(folder, "lib/libnghttp2.so.14", [f"libnghttp2={NEW_NGHTTP2}"], "--no-deps")
     path = ":".join(filter(None, [str(folder / "lib"), os.environ.get("LD_LIBRARY_PATH")]))
     with mock.patch.dict(os.environ, LD_LIBRARY_PATH=path), servers.strata(part, plan, 1) as (node,):
         part.check("the node has loaded it", folder.name in pathlib.Path(f"/proc/{node.process.pid}/maps").read_text())

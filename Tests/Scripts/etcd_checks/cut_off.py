@@ -8,9 +8,8 @@ import threading
 from collections.abc import Iterator
 
 import grpc
-from secured_cluster import HOST, WAIT_SECONDS, Node, free_port, wait
+from harness import HOST, WAIT_SECONDS, Node, Part, free_port, wait
 from security_checks.clients import RPC, UNAVAILABLE, Caller
-from security_checks.part import Part
 
 from . import servers
 from .api import Client, WatchStream

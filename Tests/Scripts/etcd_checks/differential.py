@@ -6,8 +6,7 @@ import re
 import time
 from collections.abc import Iterable, Iterator
 
-from secured_cluster import Failure, Node, wait
-from security_checks.part import Part
+from harness import Failure, Node, Part, wait
 
 from . import servers
 from .answers import Watches, difference, first_difference, normal

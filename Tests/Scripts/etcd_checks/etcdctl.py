@@ -5,8 +5,7 @@ import subprocess
 import tempfile
 import time
 
-from secured_cluster import WAIT_SECONDS, Failure, Node, wait
-from security_checks.part import Part
+from harness import WAIT_SECONDS, Failure, Node, Part, wait
 
 from . import servers
 from .servers import Plan

@@ -10,8 +10,7 @@ import os
 import subprocess
 
 from deploy_files import PROGRAMS, install_programs
-from secured_cluster import WAIT_SECONDS, Cluster, Failure, dev_certs
-from security_checks.part import Part
+from harness import WAIT_SECONDS, Cluster, Failure, Part, dev_certs
 
 from .servers import Plan
 

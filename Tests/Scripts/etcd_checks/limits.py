@@ -5,8 +5,7 @@ import re
 import time
 from collections.abc import Iterator
 
-from secured_cluster import WAIT_SECONDS, Failure, Node
-from security_checks.part import Part
+from harness import WAIT_SECONDS, Failure, Node, Part
 
 from . import servers
 from .api import Client, WatchStream, revision_of

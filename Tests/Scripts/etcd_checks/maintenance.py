@@ -3,8 +3,7 @@ import contextlib
 import http.client
 import json
 
-from secured_cluster import WAIT_SECONDS, Node, wait
-from security_checks.part import Part
+from harness import WAIT_SECONDS, Node, Part, wait
 
 from . import servers
 from .answers import difference

@@ -2,13 +2,11 @@
 
 Patroni's threads never end, so it runs in a process of its own.
 """
-import pathlib
+import os
 import subprocess
 import sys
 
-import client_packages
-from secured_cluster import WAIT_SECONDS, wait
-from security_checks.part import Part
+from harness import ROOT, WAIT_SECONDS, Part, packages, wait
 
 from . import servers
 
@@ -16,17 +14,17 @@ PACKAGES: list[str] = ["patroni[etcd3]==4.1.5", "psycopg2-binary==2.9.13"]
 
 
 def patroni(part: Part, plan: servers.Plan) -> None:
-    client_packages.provide("Patroni", PACKAGES)
+    packages.provide("Patroni", PACKAGES)
     with servers.strata(part, plan, 3) as nodes:
         for listener in ("grpc", "http"):
             run = subprocess.run([sys.executable, "-B", "-m", __name__, listener, nodes[0].address(listener)],
-                                 cwd=pathlib.Path(__file__).parents[1], capture_output=True, text=True,
-                                 timeout=4 * WAIT_SECONDS)
+                                 cwd=ROOT / "Tests/Scripts", env={**os.environ, "PYTHONPATH": str(ROOT / "Scripts")},
+                                 capture_output=True, text=True, timeout=4 * WAIT_SECONDS)
             part.check(f"Patroni, begun at the {listener} port", run.returncode == 0, run.stderr[-400:])
 
 
 def _hand_over(scope: str, address: str) -> None:
-    client_packages.provide("Patroni", PACKAGES)
+    packages.provide("Patroni", PACKAGES)
     from patroni.dcs.etcd3 import Etcd3
     from patroni.postgresql.mpp import Null
     one, two = (Etcd3({"scope": scope, "name": name, "ttl": 5 * WAIT_SECONDS, "retry_timeout": WAIT_SECONDS,

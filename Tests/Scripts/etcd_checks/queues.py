@@ -5,8 +5,7 @@ import http.client
 import json
 from collections.abc import Iterator
 
-from secured_cluster import WAIT_SECONDS, Node, wait
-from security_checks.part import Part
+from harness import WAIT_SECONDS, Node, Part, wait
 
 from . import servers
 from .answers import difference

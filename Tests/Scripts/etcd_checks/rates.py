@@ -1,9 +1,8 @@
 """A rate slows a client down, and never costs it a watch, a lease or its place in a group."""
 import contextlib
 
-from secured_cluster import Node, fresh_source
+from harness import Node, Part, fresh_source
 from security_checks.clients import LIMITED, OK, RPC, Caller
-from security_checks.part import Part
 
 from . import servers
 from .api import Client, Gateway, WatchStream

@@ -1,17 +1,14 @@
 """Starts the two sides of a comparison: a real etcd, and a cluster that is ready for etcd's calls."""
 import contextlib
 import os
-import pathlib
 import re
-import shutil
 import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from secured_cluster import HOST, Failure, Node, free_port, wait
-from security_checks.part import Part
+from harness import HOST, Failure, Node, Part, free_port, wait
 
 from .api import API, Client
 
@@ -27,11 +24,6 @@ class Plan(NamedTuple):
     def is_current(self) -> bool:
         """Whether the reference has the behaviour that Strata has."""
         return tuple(map(int, self.version.split("."))) >= (3, 5, 16)
-
-
-def usual(program: str) -> str:
-    folder = pathlib.Path(os.environ.get("LOADGEN_PEERS") or pathlib.Path.home() / ".local/share/strata/peers")
-    return shutil.which(folder / "bin" / program) or shutil.which(program) or program
 
 
 def version_of(program: str) -> str:

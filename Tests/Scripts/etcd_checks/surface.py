@@ -6,8 +6,7 @@ from collections.abc import Iterable, Iterator
 
 import grpc
 from google.protobuf import descriptor_pb2
-from secured_cluster import ROOT, Failure
-from security_checks.part import Part
+from harness import ROOT, Failure, Part
 
 from .api import Client, Gateway, WatchStream
 from .etcdctl import Etcdctl

@@ -15,18 +15,16 @@ import time
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-import client_packages
 import kafka_packages
 from application_checks.connectors import JAVA_OPTIONS, java_with, tool
 from application_checks.counters import QUIX_PACKAGES
 from application_checks.scene import hasten
+from harness import HOST, Failure, Node, Part, packages, wait
 from kafka_checks import messages
 from kafka_checks.coordination import but
 from kafka_checks.relay import CLIENT_HOST, Relays
 from kafka_checks.stage import Stage
 from kafka_checks.wire import Wire
-from secured_cluster import HOST, Failure, Node, wait
-from security_checks.part import Part
 
 from .crew import GROUP, INPUT, KEY_COUNT, OUTPUT, PARTITIONS, TIMEOUTS_MS, Crew, Reader, Source, Worker, repeating
 from .observer import COMMITTED, UNCOMMITTED, Observer, description
@@ -63,8 +61,8 @@ class Held(NamedTuple):
     error_count: int
 
 
-def python(system: str, packages: list[str], program: str) -> list[object]:
-    return [client_packages.install(system, packages) / "bin" / client_packages.PYTHON, "-B", WORKERS / program]
+def python(system: str, wanted: list[str], program: str) -> list[object]:
+    return [packages.install(system, wanted) / "bin" / packages.PYTHON, "-B", WORKERS / program]
 
 
 def confluent(part: Part, chance: random.Random) -> None:

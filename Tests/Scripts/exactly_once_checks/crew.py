@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterator
 
 from application_checks.scene import Program
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
+from harness import WAIT_SECONDS, Failure
 from kafka_checks.relay import Relays
-from secured_cluster import WAIT_SECONDS, Failure
 
 INPUT, OUTPUT, GROUP = "input", "output", "chain"
 PARTITIONS: range = range(3)

@@ -3,10 +3,10 @@ import contextlib
 from collections.abc import Callable
 from typing import Any
 
+from harness import Cluster, Node, wait
 from kafka_checks import messages
 from kafka_checks.coordination import but
 from kafka_checks.wire import Closed, Message, Wire, codes
-from secured_cluster import Cluster, Node, wait
 
 UNCOMMITTED, COMMITTED = 0, 1
 TRANSACTION_KEY: int = 1

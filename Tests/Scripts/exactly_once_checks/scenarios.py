@@ -9,10 +9,9 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, OFFSET_INVALID, Consumer, KafkaException, Producer, TopicPartition
+from harness import WAIT_SECONDS, Failure, Part, wait
 from kafka_checks import messages
-from kafka_checks.stage import Stage, side_by_side
-from secured_cluster import WAIT_SECONDS, Failure, wait
-from security_checks.part import Part
+from kafka_checks.stage import Stage
 
 from .observer import COMMITTED, Observer
 
@@ -122,7 +121,7 @@ def scenarios(part: Part, chance: random.Random) -> None:
     with part.cluster(3, tls="off") as cluster:
         stage = Stage(cluster)
         for first in range(0, len(steps), 7):
-            side_by_side(part, [(step, stage, *more) for step, *more in steps[first:first + 7]])
+            part.side_by_side([(step, stage, *more) for step, *more in steps[first:first + 7]])
         part.step(slow_calls, stage)
 
 

@@ -2,8 +2,7 @@
 import json
 import socket
 
-from secured_cluster import Node, wait
-from security_checks.part import Part
+from harness import Node, Part, wait
 
 from .wire import Connection, ask, request
 

@@ -1,6 +1,5 @@
 """A node in trouble tells its watches and its probes, in a form that lets them go on."""
-from secured_cluster import Answer, wait
-from security_checks.part import Part
+from harness import Answer, Part, wait
 
 from .wire import Connection, ask, request
 

@@ -2,7 +2,7 @@
 import http.client
 import socket
 
-from secured_cluster import HOST, WAIT_SECONDS, Answer, Node
+from harness import HOST, WAIT_SECONDS, Answer, Node
 
 
 def request(line: str, *fields: str, body: str = "") -> str:

@@ -12,12 +12,11 @@ import kafka
 import kafka.admin
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
 from confluent_kafka import ConsumerGroupTopicPartitions, KafkaError, TopicPartition
-from secured_cluster import WAIT_SECONDS, wait
-from security_checks.part import Part
+from harness import WAIT_SECONDS, Part, wait
 
 from . import messages
 from .clients import CLIENTS, Pair
-from .stage import Stage, read, side_by_side, write
+from .stage import Stage, read, write
 from .wire import Wire
 
 PAIRS: list[Pair] = [("key", str(number)) for number in range(10)]
@@ -29,7 +28,7 @@ def admin(part: Part) -> None:
         for node in cluster.nodes:
             with Wire(node) as wire:
                 wait(f"{node.name} to hear the others", lambda: len(wire.must(messages.metadata([])).brokers) == 3)
-        side_by_side(part, [(check, stage) for check in (by_kcat, by_confluent, by_kafka_python, by_aiokafka)])
+        part.side_by_side([(check, stage) for check in (by_kcat, by_confluent, by_kafka_python, by_aiokafka)])
 
 
 def fill(stage: Stage, name: str) -> None:

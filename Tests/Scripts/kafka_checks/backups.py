@@ -14,8 +14,7 @@ from collections.abc import Iterator
 
 import confluent_kafka
 from confluent_kafka import KafkaException, TopicPartition
-from secured_cluster import WAIT_SECONDS, Failure, wait
-from security_checks.part import Part, metric
+from harness import WAIT_SECONDS, Failure, Part, wait
 
 from .clients import Settings
 from .stage import Stage
@@ -199,7 +198,7 @@ def check_restored(part: Part, backup: Backup) -> None:
             worker.consumer.close()
         expected = {worker: count + 1 for worker, count in counts.items()}
         gauges = ("strata_transactions_open", "strata_transaction_oldest_open_seconds")
-        part.eventually(f"nothing stays open in '{name}'", lambda: not any(metric(node, gauge) for gauge in gauges))
+        part.eventually(f"nothing stays open in '{name}'", lambda: not any(node.metric(gauge) for gauge in gauges))
         part.check(f"the workers go on in '{name}'", compare(part, stage, name) == expected, expected)
 
 

@@ -4,8 +4,7 @@ import random
 import socket
 import struct
 
-from secured_cluster import Node, wait
-from security_checks.part import Part, metric
+from harness import Node, Part, wait
 
 from . import messages
 from .stage import Stage
@@ -21,7 +20,7 @@ def framed(key: int, version: int, body: bytes = b"") -> bytes:
 
 
 def resident(node: Node) -> float:
-    return metric(node, "process_resident_memory_bytes")
+    return node.metric("process_resident_memory_bytes")
 
 
 def bad_input(part: Part) -> None:

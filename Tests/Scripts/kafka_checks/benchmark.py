@@ -7,7 +7,7 @@ import time
 from typing import Any
 
 import confluent_kafka
-from secured_cluster import WAIT_SECONDS, Cluster, Failure
+from harness import WAIT_SECONDS, Cluster, Failure
 
 from .stage import Stage
 

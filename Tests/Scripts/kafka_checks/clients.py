@@ -19,10 +19,10 @@ import kafka
 from aiokafka.coordinator.assignors import range as aio_range
 from aiokafka.coordinator.assignors import roundrobin as aio_roundrobin
 from aiokafka.coordinator.assignors.sticky import sticky_assignor as aio_sticky
+from harness import WAIT_SECONDS
 from kafka.coordinator.assignors import cooperative_sticky, roundrobin
 from kafka.coordinator.assignors import range as ranges
 from kafka.coordinator.assignors.sticky import sticky_assignor
-from secured_cluster import WAIT_SECONDS
 
 # The one header of every record.
 HEADER: tuple[str, str] = ("origin", "check")

@@ -13,15 +13,14 @@ import confluent_kafka
 import confluent_kafka.admin as confluent
 import kafka
 from confluent_kafka import KafkaError, TopicPartition
-from secured_cluster import WAIT_SECONDS, Failure, wait
-from security_checks.part import Part
+from harness import WAIT_SECONDS, Failure, Part, wait
 
 from . import messages
 from .admin import error_of, only
 from .clients import CLIENTS, POLL_SECONDS, Client, Pair, Settings
 from .logs import Entry, Log, entry, log_of, newest
 from .records import CODECS, PAIRS
-from .stage import Stage, side_by_side, write
+from .stage import Stage, write
 from .wire import Wire, codes
 
 INVALID_CONFIG, OUT_OF_ORDER_SEQUENCE = 40, 45
@@ -47,7 +46,7 @@ def compaction(part: Part) -> None:
     with part.cluster(1, tls="off") as cluster, Wire((stage := Stage(cluster)).node) as wire:
         for topic, own in (TOPICS | {"young": {}}).items():
             wire.must(messages.create_topic(topic, settings=PROTECTED | own))
-        side_by_side(part, [(fill_in_each_codec, stage, client) for client in CLIENTS] + [(fill_others, stage)])
+        part.side_by_side([(fill_in_each_codec, stage, client) for client in CLIENTS] + [(fill_others, stage)])
         producer = wire.must(messages.init_producer())
         identity = producer.producer_id, producer.producer_epoch
         for batch in (messages.batch(b"a", b"b", producer=(*identity, 0)), messages.batch(b"another producer's")):
@@ -55,10 +54,10 @@ def compaction(part: Part) -> None:
         written = {topic: log_of(cluster, topic) for topic in TOPICS}
         for topic in TOPICS:
             wire.must(messages.change_setting(topic, "min.compaction.lag.ms", "0"))
-        side_by_side(part, [(check, stage) for check in (settings, keyless, append_time, compression_type)])
+        part.side_by_side([(check, stage) for check in (settings, keyless, append_time, compression_type)])
         kept = {topic: cleaned(part, stage, topic, log) for topic, log in written.items()}
         part.check("min.compaction.lag.ms protects young records", not log_of(cluster, "young").holes)
-        side_by_side(part, [(reaches_the_end, stage, reader, kept) for reader in READERS])
+        part.side_by_side([(reaches_the_end, stage, reader, kept) for reader in READERS])
         part.step(swift_reads, stage, kept)
         part.step(times_in_holes, stage, written["timed"], kept["timed"])
         part.step(delete_records, stage, kept["both"])

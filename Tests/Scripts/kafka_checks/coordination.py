@@ -2,12 +2,10 @@
 import contextlib
 from typing import Any
 
+from harness import Node, Part
 from kafka.protocol.consumer import ConsumerProtocolAssignment
-from secured_cluster import Node
-from security_checks.part import Part
 
 from . import messages
-from .stage import side_by_side
 from .wire import Message, Wire, codes
 
 UNKNOWN_TOPIC, METADATA_TOO_LARGE, NOT_COORDINATOR, ILLEGAL_GENERATION, UNKNOWN_MEMBER = 3, 12, 16, 22, 25
@@ -25,8 +23,8 @@ def coordination(part: Part) -> None:
     with part.cluster(3, tls="off") as cluster:
         with Wire(cluster.nodes[0]) as wire:
             wire.must(messages.create_topic("work", 2))
-        side_by_side(part, [(rule, cluster.nodes) for rule in (rebalance, static_members, offsets, lists)]
-                     + [(topics, node) for node in cluster.nodes])
+        part.side_by_side([(rule, cluster.nodes) for rule in (rebalance, static_members, offsets, lists)]
+                          + [(topics, node) for node in cluster.nodes])
 
 
 def coordinator(nodes: list[Node], group: str) -> Node:

@@ -1,10 +1,9 @@
 """What Strata does not offer is declined so that a client goes on or shows a clear error."""
 import confluent_kafka.admin
-from secured_cluster import WAIT_SECONDS
-from security_checks.part import Part
+from harness import WAIT_SECONDS, Part
 
 from . import messages
-from .stage import Stage, side_by_side
+from .stage import Stage
 from .wire import Wire
 
 SECURITY_DISABLED: int = 54
@@ -16,7 +15,7 @@ def declined(part: Part) -> None:
     with part.cluster(1, tls="off") as cluster:
         stage = Stage(cluster)
         stage.command("produce", "--topic", "plain", "--message", "one")
-        side_by_side(part, [(check, stage) for check in (fetch_sessions, acls)])
+        part.side_by_side([(check, stage) for check in (fetch_sessions, acls)])
 
 
 def fetch_sessions(part: Part, stage: Stage) -> None:

@@ -9,8 +9,7 @@ import re
 import threading
 from collections.abc import Callable, Iterable, Iterator
 
-from secured_cluster import PASSWORD, WAIT_SECONDS, Failure, wait
-from security_checks.part import Part
+from harness import PASSWORD, WAIT_SECONDS, Failure, Part, wait
 
 from .clients import CLIENTS, Client, Delivery, Pair, Record, Settings
 from .records import CODECS

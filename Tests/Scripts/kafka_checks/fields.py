@@ -3,12 +3,12 @@ import struct
 import time
 
 import zstandard
-from security_checks.part import Part
+from harness import Part
 
 from . import messages
 from .coordination import INVALID_CONFIG, INVALID_REQUEST, but, expect
 from .partitions import NO_SESSION
-from .stage import Stage, side_by_side
+from .stage import Stage
 from .wire import Wire
 
 INCONSISTENT_PROTOCOL: int = 23
@@ -18,7 +18,7 @@ BATCH_HEADER_BYTES: int = 61
 def fields(part: Part) -> None:
     with part.cluster(1, tls="off") as cluster:
         stage = Stage(cluster)
-        side_by_side(part, [(check, stage) for check in (settings, refusals, protocols, binary_note, zstd_levels)])
+        part.side_by_side([(check, stage) for check in (settings, refusals, protocols, binary_note, zstd_levels)])
         part.step(short_waits, stage)
 
 

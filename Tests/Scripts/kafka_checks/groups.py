@@ -3,12 +3,12 @@ import contextlib
 import re
 from typing import Any
 
+from harness import Part
 from kafka.protocol.consumer import ConsumerProtocolAssignment
-from security_checks.part import Part
 
 from . import messages
 from .clients import CLIENTS, Client, Settings
-from .stage import Reader, Stage, side_by_side
+from .stage import Reader, Stage
 from .wire import Wire, codes
 
 PARTITIONS: int = 4
@@ -69,11 +69,11 @@ class Group:
 def groups(part: Part) -> None:
     with part.cluster(1, tls="off") as cluster:
         stage = Stage(cluster)
-        side_by_side(part, [(share, stage, client, None) for client in CLIENTS] + [(visible, stage)]
-                     + [(static, stage, client) for client in (CLIENTS if part.is_full else CLIENTS[1:2])])
+        part.side_by_side([(share, stage, client, None) for client in CLIENTS] + [(visible, stage)]
+                          + [(static, stage, client) for client in (CLIENTS if part.is_full else CLIENTS[1:2])])
         if part.is_full:
-            side_by_side(part, [(share, stage, client, assignor) for client in CLIENTS for assignor in client.assignors]
-                         + [(mixed, stage)])
+            part.side_by_side([(share, stage, client, assignor) for client in CLIENTS for assignor in client.assignors]
+                              + [(mixed, stage)])
 
 
 def share(part: Part, stage: Stage, client: Client, assignor: str | None) -> None:

@@ -3,8 +3,7 @@ import pathlib
 import subprocess
 import tempfile
 
-from secured_cluster import PASSWORD, WAIT_SECONDS
-from security_checks.part import Part
+from harness import PASSWORD, WAIT_SECONDS, Part
 
 from .stage import Stage
 

@@ -5,14 +5,13 @@ import signal
 import time
 from typing import Any
 
-from secured_cluster import Node, wait
-from security_checks.part import Part
+from harness import Node, Part, wait
 
 from . import faults, messages
 from .coordination import NOT_COORDINATOR, but, expect
 from .partitions import FOREVER_MS, NOT_LEADER
 from .relay import Relays
-from .stage import Stage, side_by_side
+from .stage import Stage
 from .wire import Closed, Message, Wire, codes
 
 TIMED_OUT: int = 7
@@ -64,7 +63,7 @@ def alone(part: Part, nodes: list[Node]) -> None:
             {ask(node, messages.describe_cluster()).controller_id for _ in range(10)} - {nodes.index(node) + 1}) == 2)
     with Wire(node) as altering:
         altering.socket.sendall(messages.change_setting("t", "retention.ms", "9000000").frame(1))
-        side_by_side(part, [(lists_all, node, message) for message in (
+        part.side_by_side([(lists_all, node, message) for message in (
             messages.metadata(["t"]), messages.metadata([]), messages.describe_cluster())] + [(lets_go, node)])
         expect(part, "JoinGroup is sent away", ask(node, but(messages.join("g", "t"), member_id="m")), NOT_COORDINATOR)
         for each in others:

@@ -3,7 +3,7 @@ import dataclasses
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-from secured_cluster import Cluster, Failure, Node, wait
+from harness import Cluster, Failure, Node, wait
 
 from . import messages
 from .wire import Wire, codes

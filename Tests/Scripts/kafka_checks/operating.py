@@ -3,8 +3,7 @@ import json
 from typing import Any
 
 import confluent_kafka
-from secured_cluster import WAIT_SECONDS, Failure, wait
-from security_checks.part import Part, metric
+from harness import WAIT_SECONDS, Failure, Part, wait
 
 from .stage import Stage
 
@@ -31,7 +30,7 @@ def operating(part: Part) -> None:
         unfinished.commit_transaction(WAIT_SECONDS)
         part.eventually("consume goes on after the commit", lambda: consumed(stage) == ["committed", "open", "plain"])
         part.eventually("the metrics show no open transaction", lambda: gauges(stage) == (3, 0, False))
-        counts = [metric(stage.node, f'strata_transactions_total{{outcome="{outcome}"}}')
+        counts = [stage.node.metric(f'strata_transactions_total{{outcome="{outcome}"}}')
                   for outcome in ("committed", "aborted", "timed_out")]
         part.check("the metrics count each outcome", counts == [2, 1, 0], counts)
 
@@ -57,8 +56,8 @@ def consumed(stage: Stage, *flags: str) -> list[str]:
 
 
 def gauges(stage: Stage) -> tuple[float, float, bool]:
-    return (metric(stage.node, "strata_transactional_ids"), metric(stage.node, "strata_transactions_open"),
-            metric(stage.node, "strata_transaction_oldest_open_seconds") > 0)
+    return (stage.node.metric("strata_transactional_ids"), stage.node.metric("strata_transactions_open"),
+            stage.node.metric("strata_transaction_oldest_open_seconds") > 0)
 
 
 def check_commands(part: Part, stage: Stage) -> None:

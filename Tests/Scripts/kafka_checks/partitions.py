@@ -1,8 +1,7 @@
 """The rules of partitions that clients rely on but seldom meet, request by request against three nodes."""
 from typing import Any
 
-from secured_cluster import Node, wait
-from security_checks.part import Part
+from harness import Node, Part, wait
 
 from . import messages
 from .versions import first_partition

@@ -1,22 +1,21 @@
 """A rate slows a client down, and never costs it its place in a group."""
 from typing import Any
 
-from secured_cluster import wait
-from security_checks.part import Part
+from harness import Part, wait
 
 from . import messages
 from .clients import CLIENTS, Client
 from .coordination import but, expect
 from .partitions import NOT_ENOUGH_REPLICAS
-from .stage import Stage, read, side_by_side, write
+from .stage import Stage, read, write
 from .versions import first_partition
 from .wire import Message, Wire, codes
 
 
 def rates(part: Part) -> None:
-    side_by_side(part, [(in_debt,), (few_requests,), (fetch_size,)])
+    part.side_by_side([(in_debt,), (few_requests,), (fetch_size,)])
     if part.is_full:
-        side_by_side(part, [(backlog, client) for client in CLIENTS])
+        part.side_by_side([(backlog, client) for client in CLIENTS])
 
 
 def member(wire: Wire) -> tuple[Message, Message]:

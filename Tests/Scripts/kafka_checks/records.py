@@ -1,10 +1,9 @@
 """Records cross between all clients and Strata's own, with default settings, each codec and each kind of acks."""
-from secured_cluster import wait
-from security_checks.part import Part
+from harness import Part, wait
 
 from . import messages
 from .clients import CLIENTS, HEADER, Client, Pair
-from .stage import Stage, read, side_by_side, write
+from .stage import Stage, read, write
 from .wire import Wire
 
 CODECS: dict[str, int] = {"gzip": 1, "snappy": 2, "lz4": 3, "zstd": 4}
@@ -17,7 +16,7 @@ def records(part: Part) -> None:
     with part.cluster(1, tls="off") as cluster:
         stage = Stage(cluster)
         stage.settings = stage.settings.but(bootstrap=f"localhost:{stage.node.ports['grpc']}")
-        side_by_side(part, [(check, stage, client) for client in CLIENTS for check in (defaults, codecs, acks)])
+        part.side_by_side([(check, stage, client) for client in CLIENTS for check in (defaults, codecs, acks)])
         part.step(from_strata, stage)
 
 
@@ -72,4 +71,4 @@ def from_strata(part: Part, stage: Stage) -> None:
         found = [(record.pair, record.headers) for record in read(client, stage.settings, "ours", len(wanted))]
         part.check(f"{client} reads what Server wrote, in each codec", found == wanted, found[:1])
 
-    side_by_side(part, [(reads_ours, client) for client in CLIENTS])
+    part.side_by_side([(reads_ours, client) for client in CLIENTS])

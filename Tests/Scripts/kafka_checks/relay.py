@@ -7,7 +7,7 @@ import struct
 import threading
 from typing import Any
 
-from secured_cluster import HOST, Cluster, Node
+from harness import HOST, Cluster, Node
 
 # Where the relays for clients listen, each on its node's port.
 CLIENT_HOST: str = "127.0.0.2"

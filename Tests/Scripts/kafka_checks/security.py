@@ -4,13 +4,12 @@ import struct
 from typing import Any
 
 import confluent_kafka.admin as confluent
+from harness import PASSWORD, WAIT_SECONDS, Part, dev_certs
 from kafka.net.sasl.scram import ScramClient
-from secured_cluster import PASSWORD, WAIT_SECONDS, dev_certs
-from security_checks.part import Part
 
 from . import messages
 from .clients import CLIENTS, Client, Pair, Settings
-from .stage import Stage, read, refusal, side_by_side, write
+from .stage import Stage, read, refusal, write
 from .wire import Closed, Wire, codes
 
 PAIRS: list[Pair] = [("key", "small"), ("key", "x" * 300_000)]
@@ -31,14 +30,14 @@ def security(part: Part) -> None:
         ways |= {name: ways["password"].but(mechanism=name) for name in SCRAMS}
         for topic in ("closed", "open-empty"):
             stage.add_topic(topic)
-        side_by_side(part, [(round_trip, stage, client, way, settings) for client in CLIENTS
-                            for way, settings in ways.items() if part.is_full or way != "token"])
+        part.side_by_side([(round_trip, stage, client, way, settings) for client in CLIENTS
+                           for way, settings in ways.items() if part.is_full or way != "token"])
         part.step(strangers, stage)
         part.step(scram, stage)
         part.step(acls, stage)
         # kafka-python repeats a refused sign-in until its time-out for the bootstrap, half a minute.
-        side_by_side(part,
-                     [(refusals, client, ways["token"]) for client in (CLIENTS if part.is_full else CLIENTS[1:2])])
+        part.side_by_side(
+            [(refusals, client, ways["token"]) for client in (CLIENTS if part.is_full else CLIENTS[1:2])])
         part.check("refused clients have stored nothing", stage.stored("closed") == stage.stored("open-empty") == [])
     if part.is_full:
         part.step(without_users)
@@ -133,7 +132,7 @@ def refusals(part: Part, client: Client, settings: Settings) -> None:
 def without_users(part: Part) -> None:
     with part.cluster(1, auth="off") as cluster:
         stage = Stage(cluster)
-        side_by_side(part, [(round_trip, stage, client, "bare-tls", stage.settings) for client in CLIENTS])
+        part.side_by_side([(round_trip, stage, client, "bare-tls", stage.settings) for client in CLIENTS])
         with Wire(stage.node, cluster.context()) as wire:
             answer = wire.ask(messages.Message("SaslHandshake", {"mechanism": SCRAMS[0]}))
             part.check("a node without authentication offers only PLAIN",

@@ -2,11 +2,10 @@
 import json
 import subprocess
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Any
 
-from secured_cluster import WAIT_SECONDS, Cluster, Failure, Node, wait
-from security_checks.part import Part
+from harness import WAIT_SECONDS, Cluster, Failure, Node, wait
 
 from .clients import Client, Pair, Record, Settings
 
@@ -100,12 +99,3 @@ def refusal(client: Client, settings: Settings, topic: str) -> str:
         return " ".join(client.produce(settings, topic, [("key", "refused")]).errors)
     except Exception as error:
         return repr(error)
-
-
-def side_by_side(part: Part, steps: Iterable[tuple[Any, ...]]) -> None:
-    """Runs `part.step(*step)` for all steps at once, because they mostly wait."""
-    threads = [threading.Thread(target=part.step, args=step, daemon=True) for step in steps]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join()

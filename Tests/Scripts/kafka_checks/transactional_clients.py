@@ -5,8 +5,7 @@ from collections.abc import Callable
 import aiokafka
 import confluent_kafka
 import kafka
-from secured_cluster import WAIT_SECONDS, wait
-from security_checks.part import Part
+from harness import WAIT_SECONDS, Part, wait
 
 from .clients import POLL_SECONDS, Settings
 from .stage import Stage

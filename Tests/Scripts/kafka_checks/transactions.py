@@ -2,13 +2,12 @@
 import time
 from typing import Any
 
-from secured_cluster import Node, wait
-from security_checks.part import Part
+from harness import Node, Part, wait
 
 from . import messages, transactional_clients
 from .coordination import INVALID_REQUEST, but, expect
 from .messages import Transactor
-from .stage import Stage, side_by_side
+from .stage import Stage
 from .versions import UNKNOWN_TOPIC, first_partition, synced, transaction_state, transactor
 from .wire import Closed, Wire, codes
 
@@ -25,12 +24,12 @@ def transactions(part: Part) -> None:
             part.step(rule, wire, rule.__name__)
 
     with part.cluster(1, tls="off") as cluster:
-        side_by_side(part, [(run, rule, cluster.nodes[0]) for rule in (
+        part.side_by_side([(run, rule, cluster.nodes[0]) for rule in (
             outside, ends, late_end, fencing, repeated_init, additions, limits, timeout, stable_offset, times,
             unstable_offsets, members, descriptions)])
     with part.cluster(3, tls="off") as cluster:
         stage = Stage(cluster)
-        side_by_side(part, [(transactional_clients.check, stage, client) for client in transactional_clients.CLIENTS])
+        part.side_by_side([(transactional_clients.check, stage, client) for client in transactional_clients.CLIENTS])
         part.step(transactional_clients.administration, stage)
 
 

@@ -4,11 +4,9 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from secured_cluster import wait
-from security_checks.part import Part
+from harness import Part, wait
 
 from . import messages
-from .stage import side_by_side
 from .wire import Message, Wire, codes, schema
 
 OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, MESSAGE_TOO_LARGE, OUT_OF_ORDER_SEQUENCE, MEMBER_ID_REQUIRED = 1, 3, 10, 45, 79
@@ -191,7 +189,7 @@ def versions(part: Part) -> None:
             keys = {schema(f"{api}Request").API_KEY for api in apis + SASL_APIS}
             part.check("the advertised APIs are those that are tried", keys == set(wire.ranges),
                        keys ^ set(wire.ranges))
-            side_by_side(part, [(attempt, api, version) for api in apis for version in wire.versions(api)])
+            part.side_by_side([(attempt, api, version) for api in apis for version in wire.versions(api)])
         for rule in (topic_lists, reading, offsets_by_time, sequences, pipelining, tools):
             with Wire(node) as wire:
                 part.step(rule, wire)

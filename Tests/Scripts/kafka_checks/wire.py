@@ -6,11 +6,10 @@ import dataclasses
 import socket
 import ssl
 import struct
-import time
 from typing import Any
 
+from harness import HOST, WAIT_SECONDS, Failure, Node, poll
 from kafka.protocol import admin, consumer, metadata, producer, sasl
-from secured_cluster import HOST, WAIT_SECONDS, Failure, Node
 
 # The errors after which a client asks again: no leader or coordinator yet, another one, a time-out, too few replicas,
 # a transaction that is still ending.
@@ -136,10 +135,8 @@ class Wire:
 
     def settle(self, message: Message, version: int | None = None) -> Any:
         """Like `ask`, but asks again after an error that a client would retry."""
-        deadline = time.monotonic() + WAIT_SECONDS
-        while codes(answer := self.ask(message, version)) & RETRIABLE and time.monotonic() < deadline:
-            time.sleep(0.05)
-        return answer
+        return poll(lambda: self.ask(message, version), until=lambda answer: not codes(answer) & RETRIABLE,
+                    pause_seconds=0.05)
 
     def must(self, message: Message, version: int | None = None) -> Any:
         """Like `settle`, but fails at any other error."""

@@ -13,9 +13,9 @@ from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
 import grpc
+from harness import WAIT_SECONDS, Failure, Node, fresh_source
+from harness.resp import Command, Connection, Reply
 from kafka_checks.wire import Closed, Message, Wire, codes
-from redis_checks.wire import Command, Connection, Reply
-from secured_cluster import WAIT_SECONDS, Failure, Node, fresh_source
 from security_checks.clients import RPC, Caller, channel, connect
 
 # One lost copy of it is more than any round may add.

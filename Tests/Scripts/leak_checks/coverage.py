@@ -2,7 +2,7 @@
 import re
 from collections.abc import Iterable
 
-from secured_cluster import ROOT
+from harness import ROOT
 from security_checks.etcd_requests import OWN_METHODS, PATHS
 
 # A single node serves these once or never, so it is enough that they are sent.

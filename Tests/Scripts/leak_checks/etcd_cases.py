@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 from google.protobuf import json_format
-from secured_cluster import PASSWORD
+from harness import PASSWORD
 from security_checks.clients import METHODS, RPC, message_class
 from security_checks.etcd_requests import PATHS
 

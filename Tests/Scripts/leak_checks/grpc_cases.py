@@ -2,7 +2,7 @@
 import struct
 import time
 
-from secured_cluster import Failure, fresh_source
+from harness import Failure, fresh_source
 from security_checks.clients import METHODS, RPC, connect
 
 from .client import GROUP, KEY, SINK, TOPIC, VALUE, Case, Client, case, fresh, named

@@ -1,7 +1,7 @@
 """The routes of the HTTP API and of the console."""
 from typing import Any
 
-from secured_cluster import PASSWORD
+from harness import PASSWORD
 
 from .client import KEY, TOPIC, VALUE, Case, Client, case, fresh, named
 

@@ -1,10 +1,10 @@
 """The APIs of Kafka's protocol, each in its newest version."""
 import functools
 
+from harness import Node
 from kafka_checks import messages
 from kafka_checks.records import CODECS
 from kafka_checks.wire import Message, Wire, codes
-from secured_cluster import Node
 
 from .client import GROUP, SINK, TOPIC, VALUE, Case, Client, case, fresh, named
 

@@ -3,13 +3,11 @@
 A cache that fills or a buffer that is briefly in use shows in some windows, and a leak in all of them. Each window is
 twice as long as the one before, and a verdict counts rounds, so it does not depend on the speed of the machine.
 """
-import time
 from typing import NamedTuple
 
+from harness import Cluster, Failure, Part, poll, wait
 from kafka_checks import messages
 from kafka_checks.wire import codes
-from secured_cluster import Cluster, Failure, wait
-from security_checks.part import Part
 
 from . import etcd_cases, grpc_cases, http_cases, kafka_cases, resp_cases, sign_in_cases
 from .client import GROUP, KEY, SINK, TOPIC, VALUE, Case, Client
@@ -65,22 +63,21 @@ def growth(client: Client, gauge: Gauge, cases: list[Case], windows: Windows, se
             except OSError as error:
                 raise Failure(f"{case.name}: {error!r}") from None
 
+    def is_released() -> bool:
+        nonlocal after, growing
+        after = gauge.read(client)
+        growing = {(node, field): added for node, field in growing
+                   if (added := (after[node][field] - before[node][field]) / rounds) > windows.allowed[field]}
+        return not growing
+
     repeat(max(2, windows.rounds[0] // 5))
     after = gauge.read(client)
     growing = {(node, field): 0.0 for node in range(len(after)) for field in range(len(Usage._fields))}
     for rounds in windows.rounds:
         before = after
         repeat(rounds)
-        deadline = time.monotonic() + (seconds if rounds == windows.rounds[-1] else 0)
-        while True:
-            after = gauge.read(client)
-            growing = {(node, field): added for node, field in growing
-                       if (added := (after[node][field] - before[node][field]) / rounds) > windows.allowed[field]}
-            if not growing:
-                return ""
-            if time.monotonic() >= deadline:
-                break
-            time.sleep(1)
+        if poll(is_released, seconds=seconds if rounds == windows.rounds[-1] else 0, pause_seconds=1):
+            return ""
     return ", ".join(f"each round adds {added:.1f} {Usage._fields[field]} to node{node + 1}"
                      for (node, field), added in growing.items())
 

@@ -4,7 +4,7 @@ The other words with $ are the scripts of `SCRIPTS`, and $SHA is the digest of $
 """
 import hashlib
 
-from redis_checks.wire import Command, command, encoded
+from harness.resp import Command, command, encoded
 
 from .client import KEY, VALUE, Case, Client, case, fresh, named
 

@@ -1,7 +1,7 @@
 """New connections to a secured node, with and without credentials."""
+from harness import PASSWORD, Failure, Node, fresh_source
+from harness.resp import command
 from kafka_checks import messages
-from redis_checks.wire import command
-from secured_cluster import PASSWORD, Failure, Node, fresh_source
 from security_checks.clients import Caller, connect
 
 from .client import KEY, Case, Client, named

@@ -8,10 +8,9 @@ import random
 import statistics
 import time
 
+from harness import Failure, Node, Part
+from harness.resp import Command, Connection, command
 from redis_checks import servers
-from redis_checks.wire import Command, Connection, command
-from secured_cluster import Failure, Node
-from security_checks.part import Part
 
 from .usage import ALLOCATED, disk_bytes, metrics
 

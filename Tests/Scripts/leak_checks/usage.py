@@ -4,8 +4,8 @@ import contextlib
 import os
 from typing import NamedTuple
 
-from redis_checks.wire import command
-from secured_cluster import Failure, Node, wait
+from harness import Failure, Node, wait
+from harness.resp import command
 
 from .client import SINK, Client
 

@@ -9,8 +9,7 @@ import django.test
 import flask
 import flask_caching
 import redis
-from secured_cluster import HOST, WAIT_SECONDS, Node
-from security_checks.part import Part
+from harness import HOST, WAIT_SECONDS, Node, Part
 
 from . import servers
 

@@ -5,12 +5,11 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from secured_cluster import WAIT_SECONDS, Failure, Node
-from security_checks.part import Part
+from harness import WAIT_SECONDS, Failure, Node, Part
+from harness.resp import Connection, Reply, command
 
 from . import servers
 from .applications import equal
-from .wire import Connection, Reply, command
 
 ADD_ONE: str = "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n"
 SLOWLY_ADD_ONE: str = ADD_ONE.replace("redis.call('set'", "for i = 1, 3e5 do end redis.call('set'")

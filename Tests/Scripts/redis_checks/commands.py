@@ -12,8 +12,9 @@ import random
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from harness.resp import Command, command
+
 from .programs import Evaluation, Program
-from .wire import Command, command
 
 # In the year 2100. A later deadline was given as a date, and an earlier one as a time to live.
 DATES_FROM_SECONDS: int = 4_102_444_800

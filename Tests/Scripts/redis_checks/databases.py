@@ -8,8 +8,7 @@ import shutil
 import subprocess
 
 import redis
-from secured_cluster import HOST, WAIT_SECONDS, Failure, Node, free_port, wait
-from security_checks.part import Part
+from harness import HOST, WAIT_SECONDS, Failure, Node, Part, free_port, wait
 
 from . import servers
 from .applications import DAY_SECONDS, equal

@@ -3,15 +3,14 @@ import contextlib
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from secured_cluster import Failure, Node
-from security_checks.part import Part
+from harness import Failure, Node, Part
+from harness.resp import Command, Connection, command, shown
 
 from . import examples, servers
 from .commands import DATES_FROM_SECONDS, Burst, Sequence
 from .examples import Case, lines
 from .programs import Evaluation
 from .replies import Judge
-from .wire import Command, Connection, command, shown
 
 FAILURES_MAX: int = 40
 ATTEMPTS_MAX: int = 3

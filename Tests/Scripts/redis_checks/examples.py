@@ -3,8 +3,9 @@ import hashlib
 import shlex
 from collections.abc import Iterable, Iterator
 
+from harness.resp import command
+
 from .commands import DATES_FROM_SECONDS, Burst
-from .wire import command
 
 Case = tuple[str, Iterable[Burst]]
 

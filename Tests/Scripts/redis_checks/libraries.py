@@ -8,8 +8,7 @@ import django.core.cache
 import flask
 import flask_limiter
 import redis
-from secured_cluster import WAIT_SECONDS, Failure, Node
-from security_checks.part import Part
+from harness import WAIT_SECONDS, Failure, Node, Part
 
 from . import servers
 from .applications import DAY_SECONDS, django_caches, equal

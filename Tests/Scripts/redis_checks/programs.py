@@ -3,7 +3,7 @@ import hashlib
 import random
 import re
 
-from .wire import Command, command
+from harness.resp import Command, command
 
 # A nil would end the list. Processors differ in the integer that they make of a number beyond 64 bits.
 PREAMBLE: str = ("local r = {} local function keep(v) r[#r + 1] = v == nil and 'nil' or "

@@ -6,9 +6,10 @@ The same holds for these commands inside a transaction or a random script.
 """
 import time
 
+from harness.resp import Command, Reply
+
 from .commands import DATES_FROM_SECONDS
 from .programs import Evaluation
-from .wire import Command, Reply
 
 UNITS_PER_SECOND: dict[bytes, int] = {b"TTL": 1, b"PTTL": 1000, b"EXPIRETIME": 1, b"PEXPIRETIME": 1000}
 

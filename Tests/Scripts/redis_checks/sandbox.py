@@ -5,12 +5,11 @@ import os
 import pathlib
 import time
 
-from secured_cluster import Node, wait
-from security_checks.part import Part
+from harness import Node, Part, wait
+from harness.resp import Connection, Reply, command
 
 from . import servers
 from .applications import equal
-from .wire import Connection, Reply, command
 
 OK: Reply = Reply("+", b"OK")
 ABSENT: list[str] = ["io", "debug", "package", "require", "module", "dofile", "loadfile", "print", "getfenv", "setfenv",

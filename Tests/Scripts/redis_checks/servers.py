@@ -1,18 +1,13 @@
 """Starts the two sides of a comparison: a real Valkey or Redis, and a cluster that is ready for Redis's commands."""
 import contextlib
-import os
-import pathlib
 import re
-import shutil
 import subprocess
 import tempfile
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from secured_cluster import HOST, Failure, Node, free_port, wait
-from security_checks.part import Part
-
-from .wire import Connection, Reply
+from harness import HOST, Failure, Node, Part, free_port, wait
+from harness.resp import Connection, Reply
 
 
 class Reference(NamedTuple):
@@ -20,11 +15,6 @@ class Reference(NamedTuple):
     name: str
     # Valkey 9 or newer, whose commands and texts Strata has.
     is_current: bool
-
-
-def usual_reference() -> str:
-    folder = pathlib.Path(os.environ.get("LOADGEN_PEERS") or pathlib.Path.home() / ".local/share/strata/peers")
-    return shutil.which(folder / "bin/valkey-server") or "redis-server"
 
 
 @contextlib.contextmanager

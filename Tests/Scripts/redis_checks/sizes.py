@@ -4,11 +4,10 @@ import fnmatch
 import pathlib
 import re
 
-from secured_cluster import Node
-from security_checks.part import Part
+from harness import Node, Part
+from harness.resp import Command, Connection, Reply, command
 
 from . import servers
-from .wire import Command, Connection, Reply, command
 
 MB: int = 1_000_000
 OK: Reply = Reply("+", b"OK")

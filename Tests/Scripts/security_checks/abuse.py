@@ -10,12 +10,11 @@ import socket
 import struct
 import time
 
-from secured_cluster import LISTENERS, WAIT_SECONDS, fresh_source
+from harness import LISTENERS, WAIT_SECONDS, fresh_source
 
 from .certificates import ALERT_RECORD, OLD_HELLOS
 from .clients import STRANGER, Caller, connect, resp_line, s_client, until_closed
 from .load import Load
-from .part import metric
 
 GROWTH_MIB_MAX = 256
 HALF_OPEN = 10_000
@@ -162,7 +161,7 @@ def half_open(part, node, load):
                                      b"" if number % 3 else HELLO_OPENING), range(HALF_OPEN)))
         slow = [begin(listener, caller, fresh_source(), opening) for listener in LISTENERS for _ in range(5)
                 for caller, opening in ((PLAIN, HELLO_OPENING), (STRANGER, OPENINGS[listener]))]
-        strangers = metric(node, "strata_connections_strangers")
+        strangers = node.metric("strata_connections_strangers")
         part.check("the node keeps a bounded number of strangers", strangers <= 2048 + 1024, strangers)
         load.advance()
         part.eventually("a slow-loris is ended on each listener", lambda: drip(slow))

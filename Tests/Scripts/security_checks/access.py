@@ -8,12 +8,11 @@ import re
 
 import grpc
 
-from secured_cluster import HOST, LISTENERS, PASSWORD, ROOT, WAIT_SECONDS, basic, dev_certs, fresh_source, wait
+from harness import HOST, LISTENERS, PASSWORD, ROOT, WAIT_SECONDS, basic, dev_certs, fresh_source, wait
 
 from . import etcd_requests as etcd
 from .clients import (CLOSED, DENIED, INVALID, METHODS, OK, RPC, STRANGER, UNAUTHENTICATED, UNAVAILABLE, Caller,
                       Command, Curl, Redis, add_topic, channel, connect, reads, resp_line, run, until_closed, writes)
-from .part import metric
 
 PUBLIC_PATHS = ("/", "/health", "/healthz", "/readyz", "/version")
 
@@ -55,7 +54,7 @@ def defaults(part):
 
 def check_exposure(part, node, mode, is_insecure):
     status = node.must("GET", "/status").json()
-    found = (status["tls"], status["auth"], status["insecureListen"], metric(node, "strata_insecure_listen"))
+    found = (status["tls"], status["auth"], status["insecureListen"], node.metric("strata_insecure_listen"))
     part.check("status and metrics show the protection", found == (mode, mode, is_insecure, is_insecure), found)
 
 

@@ -6,7 +6,7 @@ import json
 import re
 import struct
 
-from secured_cluster import HOST, LISTENERS, Failure, dev_certs, wait
+from harness import HOST, LISTENERS, Failure, dev_certs, wait
 
 from .clients import (CLOSED, DENIED, OK, RPC, UNAUTHENTICATED, Caller, Command, connect, message_class, run, s_client,
                       until_closed, writes)

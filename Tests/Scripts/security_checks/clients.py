@@ -9,12 +9,11 @@ import pathlib
 import re
 import socket
 import subprocess
-import time
 
 import grpc
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
-from secured_cluster import HOST, ROOT, WAIT_SECONDS, basic, wait
+from harness import HOST, ROOT, WAIT_SECONDS, basic, poll, resp, wait
 
 OK, UNAUTHENTICATED, DENIED, LIMITED, UNAVAILABLE = "served", "unauthenticated", "denied", "limited", "unavailable"
 INVALID = "invalid"  # Access control let the request through, and the service found fault with it.
@@ -61,10 +60,7 @@ class Request:
     """One request of one client. Calling it sends it, and repeats it while the node is unavailable."""
 
     def __call__(self, node, caller):
-        deadline = time.monotonic() + WAIT_SECONDS
-        while (outcome := self.send(node, caller)).verdict == UNAVAILABLE and time.monotonic() < deadline:
-            time.sleep(0.1)
-        return outcome
+        return poll(lambda: self.send(node, caller), until=lambda outcome: outcome.verdict != UNAVAILABLE)
 
 
 class Curl(Request):
@@ -293,7 +289,7 @@ def resp_line(connection, *words):
     """Sends one command whose reply is one line."""
     line = b""
     try:
-        connection.sendall((f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)).encode())
+        connection.sendall(resp.encoded([resp.command(*words)]))
         while not line.endswith(b"\n") and (chunk := connection.recv(4096)):
             line += chunk
     except OSError as error:

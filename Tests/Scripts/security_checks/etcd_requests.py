@@ -4,7 +4,7 @@ import http.client
 import json
 
 from google.protobuf import json_format
-from secured_cluster import HOST, WAIT_SECONDS
+from harness import HOST, WAIT_SECONDS
 
 from .clients import (
     CLOSED,

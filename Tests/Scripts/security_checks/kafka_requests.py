@@ -1,7 +1,7 @@
 """Requests of Kafka's protocol for the table of permissions, with the verdicts of the other clients."""
+from harness import Node
 from kafka_checks import messages
 from kafka_checks.wire import RETRIABLE, Closed, Message, Wire, codes
-from secured_cluster import Node
 
 from .clients import CLOSED, DENIED, INVALID, OK, UNAUTHENTICATED, UNAVAILABLE, Caller, Outcome, Request
 

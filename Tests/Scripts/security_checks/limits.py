@@ -3,7 +3,7 @@ import concurrent.futures
 import contextlib
 import json
 
-from secured_cluster import PASSWORD, basic, fresh_source
+from harness import PASSWORD, basic, fresh_source
 
 from . import etcd_requests as etcd
 from .clients import CLOSED, LIMITED, OK, RPC, STRANGER, Caller, Command, connect, reads, resp_line, writes

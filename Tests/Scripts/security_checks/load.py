@@ -3,7 +3,7 @@ import itertools
 import threading
 import time
 
-from secured_cluster import WAIT_SECONDS, wait
+from harness import WAIT_SECONDS, wait
 
 from .clients import DENIED, OK, RPC, UNAUTHENTICATED, Command, channel, writes
 

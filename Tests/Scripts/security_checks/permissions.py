@@ -2,7 +2,7 @@
 
 Where an allowed request would disturb later cases, it names something that does not exist, and the service rejects it.
 """
-from secured_cluster import PASSWORD, dev_certs
+from harness import PASSWORD, dev_certs
 
 from . import etcd_requests as etcd
 from . import kafka_requests as kafka

@@ -2,11 +2,10 @@
 import re
 import ssl
 
-from secured_cluster import LISTENERS, PASSWORD, Failure, dev_certs, wait
+from harness import LISTENERS, PASSWORD, Failure, dev_certs, wait
 
 from .clients import CLOSED, OK, STRANGER, UNAUTHENTICATED, Caller, Command, connect, resp_line, writes
 from .load import Load
-from .part import metric
 
 
 def replace(path, *sources):
@@ -26,10 +25,10 @@ def check_served(part, node):
 
 def trust(cluster, *folders):
     """Nodes and clients share one file of authorities here."""
-    before = [metric(node, "strata_tls_reloads_total") for node in cluster.nodes]
+    before = [node.metric("strata_tls_reloads_total") for node in cluster.nodes]
     replace(cluster.authority, *(folder / "ca.pem" for folder in folders))
     for node, count in zip(cluster.nodes, before):
-        wait(f"{node.name} to reload", lambda: metric(node, "strata_tls_reloads_total") > count)
+        wait(f"{node.name} to reload", lambda: node.metric("strata_tls_reloads_total") > count)
 
 
 def wait_until_all_up(node):
@@ -47,7 +46,7 @@ def rotation(part):
         with Load(part, cluster.nodes, before) as load, connect(first, "resp") as kept:
             resp_line(kept, "AUTH", cluster.token)
             replace(first.certificate.with_suffix(".key"), new / "node1.key")
-            part.eventually("a wrong key is reported", lambda: metric(first, "strata_tls_reload_failed") == 1)
+            part.eventually("a wrong key is reported", lambda: first.metric("strata_tls_reload_failed") == 1)
             check_served(part, first)
             dev_certs(old, *names)
             for node in cluster.nodes:
@@ -120,17 +119,17 @@ def check_snapshot(part, transport):
         *staying, away = cluster.nodes
         revoked = cluster.add_user("ada", ["read:key:*"])
         away.kill()
-        last_seen = max(metric(node, 'strata_raft_last_index{group="keyvalue"}') for node in staying)
+        last_seen = max(node.metric('strata_raft_last_index{group="keyvalue"}') for node in staying)
         staying[0].must("DELETE", "/users/ada")
         values = {f"k{number}": f"{number:04}" * 16384 for number in range(32)}
         for key, value in values.items():
             staying[0].must("POST", "/set", {"key": key, "value": value})
         for node in staying:
-            wait("a shorter log", lambda: metric(node, 'strata_raft_first_index{group="keyvalue"}') > last_seen + 1)
+            wait("a shorter log", lambda: node.metric('strata_raft_first_index{group="keyvalue"}') > last_seen + 1)
         away.start()
         status = wait("an answer", lambda: {away.call("GET", "/whoami", token=revoked).status} - {0, 503})
         part.check(f"{transport}: a node that was away never accepts a removed user", status == {401}, status)
-        part.eventually(f"{transport}: a snapshot arrives", lambda: metric(away, "strata_snapshots_received_total"))
+        part.eventually(f"{transport}: a snapshot arrives", lambda: away.metric("strata_snapshots_received_total"))
         part.eventually(f"{transport}: the node has all values", lambda: all(
             value in away.call("GET", f"/get?key={key}&consistency=stale").text for key, value in values.items()))
         staying[0].kill()

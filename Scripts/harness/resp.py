@@ -3,7 +3,8 @@ import socket
 import ssl
 from typing import Any, NamedTuple
 
-from secured_cluster import HOST, WAIT_SECONDS, Failure
+from .ports import HOST
+from .waiting import WAIT_SECONDS, Failure
 
 Command = tuple[bytes, ...]
 

@@ -1,0 +1,19 @@
+"""What the Python checks and scripts share. It needs only Python, and openssl for certificates.
+
+| module   | has                                                    |
+|----------|--------------------------------------------------------|
+| nodes    | `Cluster` and `Node`, which run Server on loopback     |
+| ports    | ports that no other check on this machine is using     |
+| waiting  | the loop that waits for a condition                    |
+| checks   | `Part`, which counts cases, and the main loop          |
+| resp     | a connection that speaks Redis's protocol              |
+| packages | other people's programs and Python clients             |
+"""
+from .checks import Part
+from .nodes import LISTENERS, PASSWORD, Answer, Cluster, Node, basic, dev_certs
+from .packages import ROOT
+from .ports import HOST, free_port, fresh_source
+from .waiting import WAIT_SECONDS, Failure, poll, wait
+
+__all__ = ["HOST", "LISTENERS", "PASSWORD", "ROOT", "WAIT_SECONDS", "Answer", "Cluster", "Failure", "Node", "Part",
+           "basic", "dev_certs", "free_port", "fresh_source", "poll", "wait"]
