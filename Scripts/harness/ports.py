@@ -5,6 +5,7 @@ ports, by binding an abstract Unix socket with the block's name. The kernel free
 """
 import contextlib
 import itertools
+import os
 import random
 import socket
 import threading
@@ -20,6 +21,8 @@ _lock = threading.Lock()
 _reservations: list[socket.socket] = []
 _unused: list[int] = []
 _source_numbers = itertools.count()
+# The rest of a block stays with the parent.
+os.register_at_fork(after_in_child=_unused.clear)
 
 
 def free_port() -> int:

@@ -1,6 +1,7 @@
 """Hosts made of Linux namespaces, each with a network, a host name and files of its own, and one bridge between them.
 For scripts that run nodes as on several machines. Needs root, and a network namespace of the script's own."""
 import contextlib
+import ctypes
 import http.client
 import itertools
 import os
@@ -11,6 +12,7 @@ import threading
 
 from harness import Failure
 
+CLONE_NEWNET = 0x40000000
 GATEWAY = "10.77.0.1"
 # What a host sees of its own: names, an account's folder, what Kubernetes mounts.
 HOST = """set -e
@@ -35,6 +37,13 @@ def run(*command):
     if result.returncode != 0:
         raise Failure(f"{' '.join(map(str, command))[:200]}\n{result.stdout}{result.stderr}")
     return result.stdout
+
+
+def own_network():
+    """Moves this thread, and all that it starts from now on, to a new network that has only loopback."""
+    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
+        raise Failure(f"no network of its own ({os.strerror(ctypes.get_errno())}); run this part as root")
+    run("ip", "link", "set", "lo", "up")
 
 
 def call(address, method, path, body=None, tls=None, port=8080):

@@ -3,32 +3,21 @@
 The nodes and kubeadm share a network of their own that has only loopback. kubeadm finds no other program and no
 container runtime, and makes a dry run, so it pulls no image and leaves the machine as it is.
 """
-import concurrent.futures
-import ctypes
 import json
-import os
 import subprocess
 
 from deploy_files import PROGRAMS, install_programs
 from harness import WAIT_SECONDS, Cluster, Failure, Part, dev_certs
+from namespace_hosts import own_network
 
 from .servers import Plan
 
-CLONE_NEWNET: int = 0x40000000
 USER: str = "kubernetes"
 
 
 def kubeadm(part: Part, _: Plan) -> None:
     install_programs()
-    # A network namespace belongs to one thread, and to the processes that it starts.
-    with concurrent.futures.ThreadPoolExecutor(1) as thread:
-        thread.submit(_in_own_network, part).result()
-
-
-def _in_own_network(part: Part) -> None:
-    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
-        raise Failure(f"no network of its own ({os.strerror(ctypes.get_errno())}); run this part as root")
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    own_network()
     version: str = subprocess.check_output([PROGRAMS / "kubeadm", "version", "--output=short"], text=True).strip()
     part.notes.append(f"kubeadm {version}")
     with part.cluster(3, ["--history", "on"]) as cluster:

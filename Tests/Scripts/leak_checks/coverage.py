@@ -15,13 +15,18 @@ def listed(name: str) -> list[str]:
 
 
 class Coverage:
-    def __init__(self) -> None:
+    def __init__(self, parts: Iterable["Coverage"] = ()) -> None:
+        """Begins with all that these others have noted."""
         self._sent: set[str] = set()
         self._served: set[str] = set()
         self._expected: set[str] = {
             *listed("resp.txt"), *listed("routes.txt"),
             *(line.partition("(")[0] for line in listed("protos.txt") if " returns " in line),
             *(f"/v3/{PATHS.get(method, method)} POST" for method in OWN_METHODS)}
+        for part in parts:
+            self._sent |= part._sent
+            self._served |= part._served
+            self._expected |= part._expected
 
     def expect_kafka(self, keys: Iterable[int]) -> None:
         self._expected |= {f"Kafka's API {key}" for key in keys}

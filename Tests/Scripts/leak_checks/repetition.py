@@ -105,7 +105,8 @@ def start(cluster: Cluster) -> None:
     cluster.start()
 
 
-def repetition(part: Part, setup: Setup, protocols: list[str], pattern: str, coverage: Coverage) -> None:
+def repetition(part: Part, setup: Setup, protocols: list[str], pattern: str) -> Coverage:
+    coverage = Coverage()
     with part.cluster(setup.nodes, FLAGS + setup.flags.split(), start=False, tls=setup.tls) as cluster:
         start(cluster)
         node = min(cluster.nodes, key=lambda node: node.must("GET", "/status").json()["isLeader"])
@@ -120,6 +121,7 @@ def repetition(part: Part, setup: Setup, protocols: list[str], pattern: str, cov
                     sign_in_cases.fill_password_cache(node)
                 with Client(node, token, coverage.note) as client:
                     check(part, client, gauge, protocol, [case for case in PROTOCOLS[protocol] if pattern in case.name])
+    return coverage
 
 
 def check(part: Part, client: Client, gauge: Gauge, protocol: str, cases: list[Case]) -> None:
