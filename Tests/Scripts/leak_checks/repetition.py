@@ -31,14 +31,16 @@ class Setup(NamedTuple):
     nodes: int = 1
     tls: str = "off"
     is_permitted: bool = True
+    # Whether the default form measures each case alone.
+    each_case: bool = False
 
 
 SETUPS: dict[str, Setup] = {
     "plain": Setup("", ("resp", "http", "grpc", "etcd", "kafka"), OPEN),
     "history": Setup("--history on", ("resp", "http", "etcd", "gateway"), OPEN),
-    "secured": Setup("--history on", ("users",), tuple(PROTOCOLS), tls="require"),
+    "secured": Setup("--history on", ("users",), tuple(PROTOCOLS), tls="require", each_case=True),
     "denied": Setup("--history on", (), tuple(PROTOCOLS), tls="require", is_permitted=False),
-    "hashlog": Setup("--engine hashlog", (), ("resp",)),
+    "hashlog": Setup("--engine hashlog", (), ("resp",), each_case=True),
     "follower": Setup("--history on --transport grpc --election-timeout 2000", (), ("resp", "etcd"), nodes=3)}
 
 
@@ -105,7 +107,7 @@ def start(cluster: Cluster) -> None:
     cluster.start()
 
 
-def repetition(part: Part, setup: Setup, protocols: list[str], pattern: str) -> Coverage:
+def repetition(part: Part, setup: Setup, protocols: list[str], pattern: str, each_case: bool) -> Coverage:
     coverage = Coverage()
     with part.cluster(setup.nodes, FLAGS + setup.flags.split(), start=False, tls=setup.tls) as cluster:
         start(cluster)
@@ -116,20 +118,21 @@ def repetition(part: Part, setup: Setup, protocols: list[str], pattern: str) -> 
             prepare(admin)
             gauge = Gauge(admin)
             for protocol in protocols:
-                # The short form allows more for a round than an address takes.
-                if protocol == "users" and part.is_full:
+                # A protocol as a whole may add more in a round than an address takes.
+                if protocol == "users" and each_case:
                     sign_in_cases.fill_password_cache(node)
                 with Client(node, token, coverage.note) as client:
-                    check(part, client, gauge, protocol, [case for case in PROTOCOLS[protocol] if pattern in case.name])
+                    cases = [case for case in PROTOCOLS[protocol] if pattern in case.name]
+                    check(part, client, gauge, protocol, cases, each_case)
     return coverage
 
 
-def check(part: Part, client: Client, gauge: Gauge, protocol: str, cases: list[Case]) -> None:
+def check(part: Part, client: Client, gauge: Gauge, protocol: str, cases: list[Case], each_case: bool) -> None:
     if not cases:
         return
     together = growth(client, gauge, cases, TOGETHER, RELEASE_SECONDS)
     part.check(f"{protocol} leaks nothing", not together, together)
     windows, seconds = (NAMING, 0) if together else (ALONE, RELEASE_SECONDS)
-    for case in cases if together or part.is_full else []:
+    for case in cases if together or each_case else []:
         found = growth(client, gauge, [case], windows, seconds)
         part.check(f"{protocol}'s '{case.name}' leaks nothing", not found, found)
