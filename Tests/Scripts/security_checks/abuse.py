@@ -55,15 +55,19 @@ def abuse(part):
         with Load(part, [node], Caller(cluster.token)) as load:
             load.advance()
             resident, opened = mebibytes(node, "VmRSS"), descriptors(node)
-            checks = [garbage, huge_hellos, renegotiation, stalled_requests, half_open]
-            for check in checks + ([slow_users] if part.is_full else []):
-                part.step(check, node, load)
-                node.wait_until_ready()
+            # The slow users only wait, for two minutes.
+            part.side_by_side([(strangers, node, load), *([(slow_users, node)] if part.is_full else [])])
             part.eventually("the descriptors are given back", lambda: descriptors(node) < opened + 50)
             peak = mebibytes(node, "VmHWM")
             part.check(f"memory grows by {GROWTH_MIB_MAX} MiB at most", peak - resident <= GROWTH_MIB_MAX, peak)
             part.check("strangers don't fill the log", (size := node.log.stat().st_size) < 1 << 20, size)
             part.notes.append(f"resident {resident} MiB before, {peak} MiB at most")
+
+
+def strangers(part, node, load):
+    for check in (garbage, huge_hellos, renegotiation, stalled_requests, half_open):
+        part.step(check, node, load)
+        node.wait_until_ready()
 
 
 def garbage(part, node, load):
@@ -161,8 +165,8 @@ def half_open(part, node, load):
                                      b"" if number % 3 else HELLO_OPENING), range(HALF_OPEN)))
         slow = [begin(listener, caller, fresh_source(), opening) for listener in LISTENERS for _ in range(5)
                 for caller, opening in ((PLAIN, HELLO_OPENING), (STRANGER, OPENINGS[listener]))]
-        strangers = node.metric("strata_connections_strangers")
-        part.check("the node keeps a bounded number of strangers", strangers <= 2048 + 1024, strangers)
+        count = node.metric("strata_connections_strangers")
+        part.check("the node keeps a bounded number of strangers", count <= 2048 + 1024, count)
         load.advance()
         part.eventually("a slow-loris is ended on each listener", lambda: drip(slow))
         # The node is asked, because the kernel may have dropped some connections without telling the client.
@@ -170,7 +174,7 @@ def half_open(part, node, load):
         part.notes.append(f"{len(flood)} half-open")
 
 
-def slow_users(part, node, load):
+def slow_users(part, node):
     """Credentials do not buy unlimited time: a user must read answers and finish requests too."""
     token = node.cluster.token
     node.must("POST", "/set", {"key": "large", "value": "v" * 100_000})
