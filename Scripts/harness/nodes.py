@@ -58,9 +58,12 @@ class Node:
         self.cluster, self.name, self.tls, self.auth, self.flags = cluster, name, tls, auth, list(flags)
         self.ports = {listener: free_port() for listener in LISTENERS}
         self.data, self.log = cluster.folder / name, cluster.folder / f"{name}.log"
-        self.certificate = cluster.certificates / f"{name}.pem"
         self.peers: list[Node] = []
         self._process: subprocess.Popen[bytes] | None = None
+
+    @functools.cached_property
+    def certificate(self) -> pathlib.Path:
+        return self.cluster.certificates / f"{self.name}.pem"
 
     @property
     def process(self) -> subprocess.Popen[bytes]:
@@ -170,15 +173,24 @@ class Cluster:
                  auth: str | None = None) -> None:
         self.server = pathlib.Path(server).resolve()
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix="strata-secured-"))
-        self.certificates = self.folder / "certificates"
-        self.authority = self.folder / "authorities.pem"
         self.token: str | None = None
         self.token_file: pathlib.Path | None = None
         self.nodes = [Node(self, f"node{number + 1}", tls, auth, flags) for number in range(nodes)]
         for node in self.nodes:
             node.peers = [peer for peer in self.nodes if peer is not node]
-        dev_certs(self.certificates, *(node.name for node in self.nodes))
-        shutil.copy(self.certificates / "ca.pem", self.authority)
+
+    @functools.cached_property
+    def certificates(self) -> pathlib.Path:
+        """The folder of Scripts/dev-certs. It is made at its first use, which a cluster without TLS never has."""
+        folder = self.folder / "certificates"
+        dev_certs(folder, *(node.name for node in self.nodes))
+        shutil.copy(folder / "ca.pem", self.folder / "authorities.pem")
+        return folder
+
+    @functools.cached_property
+    def authority(self) -> pathlib.Path:
+        """The file of the authorities that nodes and clients trust."""
+        return self.certificates.with_name("authorities.pem")
 
     def __enter__(self) -> "Cluster":
         return self
