@@ -2,11 +2,13 @@
 
 The mock cluster runs inside the client and stores nothing on disk, so it shows what the client itself can do.
 """
-import statistics
+import itertools
+import pathlib
 import time
 from typing import Any
 
 import confluent_kafka
+from bounds import Bounds
 from harness import WAIT_SECONDS, Cluster, Failure
 
 from .stage import Stage
@@ -41,17 +43,17 @@ def rate(settings: dict[str, Any], topic: str, seconds: float) -> float:
 
 def benchmark(server: str, rounds: int, seconds: float) -> None:
     print(f"confluent-kafka {confluent_kafka.version()}: 100 B, acks=all, {PARTITIONS} partitions, 3 nodes, fsync")
-    ratios: list[float] = []
+    mock, numbers = {"test.mock.num.brokers": 3, "log_level": 3}, itertools.count(1)
     with Cluster(server, 3, tls="off") as cluster:
         cluster.start()
         stage = Stage(cluster)
-        sides = {"Strata": stage.settings.confluent, "mock": {"test.mock.num.brokers": 3, "log_level": 3}}
-        for number in range(rounds):
-            topic = f"round-{number + 1}"
+
+        def sample() -> list[float]:
+            topic = f"sample-{next(numbers)}"
             stage.add_topic(topic, PARTITIONS)
-            rates = {side: rate(sides[side], topic, seconds) for side in sorted(sides, reverse=number % 2 == 1)}
+            figure = rate(stage.settings.confluent, topic, seconds)
             stage.command("topics", "delete", topic)
-            ratios.append(rates["Strata"] / rates["mock"])
-            print(f"{topic}: Strata {rates['Strata']:,.0f}/s, mock {rates['mock']:,.0f}/s, ratio {ratios[-1]:.2f}",
-                  flush=True)
-    print(f"median ratio {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})")
+            return [figure]
+
+        bounds = Bounds(pathlib.Path(server).with_name("LoadGen"), rounds)
+        bounds.compare(lambda: [rate(mock, "sample", seconds)], {"Strata ÷ mock": sample}, figures=["rate=ops/s"])

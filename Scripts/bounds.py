@@ -1,0 +1,133 @@
+"""Holds figures against their bounds, for the scripts that measure a cost.
+
+Rounds and statistics are those of `LoadGen compare`. A script only says how one sample is taken.
+"""
+import argparse
+import json
+import math
+import os
+import pathlib
+import select
+import shlex
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
+
+from local_node import PATIENCE_SECONDS, Node
+
+# Takes one sample, and returns one number for each figure.
+Sampler = Callable[[], Sequence[float]]
+RATE_AND_COST: tuple[str, ...] = ("rate=ops/s", "server CPU=CPU us/op")
+# redis-benchmark draws its keys from so many.
+KEYS: int = 100_000
+
+
+class Bounds:
+    """Prints rows, and remembers whether all were within their bounds."""
+
+    def __init__(self, loadgen: pathlib.Path, rounds: int) -> None:
+        # A comparison has at least two blocks.
+        self.loadgen, self.blocks, self.holds = loadgen.resolve(), max(rounds, 2), True
+
+    def row(self, name: str, figure: float, detail: str, least: float = 0, most: float = math.inf) -> None:
+        holds = least <= figure <= most
+        self.holds &= holds
+        bound = f"at least {least}" if least else f"at most {most}" if most < math.inf else ""
+        print(f"{name:<62} {figure:6.2f}  {bound:<13} {'' if holds else 'MISSED':<6}  {detail}", flush=True)
+
+    def compare(self, base: Sampler, sides: Mapping[str, Sampler], figures: Sequence[str] = RATE_AND_COST,
+                least: float = 0, most: float = math.inf) -> None:
+        """Prints a row for each side. The bound is for its first figure, divided by that of `base`."""
+        words = ["programs", *(f"--figure={figure}" for figure in figures)]
+        for number, name in enumerate(["baseline", *sides]):
+            # The samplers hold nodes and connections of this process, so the command only asks for a sample.
+            words += ["--side", shlex.join([f"name={name}", "sh", "-c", f"echo {number} >asked; exec head -1 sample"])]
+        self.judge(self.measure(words, [base, *sides.values()]), figures[0].partition("=")[0], least, most)
+
+    def measure(self, words: list[str], samplers: Sequence[Sampler] = ()) -> dict[str, Any]:
+        """Runs `LoadGen compare`, takes the samples that it asks for, and returns its result.json."""
+        with tempfile.TemporaryDirectory(prefix="strata-compare-") as name:
+            folder = pathlib.Path(name)
+            os.mkfifo(folder / "asked")
+            os.mkfifo(folder / "sample")
+            # A pipe that is open for both directions never waits for its other end.
+            with (open(folder / "asked", "r+b", 0) as asked, open(folder / "sample", "r+b", 0) as sample,
+                  open(folder / "log", "wb") as log,
+                  subprocess.Popen([self.loadgen, "compare", *words, f"--blocks={self.blocks}"], cwd=folder,
+                                   stdout=subprocess.DEVNULL, stderr=log) as process):
+                try:
+                    # select() would fail in a script that holds thousands of connections.
+                    requests = select.poll()
+                    requests.register(asked, select.POLLIN)
+                    while process.poll() is None:
+                        if requests.poll(100):
+                            figures = samplers[int(asked.readline())]()
+                            sample.write(" ".join(map(str, figures)).encode() + b"\n")
+                finally:
+                    process.terminate()
+            if process.returncode:
+                raise RuntimeError(f"LoadGen ended with {process.returncode}:\n{(folder / 'log').read_text()[-2000:]}")
+            return dict(json.loads(next(folder.glob("Results/compare/*/result.json")).read_bytes()))
+
+    def judge(self, result: dict[str, Any], figure: str, least: float = 0, most: float = math.inf) -> None:
+        """Prints each side's ratio in the row named `figure`, and below it the medians of all its rows."""
+        if not (judged := [row for row in result["rows"] if row["row"] == figure]):
+            raise RuntimeError(f"the comparison has no row {figure}")
+        for row in judged:
+            # LoadGen's ratio is above 1 for the better side. A bound is for the side divided by the baseline.
+            ratio = row["ratio"] if row["quantity"] == "ops/s" else 1 / row["ratio"]
+            self.row(row["other_side"], ratio, row["finding"], least, most)
+            print("   ", "; ".join(f"{own['row']} {own['other']:,.2f} against {own['baseline']:,.2f} {own['quantity']}"
+                                   for own in result["rows"] if own["other_side"] == row["other_side"]), flush=True)
+        if failed := [check["check"] for check in result["checks"] if not check["passed"]]:
+            print(f"    failed checks (see Docs/Honesty.md): {', '.join(failed)}", flush=True)
+
+    def status(self, steps: Iterable[Callable[[], None]]) -> int:
+        """Runs the steps. Returns 1 if a bound was missed, and 2 if a measurement failed."""
+        # An exception ends the nodes and deletes their files on its way out.
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit(2))
+        try:
+            for step in steps:
+                step()
+        except (OSError, RuntimeError, subprocess.TimeoutExpired) as error:
+            print(f"{pathlib.Path(sys.argv[0]).name}: {error}", file=sys.stderr)
+            return 2
+        return 0 if self.holds else 1
+
+
+def command_line(description: str | None, rounds: int, sections: Sequence[str] = ()) -> argparse.ArgumentParser:
+    """The options that the scripts share."""
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--rounds", type=int, choices=range(1, 100), default=rounds, metavar="N",
+                        help=f"the blocks of each comparison; 1 counts as 2 (default: {rounds})")
+    if sections:
+        parser.add_argument("--only", nargs="+", choices=sections, default=sections, help="the sections to run")
+    return parser
+
+
+def redis_tool(name: str, node: Node, *words: str, given: bytes = b"") -> str:
+    done = subprocess.run([name, "-p", str(node.resp), *words], input=given, capture_output=True,
+                          timeout=PATIENCE_SECONDS)
+    if done.returncode:
+        raise RuntimeError(f"{name} {' '.join(words)}: {(done.stderr + done.stdout)[-500:]!r}")
+    return done.stdout.decode().strip()
+
+
+def processor_seconds(*nodes: Node) -> float:
+    lines = [pathlib.Path(f"/proc/{node.pid}/stat").read_text() for node in nodes]
+    ticks = sum(int(field) for line in lines for field in line.rpartition(")")[2].split()[11:13])
+    return ticks / os.sysconf("SC_CLK_TCK")
+
+
+def redis_benchmark(nodes: Sequence[Node], command: list[str], depth: int, count: int) -> Sampler:
+    """Samples RATE_AND_COST with 64 connections to the first node. It fails at the first error reply."""
+    def sample() -> tuple[float, float]:
+        used = processor_seconds(*nodes)
+        lines = redis_tool("redis-benchmark", nodes[0], "--csv", "-c", "64", "-P", str(depth), "-n", str(count),
+                           "-r", str(KEYS), *command)
+        return float(lines.splitlines()[-1].split('","')[1]), (processor_seconds(*nodes) - used) / count * 1e6
+
+    return sample
