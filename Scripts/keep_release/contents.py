@@ -126,12 +126,15 @@ class Contents:
         offset: int = noted["start"] + len(noted["records"]) + len(noted["holes"])
         if number("base_offset", answer) != offset:
             raise Failure(f"a batch of {topic}-{partition} belongs at offset {offset}, but got: {answer}")
+        self.note_records(topic, partition, records)
+        return offset
+
+    def note_records(self, topic: str, partition: int, records: list[Record]) -> None:
         for record in records:
             headers = [{"name": name, "value": text(value)} for name, value in record.headers]
-            noted["records"].append(
+            self.topics[topic]["partitions"][partition]["records"].append(
                 {"timestamp": record.timestamp, "key": text(record.key), "value": text(record.value),
                  "headers": headers})
-        return offset
 
     def produce_once(self, topic: str, partition: int, parts: list[list[Record]]) -> None:
         """Writes a batch for each part, as a new idempotent producer. Notes the batches for a test to send again."""

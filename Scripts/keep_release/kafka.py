@@ -21,15 +21,19 @@ def array(*elements: bytes) -> bytes:
     return struct.pack(">i", len(elements)) + b"".join(elements)
 
 
+def ask(port: int, key: int, version: int, body: bytes) -> bytes:
+    with socket.create_connection(("127.0.0.1", port), WAIT_SECONDS) as connection:
+        connection.sendall(counted(struct.pack(">hhi", key, version, 1) + string("kept") + body))
+        stream = connection.makefile("rb")
+        return stream.read(int.from_bytes(stream.read(4), "big"))[4:]
+
+
 def call(key: int, version: int, body: bytes, error_at: int = 0) -> bytes:
     """Returns the coordinator's answer. `error_at` is the place of its error code."""
     answers = []
 
     def is_answered(port: int) -> bool:
-        with socket.create_connection(("127.0.0.1", port), WAIT_SECONDS) as connection:
-            connection.sendall(counted(struct.pack(">hhi", key, version, 1) + string("kept") + body))
-            stream = connection.makefile("rb")
-            answers.append(stream.read(int.from_bytes(stream.read(4), "big"))[4:])
+        answers.append(ask(port, key, version, body))
         (code,) = struct.unpack_from(">h", answers[-1], error_at)
         if code not in (0, *TRY_ELSEWHERE):
             raise Failure(f"Kafka's request {key} got error {code}")
