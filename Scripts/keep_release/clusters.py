@@ -7,11 +7,11 @@ noted as such: the brief keys.
 import pathlib
 import time
 
-from . import batches
+from . import batches, journal
 from .batches import Record
 from .contents import Contents
 from .keyspace import Keyspace
-from .nodes import GRPC_PORTS, NAMES, Document, Nodes, run, wait_until
+from .nodes import GRPC_PORTS, NAMES, Document, Failure, Nodes, run, wait_until
 
 # Milliseconds since 1970, in the years 2001 and 2286.
 LONG_AGO, FAR_AHEAD = 10**12, 10**13
@@ -113,14 +113,56 @@ def write_further_settings(contents: Contents) -> None:
 
 
 def write_transactions(contents: Contents) -> None:
-    def transact(name: str, outcome: str) -> None:
-        contents.transact(name, "transfers", some_records(f"{name} {outcome}", 3, LONG_AGO), "auditors", outcome)
+    """The last transaction stays open. The backup has it, and puts it into the files of its coordinator's store."""
+    def transact(name: str, commits: bool, stays_open: bool = False) -> None:
+        records = some_records(f"{name} {'commits' if commits else 'aborts'}", 3, LONG_AGO)
+        contents.transact(name, "transfers", records, "auditors", commits=commits, stays_open=stays_open)
 
-    contents.create_topic("transfers", 2, 3, {"retention.ms": "-1"})
-    transact("teller", "commit")
-    transact("cashier", "abort")
-    transact("cashier", "commit")
-    transact("teller", "abort")
+    contents.create_topic("transfers", 2, 3, {"retention.ms": "-1", "segment.bytes": "65536"})
+    for _ in range(4):
+        write_records(contents, "transfers", 0, [Record(LONG_AGO, None, b"filler " * 2900, [])])
+    transact("teller", commits=True)
+    transact("cashier", commits=False)
+    transact("cashier", commits=True)
+    transact("teller", commits=False)
+    transact("clerk", commits=False, stays_open=True)
+    # Before the first segment is deleted, the partition writes its transactions to the file `producers`.
+    contents.delete_records("transfers", 0, before=4)
+    wait_until("the first segment is deleted", lambda: are_trimmed(contents.nodes, "*transfers-0*"))
+
+
+def write_logged_transactions(contents: Contents) -> None:
+    """The second transaction stays open, and is only in the logs."""
+    contents.create_topic("payments", 2, 3, {"retention.ms": "-1"})
+    for name, stays_open in (("paid", False), ("pending", True)):
+        records = some_records(name, 2, LONG_AGO)
+        contents.transact("porter", "payments", records, "payers", commits=True, stays_open=stays_open)
+
+
+def begin_journal(contents: Contents) -> None:
+    """Writes to many logs at once until the first node has a journal."""
+    def has_journal() -> bool:
+        contents.produce_together("busy", some_records("busy", 1, LONG_AGO))
+        return (contents.nodes.folder / NAMES[0] / journal.PATH).exists()
+
+    contents.create_topic("busy", 48, 1, {"retention.ms": "-1"})
+    wait_until("the first node has a journal", has_journal)
+    contents.delete_topic("busy")
+    # With one replica, no peer can make up for a journal that is not read.
+    contents.create_topic("journaled", 9, 1, {"retention.ms": "-1"})
+    wait_until("the first node leads its partitions",
+               lambda: len(contents.produce_together("journaled", some_records("synced", 1, LONG_AGO))) > 1)
+
+
+def end_with_power_cut(contents: Contents) -> None:
+    """Kills the first node before its logs are idle, and so before it syncs them."""
+    for index in range(8):
+        contents.produce_together("journaled", some_records(f"journaled {index}", 1, LONG_AGO))
+    contents.nodes.end()
+    data = contents.nodes.folder / NAMES[0]
+    contents.unsettled = sorted(str(segment.relative_to(data)) for segment in journal.cut_power(data))
+    if not any("journaled" in segment for segment in contents.unsettled):
+        raise Failure("the first node has synced its logs before it was killed; try again on an idle machine")
 
 
 def write_groups(contents: Contents) -> None:
@@ -179,6 +221,10 @@ def write_logged_keys(contents: Contents, name: str, first: int, token: str, lev
     contents.close_session(closed)
     if contents.keyspace:
         contents.keyspace.write(name)
+    if level >= 7:
+        contents.write_chain(f"{name}/chain")
+        contents.write_databases(name)
+        contents.put_by_script(1, name, "one")
 
 
 def has_highest_level(nodes: Nodes) -> bool:
@@ -206,7 +252,7 @@ def write(server: pathlib.Path, work: pathlib.Path, engine: str) -> list[pathlib
     folders = [work / f"nodes-{engine}"]
     folders[0].mkdir()
     nodes, level = start(server, folders[0], engine)
-    contents, token = Contents(nodes), ""
+    contents, token = Contents(nodes, level), ""
     write_topics(contents, level)
     if level >= 5:
         wait_until("a bootstrap token", (nodes.folder / "node1/bootstrap-token").exists)
@@ -219,11 +265,10 @@ def write(server: pathlib.Path, work: pathlib.Path, engine: str) -> list[pathlib
     if level >= 7:
         write_compacted_topic(contents)
         write_further_settings(contents)
-    if "\n  transactions " in run([str(server), "--help"], work):
         write_transactions(contents)
-    if "\n  etcd " in run([str(server), "--help"], work):
         contents.put_by_script(1, "shared", "one")
         contents.put_by_script(15, "shared", "fifteen")
+        contents.write_databases("flushed")
     session = write_flushed_keys(contents, token)
     write_logged_keys(contents, "early", 12, token, level)
     if level >= 5:
@@ -234,13 +279,15 @@ def write(server: pathlib.Path, work: pathlib.Path, engine: str) -> list[pathlib
     # A backup flushes, so these are the keys that are in the log alone.
     write_logged_keys(contents, "late", 22, token, level)
     contents.increment(session)
-    if contents.databases:
-        contents.put_by_script(1, "late", "one")
     write_records(contents, "events", 0, some_records("late", 3, LONG_AGO))
-    if contents.transactional_ids:
-        contents.transact("clerk", "transfers", some_records("open", 2, LONG_AGO), "auditors", "open")
+    if level >= 7:
+        write_logged_transactions(contents)
+        begin_journal(contents)
     # Followers get the last entries meanwhile. One that does not is still a valid member.
     time.sleep(1)
-    nodes.end()
+    if level >= 7:
+        end_with_power_cut(contents)
+    else:
+        nodes.end()
     contents.save(folders[0])
     return folders

@@ -6,11 +6,12 @@ and the numbers of sessions, come from its answers. Tests/StoredDataTests/Conten
 import base64
 import json
 import pathlib
+import socket
 
 from . import batches, kafka
 from .batches import Record
 from .keyspace import Keyspace
-from .nodes import GRPC_PORTS, Document, Failure, Nodes, number, run, wait_until
+from .nodes import GRPC_PORTS, RESP_PORTS, WAIT_SECONDS, Document, Failure, Nodes, number, run, wait_until
 
 
 def text(content: bytes | None) -> str | None:
@@ -24,15 +25,19 @@ def settings_text(settings: dict[str, str]) -> str:
 class Contents:
     """Each method changes the cluster and the notes in the same way."""
 
-    def __init__(self, nodes: Nodes) -> None:
-        self.nodes = nodes
+    def __init__(self, nodes: Nodes, level: int) -> None:
+        self.nodes, self.level = nodes, level
         self.keys: dict[bytes, bytes | None] = {}
         # The values in the databases 1 to 15, by the database's number and the key.
         self.databases: dict[str, dict[str, str]] = {}
+        self.expiring: dict[str, list[str]] = {}
         self.sessions: list[Document] = []
         self.topics: dict[str, Document] = {}
         self.producers: list[Document] = []
         self.transactional_ids: list[str] = []
+        self.open_transactions: list[Document] = []
+        # The segments of the first node that lack bytes which its journal holds.
+        self.unsettled: list[str] = []
         self.groups: dict[str, Document] = {}
         self.roles: dict[str, list[str]] = {}
         self.users: dict[str, Document] = {}
@@ -42,7 +47,8 @@ class Contents:
         document = {
             "keys": [{"key": text(key), "value": text(value)} for key, value in self.keys.items()],
             "sessions": self.sessions, "topics": self.topics, "producers": self.producers, "groups": self.groups,
-            "transactionalIDs": self.transactional_ids, "databases": self.databases,
+            "transactionalIDs": self.transactional_ids, "databases": self.databases, "expiring": self.expiring,
+            "openTransactions": self.open_transactions, "unsettled": self.unsettled, "featureLevel": self.level,
             "roles": self.roles, "users": self.users, "keyspace": self.keyspace.document() if self.keyspace else None}
         (folder / "contents.json").write_text(json.dumps(document))
 
@@ -60,6 +66,34 @@ class Contents:
         script = b"redis.call('SELECT', ARGV[1]) return redis.call('SET', KEYS[1], ARGV[2])"
         self.nodes.resp(b"EVAL", script, b"1", key.encode(), b"%d" % database, value.encode())
         self.databases.setdefault(str(database), {})[key] = value
+
+    def pipeline(self, *steps: tuple[str, str]) -> None:
+        """Sends RESP commands at once, and compares their answers. The caller notes what they change."""
+        expected = "".join(f"{line}\r\n" for _, answer in steps for line in answer.split()).encode()
+        with socket.create_connection(("127.0.0.1", RESP_PORTS[0]), WAIT_SECONDS) as connection:
+            connection.sendall("".join(f"{command}\r\n" for command, _ in steps).encode())
+            answers = connection.makefile("rb").read(len(expected))
+        if answers != expected:
+            raise Failure(f"{steps} got {answers!r}")
+
+    def write_chain(self, key: str) -> None:
+        """Pipelines writes that depend on each other. The transaction reads a part of the value."""
+        self.pipeline(
+            (f"SET {key} a NX", "+OK"), (f"APPEND {key} b", ":2"), (f"SET {key} x NX", "$-1"), ("MULTI", "+OK"),
+            (f"APPEND {key} c", "+QUEUED"), (f"STRLEN {key}", "+QUEUED"), ("EXEC", "*2 :3 :3"))
+        self.keys[key.encode()] = b"abc"
+
+    def write_databases(self, name: str) -> None:
+        """Moves a key to database 2, gives one there a deadline in a century, and empties database 3."""
+        moved, expiring = f"{name}-moved", f"{name}-expiring"
+        self.pipeline(
+            (f"SET {moved} moved", "+OK"), (f"MOVE {moved} 2", ":1"), ("SELECT 2", "+OK"),
+            (f"SET {expiring} expiring EX {36500 * 86400}", "+OK"), ("SELECT 3", "+OK"), (f"SET {name} gone", "+OK"),
+            ("FLUSHDB", "+OK"))
+        self.keys[moved.encode()] = None
+        self.databases.setdefault("2", {}).update({moved: "moved", expiring: "expiring"})
+        self.databases["3"] = {}
+        self.expiring.setdefault("2", []).append(expiring)
 
     def open_session(self, counter: str, token: str) -> Document:
         """Opens a session whose writes each add 1 to the key `counter`."""
@@ -89,7 +123,7 @@ class Contents:
 
     def note_partitions(self, topic: str, count: int) -> None:
         partitions = self.topics[topic]["partitions"]
-        partitions += [{"start": 0, "records": [], "holes": []} for _ in range(count - len(partitions))]
+        partitions += [{"start": 0, "records": [], "holes": [], "aborted": []} for _ in range(count - len(partitions))]
 
     def add_partitions(self, topic: str, count: int) -> None:
         self.nodes.grpc("Admin/AddPartitions", f'name: "{topic}" count: {count}')
@@ -106,7 +140,10 @@ class Contents:
     def delete_records(self, topic: str, partition: int, before: int) -> None:
         self.nodes.grpc("Admin/DeleteRecords", f'topic: "{topic}" partition: {partition} before_offset: {before}')
         noted = self.topics[topic]["partitions"][partition]
-        noted.update(start=before, records=noted["records"][before - noted["start"]:])
+        count = len(set(range(noted["start"], before)).difference(noted["holes"]))
+        noted.update(start=before, records=noted["records"][count:])
+        for name in ("holes", "aborted"):
+            noted[name] = [offset for offset in noted[name] if offset >= before]
 
     def await_cleaning(self, topic: str) -> None:
         """Waits until each key has only its newest record. The topic must have one partition, and no holes so far."""
@@ -116,6 +153,7 @@ class Contents:
         wait_until(f"{topic} is cleaned", lambda: f"cleaned to {max(records) + 1} " in run(line, self.nodes.folder))
         kept = sorted({record["key"]: offset for offset, record in records.items()}.values())
         noted.update(records=[records[offset] for offset in kept], holes=sorted(records.keys() - kept))
+        noted["cleaned"] = max(records) + 1
 
     def produce(self, topic: str, partition: int, records: list[Record], batch: bytes) -> int:
         """Sends the batch that holds `records`, and returns its offset."""
@@ -136,6 +174,14 @@ class Contents:
                 {"timestamp": record.timestamp, "key": text(record.key), "value": text(record.value),
                  "headers": headers})
 
+    def produce_together(self, topic: str, records: list[Record]) -> list[int]:
+        """Writes to all partitions that the first node leads at once, so that it can use its journal. Returns them."""
+        count = len(self.topics[topic]["partitions"])
+        partitions = kafka.produce(GRPC_PORTS[0], topic, count, batches.encode(records))
+        for partition in partitions:
+            self.note_records(topic, partition, records)
+        return partitions
+
     def produce_once(self, topic: str, partition: int, parts: list[list[Record]]) -> None:
         """Writes a batch for each part, as a new idempotent producer. Notes the batches for a test to send again."""
         producer = number("producer_id", self.nodes.grpc("LogBroker/InitProducer", ""))
@@ -148,10 +194,12 @@ class Contents:
 
     # Transactions
 
-    def transact(self, name: str, topic: str, records: list[Record], group: str, outcome: str) -> None:
+    def transact(self, name: str, topic: str, records: list[Record], group: str, *, commits: bool,
+                 stays_open: bool = False) -> None:
         """Takes the transactional id `name`, writes to each partition, and moves the group to the first one's end.
 
-        The outcome is commit, abort or open. An open transaction is noted as aborted, because the test ends it so.
+        A transaction that stays open is noted with the outcome that the test gives it. It must be its topic's last
+        write, and follow a commit for its group.
         """
         answer = self.nodes.grpc("Transactions/InitTransactions", f'transactional_id: "{name}" timeout_ms: 900000')
         producer, epoch = number("producer_id", answer), number("producer_epoch", answer)
@@ -165,21 +213,27 @@ class Contents:
         for partition, noted in enumerate(partitions):
             first = self.produce(topic, partition, records, batches.encode(records, "none", producer, 0, epoch))
             ends.append(first + len(records))
-            if outcome != "commit":
+            if not commits:
                 del noted["records"][-len(records):]
                 noted["holes"] += range(first, ends[-1])
+                noted["aborted"] += range(first, ends[-1])
             # The marker.
             noted["holes"].append(ends[-1])
         self.nodes.grpc(
             "Transactions/CommitTransactionOffsets",
             f'{sender} commit {{ group: "{group}" offsets {{ topic: "{topic}" offset: {ends[0]} }} }}')
-        if outcome != "open":
+        if stays_open:
+            self.open_transactions.append({
+                "id": name, "producer": producer, "epoch": epoch, "number": number("number", answer),
+                "commits": commits, "topic": topic, "firstOffsets": [end - len(records) for end in ends],
+                "group": group, "groupOffset": self.groups[group]["offsets"][0]["offset"]})
+        else:
             self.nodes.grpc(
                 "Transactions/EndTransaction",
-                f'{sender} number: {number("number", answer)} commit: {int(outcome == "commit")}')
+                f'{sender} number: {number("number", answer)} commit: {int(commits)}')
             wait_until("the markers are written", lambda: '"Complete' in self.nodes.grpc(
                 "Transactions/DescribeTransaction", f'transactional_id: "{name}"'))
-        if outcome == "commit":
+        if commits:
             offset = {"topic": topic, "partition": 0, "offset": ends[0], "metadata": ""}
             self.groups[group] = {"member": None, "offsets": [offset]}
         self.transactional_ids = sorted({name, *self.transactional_ids})

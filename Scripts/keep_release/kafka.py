@@ -1,10 +1,11 @@
-"""A member of a classic consumer group, in the oldest versions of Kafka's requests."""
+"""A producer and a member of a classic consumer group, in the oldest versions of Kafka's requests."""
 import socket
 import struct
 
 from .nodes import GRPC_PORTS, WAIT_SECONDS, Failure, wait_until
 
-OFFSET_COMMIT, JOIN_GROUP, SYNC_GROUP = 8, 11, 14
+PRODUCE, OFFSET_COMMIT, JOIN_GROUP, SYNC_GROUP = 0, 8, 11, 14
+NOT_LEADER = 6
 # The coordinator is loading, is not available, or is another node.
 TRY_ELSEWHERE = (14, 15, 16)
 
@@ -26,6 +27,16 @@ def ask(port: int, key: int, version: int, body: bytes) -> bytes:
         connection.sendall(counted(struct.pack(">hhi", key, version, 1) + string("kept") + body))
         stream = connection.makefile("rb")
         return stream.read(int.from_bytes(stream.read(4), "big"))[4:]
+
+
+def produce(port: int, topic: str, partitions: int, batch: bytes) -> list[int]:
+    """Sends a batch to all partitions in one request. Returns those that took it: the node leads them."""
+    parts = array(*(struct.pack(">i", number) + counted(batch) for number in range(partitions)))
+    answer = ask(port, PRODUCE, 3, struct.pack(">hhi", -1, -1, 1000 * WAIT_SECONDS) + array(string(topic) + parts))
+    results = list(struct.iter_unpack(">ihqq", answer[4 + len(string(topic)) + 4:-4]))
+    if any(code not in (0, NOT_LEADER) for _, code, *_ in results):
+        raise Failure(f"Produce to {topic} got {results}")
+    return [number for number, code, *_ in results if code == 0]
 
 
 def call(key: int, version: int, body: bytes, error_at: int = 0) -> bytes:
