@@ -28,14 +28,24 @@ struct Contents: Decodable {
     }
 
     struct Partition: Decodable {
+        private enum CodingKeys: String, CodingKey {
+            case start, records, holes, cleaned
+            case abortedOffsets = "aborted"
+        }
+
         /// The first offset, of a record or a hole.
         var start: UInt64
         var records: [Record]
         /// The offsets of the records that cleaning has removed, of aborted records, and of markers.
         var holes: [UInt64]?
+        /// The holes that are aborted records.
+        var abortedOffsets: [UInt64]?
+        /// The offset up to which a compacted partition is cleaned. The later records wait for a round.
+        var cleaned: UInt64?
 
         var end: UInt64 { start + UInt64(records.count + (holes ?? []).count) }
         var offsets: [UInt64] { (start..<end).filter { holes?.contains($0) != true } }
+        var uncommittedOffsets: [UInt64] { (offsets + (abortedOffsets ?? [])).sorted() }
     }
 
     struct Record: Decodable, Equatable {
@@ -61,6 +71,22 @@ struct Contents: Decodable {
     struct Batch: Decodable {
         var bytes: Data
         var offset: UInt64
+    }
+
+    /// Its topic and its group are noted as they will be when the test has ended it.
+    struct OpenTransaction: Decodable {
+        var id: String
+        var producer: Int64
+        var epoch: UInt32
+        var number: UInt64
+        /// Whether the test commits it, or aborts it.
+        var commits: Bool
+        var topic: String
+        /// Of its records, in each partition.
+        var firstOffsets: [UInt64]
+        var group: String
+        /// What the group has committed before this transaction.
+        var groupOffset: UInt64
     }
 
     struct Group: Decodable {
@@ -129,16 +155,22 @@ struct Contents: Decodable {
         var modRevision: UInt64
     }
 
+    /// Nil in the archives of levels below 7.
+    var featureLevel: Int?
     var keys: [Key]
     /// The values in the databases 1 to 15, by the database's number and the key.
     var databases: [String: [String: String]]?
+    /// Those of their keys that have a deadline, by the database's number.
+    var expiring: [String: [String]]?
     /// Nil if the store keeps no revisions.
     var keyspace: Keyspace?
     var sessions: [Session]
     var topics: [String: Topic]
     var producers: [Producer]
-    /// The transaction that one of them has left open is noted as aborted.
     var transactionalIDs: [String]?
+    var openTransactions: [OpenTransaction]?
+    /// The segments of the first node that lack bytes which its journal holds.
+    var unsettled: [String]?
     var groups: [String: Group]
     /// The permissions of each role that is not built in.
     var roles: [String: [String]]

@@ -24,12 +24,6 @@ extension OpenedCluster {
             let found = try await client.get(Array(written.key)).map { Data($0) }
             #expect(found == written.value, "key \(String(decoding: written.key, as: UTF8.self))")
         }
-        for (database, values) in contents.databases ?? [:] {
-            let reads = values.keys.sorted().map { "GET \($0)\\n" }.joined()
-            let line = "printf 'SELECT \(database)\\n\(reads)DBSIZE\\n' | nc -N 127.0.0.1 \(nodes[0].resp)"
-            let expected = values.sorted { $0.key < $1.key }.map { "$\($1.utf8.count)\r\n\($1)\r\n" }.joined()
-            #expect(try Program.shell(line, folder: "/").output == "+OK\r\n\(expected):\(values.count)\r\n")
-        }
         var hashes: [StoreHash] = []
         try await until("all nodes have applied the same entries") {
             hashes = try nodes.map { try get(StoreHash.self, "/hash?group=kv", at: $0) }
@@ -37,6 +31,21 @@ extension OpenedCluster {
         }
         #expect(Set(hashes).count == 1, "\(hashes)")
         #expect(hashes[0].keys == contents.keys.count { $0.value != nil })
+    }
+
+    /// Reads the databases 1 to 15. Removes the deadlines of their keys, which shows that they had one.
+    func compareDatabases() throws {
+        for (database, values) in contents.databases ?? [:] {
+            var commands = #"SELECT \#(database)\nDBSIZE\n"#
+            var expected = "+OK\r\n:\(values.count)\r\n"
+            for (key, value) in values {
+                let deadlines = contents.expiring?[database]?.contains(key) == true ? 1 : 0
+                commands += #"GET \#(key)\nPERSIST \#(key)\n"#
+                expected += "$\(value.utf8.count)\r\n\(value)\r\n:\(deadlines)\r\n"
+            }
+            let line = "printf '\(commands)' | nc -N 127.0.0.1 \(nodes[0].resp)"
+            #expect(try Program.shell(line, folder: nodes[0].folder).output == expected)
+        }
     }
 
     /// Sends each write of each session again. It must get its first answer; ``compareKeys()`` shows the counters.

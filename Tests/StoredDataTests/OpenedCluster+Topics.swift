@@ -38,6 +38,13 @@ extension OpenedCluster {
         }
         #expect(offsets == written.offsets, "\(name)")
         #expect(records == written.records, "\(name)")
+        if written.abortedOffsets?.isEmpty == false {
+            #expect(try await self.offsets(of: topic, number, readsUncommitted: true) == written.uncommittedOffsets)
+        }
+        if let cleaned = written.cleaned {
+            let progress = try #require(partition.cleaning, "\(name)")
+            #expect(progress.cleanedOffset == cleaned && progress.dirtyBytes > 0, "\(name)")
+        }
         for node in nodes where partition.replicas.contains(node.name) {
             var entries: [Strata_V1_LogEntry] = []
             try await until("\(node.name) has \(name) from \(written.start) to \(written.end)") {
@@ -47,6 +54,14 @@ extension OpenedCluster {
             // This call gives a header without a value an empty one.
             #expect(entries.map(Contents.Record.init) == written.records.map(\.withHeaderValues), "\(name)")
         }
+    }
+
+    /// The offsets of all records that a reader gets now.
+    func offsets(of topic: String, _ partition: UInt32, readsUncommitted: Bool) async throws -> [UInt64] {
+        var options = ReadOptions(follows: false)
+        options.readsUncommitted = readsUncommitted
+        return try await client.records(of: topic, partitions: [partition], from: .earliest, options: options)
+            .reduce(into: []) { $0.append($1.offset) }
     }
 
     private func replica(of topic: String, _ partition: UInt32, at node: TestNode) async throws -> [Strata_V1_LogEntry]
@@ -72,15 +87,25 @@ extension OpenedCluster {
         }
     }
 
-    /// Takes each transactional id, which aborts its open transaction. Only a restore has forgotten the ids.
-    func takeTransactionalIDs() async throws {
-        for id in contents.transactionalIDs ?? [] {
-            let producer = try await askAround("\(id) is taken") { connection, metadata in
-                let answer = try await Strata_V1_Transactions.Client(wrapping: connection)
-                    .initTransactions(.with { $0.transactionalID = id }, metadata: metadata)
-                return answer.hasError ? nil : answer.producer
+    private var cleanedTopics: [String: Contents.Partition] {
+        contents.topics.compactMapValues { $0.partitions.first { $0.cleaned != nil } }
+    }
+
+    /// Makes the dirty records due. A leader takes seconds to notice that, so other checks can run meanwhile.
+    func allowCleaning() async throws {
+        for name in cleanedTopics.keys {
+            try await client.changeTopic(name, settings: ["min.compaction.lag.ms": "0", "max.compaction.lag.ms": "1"])
+        }
+    }
+
+    /// A round on the release's base leaves each key its newest record. The tombstones stay for centuries.
+    func awaitCleaning() async throws {
+        for (name, written) in cleanedTopics {
+            let newest = Dictionary(zip(written.records.map(\.key), written.offsets)) { $1 }.values.sorted()
+            try #require(newest != written.offsets && written.records.contains { $0.value == nil })
+            try await until("\(name) has only the offsets \(newest)") {
+                try await offsets(of: name, 0, readsUncommitted: false) == newest
             }
-            if !isRestored { #expect(producer.producerEpoch > 0, "\(id)") }
         }
     }
 

@@ -45,6 +45,18 @@ extension OpenedCluster {
         }
     }
 
+    /// A password that was set at feature level 7 or later has keys for both mechanisms.
+    func signInByScram() throws {
+        guard contents.featureLevel ?? 0 >= 7 else { return }
+        let script = URL(filePath: #filePath).appending(path: "../../Scripts/sign-in-by-scram").standardized.path
+        // The first password came with its user, and the second from a change.
+        for (name, bits) in [("admin", "256"), ("reader", "512")] {
+            let password = try #require(contents.users[name]?.password)
+            let end = try Program.run(script, ["\(nodes[0].grpc)", bits, name, password], folder: nodes[0].folder)
+            #expect(end.status == 0, "\(name): \(end.errors)")
+        }
+    }
+
     /// Signs in with each password and each token. Those that hold must give their user's permissions, and no more.
     func signIn() async throws {
         #expect(try await http("-u admin:another-password", "/whoami").status == 401)

@@ -11,6 +11,7 @@ import Testing
     func threeNodesOpenWhole(release: KeptRelease, engine: String) async throws {
         let cluster = try TestCluster()
         try release.unpack("nodes-\(engine)", into: cluster.folder.path)
+        try expectThatTheJournalIsNeeded(by: cluster.nodes[0])
         try await OpenedCluster.open(cluster, engine: engine, compareAndGoOn)
     }
 
@@ -27,10 +28,21 @@ import Testing
         try await OpenedCluster.open(cluster, engine: engine, compareAndGoOn)
     }
 
+    /// From feature level 7 on, the killed node has also lost power. Some of its records have no other replica.
+    private func expectThatTheJournalIsNeeded(by node: TestNode) throws {
+        let contents = try Contents(folder: node.folder)
+        guard contents.featureLevel ?? 0 >= 7 else { return }
+        let end = try Program.run(Program.server, ["storage", "verify", node.name], folder: node.folder)
+        let lines = try #require(contents.unsettled).map { "\(node.name)/\($0) lacks bytes that the journal holds\n" }
+        #expect(end.status == 3 && end.output == lines.joined(), "\(end)")
+    }
+
     /// The retries come first, so that the comparison would find anything that they wrote.
     private func compareAndGoOn(_ opened: OpenedCluster) async throws {
         try await opened.retrySessionWrites()
         try await opened.retryIdempotentBatches()
+        try await opened.compareOpenTransactions()
+        try await opened.commitOpenTransactions()
         try await opened.takeTransactionalIDs()
         if let keyspace = opened.contents.keyspace {
             try await opened.awaitExpiry(keyspace)
@@ -41,14 +53,19 @@ import Testing
         try await opened.beginRevisions()
         try await opened.retrySessionWrites()
         try await opened.compareKeys()
+        try opened.compareDatabases()
+        try await opened.awaitMarkers()
         try await opened.compareTopics()
+        try await opened.allowCleaning()
         try await opened.compareGroups()
         if !opened.contents.users.isEmpty {
             try opened.compareUsers()
             try await opened.signIn()
+            try opened.signInByScram()
         }
         if let keyspace = opened.contents.keyspace { try await opened.revokeLeases(keyspace) }
         try await opened.writeKeys()
+        try await opened.awaitCleaning()
         try await opened.writeRecords()
         try await opened.commitOffsets()
     }
