@@ -6,13 +6,22 @@ import TestSupport
 import Testing
 
 @Suite(.exclusive(minutes: 60)) struct MixedVersionTests {
-    /// Builds the last release from git, unless an earlier run has.
+    /// The last release's Server. Scripts/build-release knows where it is kept, and builds it if it is not there.
     private func lastRelease(folder: String) throws -> String {
         let commit = try #require(KeptRelease.all().last).commit
         let script = URL(filePath: #filePath).appending(path: "../../../Scripts/build-release").standardized.path
         let built = try Program.run(script, [commit], folder: folder, seconds: 2 * 3_600)
         try #require(built.status == 0, "\(built.errors.suffix(3_000))")
         return built.output.trimmingCharacters(in: .newlines) + "/Server"
+    }
+
+    /// The highest feature level that a Server supports.
+    private func highestLevel(of executable: String) throws -> Int {
+        let lone = try TestCluster(size: 1)
+        lone.nodes[0].executable = executable
+        try lone.start()
+        defer { withExtendedLifetime(lone) {} }
+        return try settledLevel(lone.nodes[0])
     }
 
     /// With a short log the stores flush, so that each version opens files that the other one wrote.
@@ -49,25 +58,30 @@ import Testing
         for group in ["kv", "controller"] { try expectEqualState(of: group, on: cluster.nodes) }
     }
 
-    /// The level rises to today's highest with the last node, while the client writes.
+    /// The level rises to today's highest with the last node, while the client writes. Then the way back is closed.
+    ///
+    /// A last release that has today's level too is held one level below, so that there always is a level to raise.
     @Test(arguments: ["lsm", "hashlog"])
     func theLevelWaitsForTheLastNodeAndThenNothingIsLost(engine: String) async throws {
         let cluster = try TestCluster()
         let old = try lastRelease(folder: cluster.folder.path)
         let options = options(for: engine)
-        for node in cluster.nodes { (node.executable, node.extraArguments) = (old, options) }
+        let highest = try highestLevel(of: Program.server)
+        let level = try min(highestLevel(of: old), highest - 1)
+        let oldOptions = options + ["--feature-level", "\(level)"]
+        for node in cluster.nodes { (node.executable, node.extraArguments) = (old, oldOptions) }
         try cluster.start()
         let (first, write) = (cluster.nodes[0], "-X PUT -d held 'HOST/v1/kv/lock?ttl=1h'")
-        let level = try settledLevel(first)
+        #expect(try settledLevel(first) == level)
         let load = try await NumberedLoad(endpoints: cluster.nodes.map { "127.0.0.1:\($0.grpc)" })
         try await load.run {
             for node in cluster.nodes {
                 #expect(try first.status()["featureLevel"] as? Int == level)
                 try node.stopWell()
-                node.executable = Program.server
+                (node.executable, node.extraArguments) = (Program.server, options)
                 try await bringBack(node, under: load)
             }
-            #expect(try settledLevel(first) >= level)
+            #expect(try settledLevel(first) == highest)
             try eventually("a write is taken", seconds: 60) { try first.curl(write).status == 200 }
             // Each node recovers entries of both levels, and leads.
             for node in cluster.nodes {
@@ -78,16 +92,24 @@ import Testing
         try await load.checkAndClose()
         for node in cluster.nodes { #expect(try node.get("lock") == "held") }
         for group in ["kv", "controller"] { try expectEqualState(of: group, on: cluster.nodes) }
+
+        let last = cluster.nodes[2]
+        try last.stopWell()
+        (last.executable, last.extraArguments) = (old, oldOptions)
+        try last.start()
+        try eventually("the last release is refused") {
+            first.log.contains("commands of feature level \(level), the cluster uses those of level \(highest)")
+        }
     }
 
-    /// Settings that only spell a default work at once. Compaction waits for the level, and then cleans old records.
+    /// Settings that only spell a default work at once. Compaction waits for level 7, and then cleans old records.
     @Test func compactionWaitsForTheLastNodeAndThenCleansWhatTheLastReleaseWrote() throws {
         let cluster = try TestCluster()
         let old = try lastRelease(folder: cluster.folder.path)
-        for node in cluster.nodes { node.executable = old }
+        for node in cluster.nodes { (node.executable, node.extraArguments) = (old, ["--feature-level", "6"]) }
         try cluster.start()
         let (first, new) = (cluster.nodes[0], Program.server)
-        let level = try settledLevel(first)
+        #expect(try settledLevel(first) == 6)
         try succeed(old, "topics create state --replication-factor 3", at: first)
         try succeed(old, "produce --topic state --key-separator = --message a=1 --message b=2 --message a=3", at: first)
         try succeed(old, "produce --topic state --key b --message 4 --count 100 --compression zstd", at: first)
@@ -95,12 +117,9 @@ import Testing
         try upgrade(first)
         let defaults = "--set cleanup.policy=delete --set retention.ms=\(Int64.max)"
         try succeed(new, "topics create plain \(defaults)", at: first)
-        // A last release that has compaction refuses nothing, and keeps each value as it was given.
-        if level < 7 {
-            let refused = try run(new, "topics create refused --set cleanup.policy=compact", at: first)
-            #expect(refused.status != 0 && refused.errors.contains("feature level 7"), "\(refused.errors)")
-            #expect(try succeed(old, "topics describe plain", at: cluster.nodes[1]).contains("retention.ms=-1 "))
-        }
+        let refused = try run(new, "topics create refused --set cleanup.policy=compact", at: first)
+        #expect(refused.status != 0 && refused.errors.contains("feature level 7"), "\(refused.errors)")
+        #expect(try succeed(old, "topics describe plain", at: cluster.nodes[1]).contains("retention.ms=-1 "))
         try expectEqualState(of: "controller", on: cluster.nodes)
 
         for node in cluster.nodes.dropFirst() { try upgrade(node) }
@@ -122,7 +141,7 @@ import Testing
 
     private func upgrade(_ node: TestNode) throws {
         try node.stopWell()
-        node.executable = Program.server
+        (node.executable, node.extraArguments) = (Program.server, [])
         try node.start()
         try eventually("\(node.name) has caught up", seconds: 60) { try node.curl("HOST/readyz").status == 200 }
     }
@@ -153,6 +172,10 @@ import Testing
             ).status == 0 && node.status()["leader"] as? String == node.name
         }
         try writeWithRevisions(at: node)
+        if try node.status()["featureLevel"] as? Int ?? 0 >= 7 {
+            try writeToDatabases(at: node)
+            try await load.transact()
+        }
         try await load.waitForProgress()
     }
 
@@ -166,6 +189,16 @@ import Testing
             "-X PUT -d 1 'HOST/v1/kv/leased?lease=\(lease)'",
         ] {
             #expect(try node.curlUntilServed(request).status == 200, "\(request)")
+        }
+    }
+
+    /// A script, and keys in other databases. The hashes of the stores show whether both versions apply them alike.
+    private func writeToDatabases(at node: TestNode) throws {
+        let commands =
+            #"SELECT 1\nEVAL "return redis.call(ARGV[1], KEYS[1])" 1 turns INCR\nCOPY turns turns DB 2 REPLACE\n"#
+        try eventually("\(node.name) writes to other databases") {
+            try Program.shell("printf '\(commands)' | nc -N 127.0.0.1 \(node.resp)", folder: node.folder).output
+                .wholeMatch(of: /\+OK\r\n:\d+\r\n:1\r\n/) != nil
         }
     }
 

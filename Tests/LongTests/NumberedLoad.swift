@@ -7,6 +7,8 @@ import Testing
 
 final class NumberedLoad: Sendable {
     private static let (topic, group, counter) = ("numbers", "readers", Array("counter".utf8))
+    /// The compacted topic of ``transact()``.
+    private static let ledger = "ledger"
     private static let partitions = 3
     /// Each step of a test lasts this many rounds, which is enough to fill a log of 64 KiB.
     private static let roundsPerStep = 100
@@ -15,6 +17,7 @@ final class NumberedLoad: Sendable {
     private let client: StrataClient
     /// The rounds whose writes are all acknowledged.
     private let rounds = Atomic(0)
+    private let commits = Atomic(0)
     private let isStopped = Atomic(false)
 
     init(endpoints: [String]) async throws {
@@ -59,6 +62,27 @@ final class NumberedLoad: Sendable {
         }
     }
 
+    /// Aborts one transaction and commits another, each with a record of a new key. Needs feature level 7.
+    func transact() async throws {
+        struct Abort: Error {}
+        let number = commits.load(ordering: .relaxed)
+        if number == 0 {
+            try await client.createTopic(Self.ledger, partitions: 1, settings: ["cleanup.policy": "compact"])
+        }
+        let producer = try await client.transactionalProducer(id: "teller")
+        await #expect(throws: Abort.self) {
+            try await producer.withTransaction {
+                _ = try await $0.send(OutgoingRecord(key: "aborted \(number)", value: "aborted"), to: Self.ledger)
+                throw Abort()
+            }
+        }
+        try await producer.withTransaction {
+            _ = try await $0.send(OutgoingRecord(key: Self.key(number), value: Self.value(number)), to: Self.ledger)
+        }
+        await producer.close()
+        commits.add(1, ordering: .relaxed)
+    }
+
     private static func key(_ round: Int) -> [UInt8] { Array("key \(round)".utf8) }
     private static func value(_ round: Int) -> [UInt8] { Array(String(repeating: "\(round) ", count: 250).utf8) }
 
@@ -89,6 +113,9 @@ final class NumberedLoad: Sendable {
         #expect(found.sorted() == Array(0..<count))
         let last = (count - Self.partitions..<count).map(Self.offset)
         #expect(try await Set(client.committedOffsets(of: Self.group)) == Set(last))
+        let keys = try await client.records(of: Self.ledger, from: .earliest, options: ReadOptions(follows: false))
+            .reduce(into: []) { $0.append($1.key) }
+        #expect(keys == (0..<commits.load(ordering: .relaxed)).map(Self.key))
         await client.close()
     }
 }
