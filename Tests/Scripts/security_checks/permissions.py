@@ -2,6 +2,8 @@
 
 Where an allowed request would disturb later cases, it names something that does not exist, and the service rejects it.
 """
+import concurrent.futures
+
 from harness import PASSWORD, dev_certs
 
 from . import etcd_requests as etcd
@@ -246,12 +248,13 @@ def permissions(part):
 
 
 def run_table(part, node, callers, allowed):
-    for operation, users, requests in CASES:
-        for name, caller in callers.items():
-            if (name in users.split() + ["admin"]) == allowed:
-                for request in requests:
-                    verdicts = (OK, INVALID) if allowed else (DENIED,)
-                    part.expect(f"{operation}, as {name}, by {request}", request(node, caller), *verdicts)
+    rows = [(operation, name, request) for operation, users, requests in CASES for name in callers
+            if (name in users.split() + ["admin"]) == allowed for request in requests]
+    verdicts = (OK, INVALID) if allowed else (DENIED,)
+    # Refused requests change nothing, so their order does not matter.
+    with concurrent.futures.ThreadPoolExecutor(1 if allowed else 4) as pool:
+        for (operation, name, request), outcome in zip(rows, pool.map(lambda row: row[2](node, callers[row[1]]), rows)):
+            part.expect(f"{operation}, as {name}, by {request}", outcome, *verdicts)
 
 
 def check_lists(part, node, callers):
