@@ -16,7 +16,7 @@ import tempfile
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-from local_node import PATIENCE_SECONDS, Node
+from harness import LONG_WAIT_SECONDS, Node
 
 # Takes one sample, and returns one number for each figure.
 Sampler = Callable[[], Sequence[float]]
@@ -109,15 +109,15 @@ def command_line(description: str | None, rounds: int, sections: Sequence[str] =
 
 
 def redis_tool(name: str, node: Node, *words: str, given: bytes = b"") -> str:
-    done = subprocess.run([name, "-p", str(node.resp), *words], input=given, capture_output=True,
-                          timeout=PATIENCE_SECONDS)
+    done = subprocess.run([name, "-p", str(node.ports["resp"]), *words], input=given, capture_output=True,
+                          timeout=LONG_WAIT_SECONDS)
     if done.returncode:
         raise RuntimeError(f"{name} {' '.join(words)}: {(done.stderr + done.stdout)[-500:]!r}")
     return done.stdout.decode().strip()
 
 
 def processor_seconds(*nodes: Node) -> float:
-    lines = [pathlib.Path(f"/proc/{node.pid}/stat").read_text() for node in nodes]
+    lines = [pathlib.Path(f"/proc/{node.process.pid}/stat").read_text() for node in nodes]
     ticks = sum(int(field) for line in lines for field in line.rpartition(")")[2].split()[11:13])
     return ticks / os.sysconf("SC_CLK_TCK")
 

@@ -8,6 +8,7 @@
 Leaving the block ends the nodes and deletes their files. If an exception leaves it, the end of each log is printed.
 """
 import base64
+import contextlib
 import functools
 import http.client
 import json
@@ -20,13 +21,13 @@ import ssl
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from types import EllipsisType
 from typing import Any, NamedTuple
 
 from .packages import ROOT
 from .ports import HOST, free_port, fresh_source
-from .waiting import WAIT_SECONDS, Failure, poll, wait
+from .waiting import LONG_WAIT_SECONDS, WAIT_SECONDS, Failure, poll, wait
 
 LISTENERS = ("grpc", "http", "resp", "peers")
 PASSWORD = "a password for checks"
@@ -49,6 +50,11 @@ def dev_certs(folder: pathlib.Path, *arguments: str) -> None:
     done = subprocess.run([ROOT / "Scripts/dev-certs", folder, *arguments], capture_output=True, text=True)
     if done.returncode:
         raise Failure(f"dev-certs failed: {done.stderr}")
+
+
+def _environment() -> dict[str, str]:
+    """Without the user's settings, which may name a real cluster."""
+    return {name: value for name, value in os.environ.items() if not name.startswith("STRATA_")}
 
 
 class Node:
@@ -93,10 +99,10 @@ class Node:
 
     def start(self) -> None:
         """Starts the process and does not wait for it."""
-        environment = {name: value for name, value in os.environ.items() if not name.startswith("STRATA_")}
         with self.log.open("a") as log:
             self._process = subprocess.Popen(
-                self.arguments(), stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment)
+                self.arguments(), stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.cluster.folder,
+                env=_environment())
 
     def is_running(self) -> bool:
         return self._process is not None and self._process.poll() is None
@@ -158,6 +164,10 @@ class Node:
             raise Failure(f"{method} {path} at {self.name}: {answer.status} {answer.text}")
         return answer
 
+    def command(self, *words: object) -> str:
+        """Runs a subcommand of Server against this node, which must be without TLS."""
+        return self.cluster.command(*words, "--endpoint", self.address("grpc"))
+
     def metric(self, sample: str) -> float:
         """The value of one sample, which is named with its labels."""
         found = re.search(rf"^{re.escape(sample)} (\S+)$", self.must("GET", "/metrics").text, re.M)
@@ -170,9 +180,9 @@ class Cluster:
     """Nodes called node1, node2, … The administrator is "admin", with `PASSWORD`, `token` and `token_file`."""
 
     def __init__(self, server: str | pathlib.Path, nodes: int = 3, flags: Words = (), tls: str = "require",
-                 auth: str | None = None) -> None:
+                 auth: str | None = None, folder: pathlib.Path | None = None) -> None:
         self.server = pathlib.Path(server).resolve()
-        self.folder = pathlib.Path(tempfile.mkdtemp(prefix="strata-secured-"))
+        self.folder = folder or pathlib.Path(tempfile.mkdtemp(prefix="strata-cluster-"))
         self.token: str | None = None
         self.token_file: pathlib.Path | None = None
         self.nodes = [Node(self, f"node{number + 1}", tls, auth, flags) for number in range(nodes)]
@@ -207,6 +217,15 @@ class Cluster:
             if node.log.exists():
                 tail = node.log.read_text(errors="replace").splitlines()[-lines:]
                 print(f"--- the log of {node.name}", *(line[:300] for line in tail), sep="\n", file=sys.stderr)
+
+    def command(self, *words: object) -> str:
+        """Runs a subcommand of Server in the cluster's folder, and returns its output."""
+        line = [str(word) for word in (self.server, *words)]
+        done = subprocess.run(line, cwd=self.folder, env=_environment(), capture_output=True, text=True,
+                              timeout=LONG_WAIT_SECONDS)
+        if done.returncode:
+            raise Failure(f"{' '.join(line)}: {done.stderr or done.stdout}")
+        return done.stdout
 
     def context(self, certificate: pathlib.Path | None = None) -> ssl.SSLContext:
         """A client's TLS settings. The key of `certificate`, NAME.pem, is in NAME.key."""
@@ -265,6 +284,14 @@ class Cluster:
         token: str = node.must("POST", f"/users/{name}/tokens", {}).json()["token"]
         self.wait_until_known(token)
         return token
+
+
+@contextlib.contextmanager
+def single_node(server: pathlib.Path, *flags: str) -> Iterator[Node]:
+    """One running node without TLS, for the scripts that time a server."""
+    with Cluster(server, 1, flags, tls="off") as cluster:
+        cluster.start()
+        yield cluster.nodes[0]
 
 
 def basic(user: str, password: str) -> str:

@@ -4,6 +4,8 @@ from collections.abc import Callable
 from typing import TypeVar
 
 WAIT_SECONDS = 100
+# For work on much data.
+LONG_WAIT_SECONDS = 300
 PAUSE_SECONDS = 0.1
 
 Result = TypeVar("Result")
