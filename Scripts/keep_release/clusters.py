@@ -7,11 +7,13 @@ noted as such: the brief keys.
 import pathlib
 import time
 
+from harness import Failure, wait
+
 from . import batches, journal
 from .batches import Record
 from .contents import Contents
 from .keyspace import Keyspace
-from .nodes import GRPC_PORTS, NAMES, Document, Failure, Nodes, run, wait_until
+from .nodes import GRPC_PORTS, NAMES, Document, Nodes, run
 
 # Milliseconds since 1970, in the years 2001 and 2286.
 LONG_AGO, FAR_AHEAD = 10**12, 10**13
@@ -83,7 +85,7 @@ def write_topics_with_settings(contents: Contents) -> None:
     for index in range(8):
         write_records(contents, "tuned", 0, [Record(LONG_AGO, None, b"large %d " % index * 2500, [])])
     contents.delete_records("tuned", 0, before=6)
-    wait_until("the first segment is deleted", lambda: are_trimmed(contents.nodes, "*tuned*"))
+    wait("the first segment is deleted", lambda: are_trimmed(contents.nodes, "*tuned*"))
     contents.produce_once("events", 1, [some_records(f"once {part}", 2, LONG_AGO) for part in range(3)])
 
 
@@ -128,7 +130,7 @@ def write_transactions(contents: Contents) -> None:
     transact("clerk", commits=False, stays_open=True)
     # Before the first segment is deleted, the partition writes its transactions to the file `producers`.
     contents.delete_records("transfers", 0, before=4)
-    wait_until("the first segment is deleted", lambda: are_trimmed(contents.nodes, "*transfers-0*"))
+    wait("the first segment is deleted", lambda: are_trimmed(contents.nodes, "*transfers-0*"))
 
 
 def write_logged_transactions(contents: Contents) -> None:
@@ -146,11 +148,11 @@ def begin_journal(contents: Contents) -> None:
         return (contents.nodes.folder / NAMES[0] / journal.PATH).exists()
 
     contents.create_topic("busy", 48, 1, {"retention.ms": "-1"})
-    wait_until("the first node has a journal", has_journal)
+    wait("the first node has a journal", has_journal)
     contents.delete_topic("busy")
     # With one replica, no peer can make up for a journal that is not read.
     contents.create_topic("journaled", 9, 1, {"retention.ms": "-1"})
-    wait_until("the first node leads its partitions",
+    wait("the first node leads its partitions",
                lambda: len(contents.produce_together("journaled", some_records("synced", 1, LONG_AGO))) > 1)
 
 
@@ -203,7 +205,7 @@ def write_flushed_keys(contents: Contents, token: str) -> Document:
         contents.keyspace.write("flushed")
     for index in range(16):
         contents.put(b"large/%d" % (index % 4), b"large %d " % index * 1000)
-    wait_until("the keys are flushed", lambda: are_trimmed(contents.nodes, "keyvalue/log"))
+    wait("the keys are flushed", lambda: are_trimmed(contents.nodes, "keyvalue/log"))
     return session
 
 
@@ -243,7 +245,7 @@ def start(server: pathlib.Path, folder: pathlib.Path, engine: str) -> tuple[Node
         own += ["--compression", compression] if engine == "lsm" else []
         own += ["--history", "on"] if engine == "lsm" and "--history" in options else []
     nodes = Nodes(server, folder, flags)
-    wait_until("the members' feature level is the cluster's", lambda: has_highest_level(nodes))
+    wait("the members' feature level is the cluster's", lambda: has_highest_level(nodes))
     return nodes, nodes.http("GET", "/cluster")["featureLevel"]
 
 
@@ -255,7 +257,7 @@ def write(server: pathlib.Path, work: pathlib.Path, engine: str) -> list[pathlib
     contents, token = Contents(nodes, level), ""
     write_topics(contents, level)
     if level >= 5:
-        wait_until("a bootstrap token", (nodes.folder / "node1/bootstrap-token").exists)
+        wait("a bootstrap token", (nodes.folder / "node1/bootstrap-token").exists)
         token = write_users(contents)
         write_topics_with_settings(contents)
         write_groups(contents)

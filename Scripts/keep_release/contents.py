@@ -8,10 +8,12 @@ import json
 import pathlib
 import socket
 
+from harness import WAIT_SECONDS, Failure, wait
+
 from . import batches, kafka
 from .batches import Record
 from .keyspace import Keyspace
-from .nodes import GRPC_PORTS, RESP_PORTS, WAIT_SECONDS, Document, Failure, Nodes, number, run, wait_until
+from .nodes import GRPC_PORTS, RESP_PORTS, Document, Nodes, number, run
 
 
 def text(content: bytes | None) -> str | None:
@@ -150,7 +152,7 @@ class Contents:
         (noted,) = self.topics[topic]["partitions"]
         records = dict(enumerate(noted["records"], noted["start"]))
         line = [str(self.nodes.server), "topics", "describe", topic, "--endpoint", f":{GRPC_PORTS[0]}"]
-        wait_until(f"{topic} is cleaned", lambda: f"cleaned to {max(records) + 1} " in run(line, self.nodes.folder))
+        wait(f"{topic} is cleaned", lambda: f"cleaned to {max(records) + 1} " in run(line, self.nodes.folder))
         kept = sorted({record["key"]: offset for offset, record in records.items()}.values())
         noted.update(records=[records[offset] for offset in kept], holes=sorted(records.keys() - kept))
         noted["cleaned"] = max(records) + 1
@@ -231,7 +233,7 @@ class Contents:
             self.nodes.grpc(
                 "Transactions/EndTransaction",
                 f'{sender} number: {number("number", answer)} commit: {int(commits)}')
-            wait_until("the markers are written", lambda: '"Complete' in self.nodes.grpc(
+            wait("the markers are written", lambda: '"Complete' in self.nodes.grpc(
                 "Transactions/DescribeTransaction", f'transactional_id: "{name}"'))
         if commits:
             offset = {"topic": topic, "partition": 0, "offset": ends[0], "metadata": ""}

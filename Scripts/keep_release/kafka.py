@@ -2,7 +2,9 @@
 import socket
 import struct
 
-from .nodes import GRPC_PORTS, WAIT_SECONDS, Failure, wait_until
+from harness import WAIT_SECONDS, Failure, wait
+
+from .nodes import GRPC_PORTS
 
 PRODUCE, OFFSET_COMMIT, JOIN_GROUP, SYNC_GROUP = 0, 8, 11, 14
 NOT_LEADER = 6
@@ -50,7 +52,7 @@ def call(key: int, version: int, body: bytes, error_at: int = 0) -> bytes:
             raise Failure(f"Kafka's request {key} got error {code}")
         return bool(code == 0)
 
-    wait_until("a coordinator answers", lambda: any(map(is_answered, GRPC_PORTS)))
+    wait("a coordinator answers", lambda: any(map(is_answered, GRPC_PORTS)))
     return answers[-1]
 
 
