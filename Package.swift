@@ -92,7 +92,6 @@ let yaml = Target.Dependency.product(name: "Yams", package: "Yams")
 let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let signals = Target.Dependency.product(name: "UnixSignals", package: "swift-service-lifecycle")
 let system = Target.Dependency.product(name: "SystemPackage", package: "swift-system")
-let configuration = Target.Dependency.product(name: "Configuration", package: "swift-configuration")
 let metrics = Target.Dependency.product(name: "CoreMetrics", package: "swift-metrics")
 let tracing = Target.Dependency.product(name: "Tracing", package: "swift-distributed-tracing")
 
@@ -138,12 +137,11 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0"),
         .package(url: "https://github.com/apple/swift-system", from: "1.8.1"),
-        .package(url: "https://github.com/apple/swift-configuration", from: "1.4.0"),
         .package(url: "https://github.com/grpc/grpc-swift-2", from: "2.4.3"),
         .package(url: "https://github.com/grpc/grpc-swift-nio-transport", from: "2.9.2"),
         .package(url: "https://github.com/grpc/grpc-swift-protobuf", from: "2.4.1"),
         .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
-        .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1"),
+        .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1", traits: ["FullFoundation"]),
         .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
         .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
@@ -219,7 +217,7 @@ let package = Package(
             "ServerConfig", in: "Server/Configuration",
             [
                 "Base", "BuildInfo", "Cluster", "DocumentInput", "FaultyIO", "FileIO", "IOBackend", "Memory", "Raft",
-                "Storage", "StrataNode", "Telemetry", "UserInput", arguments, configuration, logging,
+                "Storage", "StrataNode", "Telemetry", "UserInput", arguments, logging,
             ] + nio),
         part(
             "FrontEndKit", in: "Server/FrontEnd",
@@ -239,7 +237,7 @@ let package = Package(
                 "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit", "GroupService",
                 "KeyValue", "Memory", "PeerNetworking", "PosixIO", "Raft", "ReplicatedStore", "SegmentedLog",
                 "ServerConfig", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", "UserInput",
-                configuration, lifecycle, logging, metrics, signals,
+                lifecycle, logging, metrics, signals,
             ] + grpc),
         part(
             "RESPFrontEnd", in: "Server/RESP",
@@ -291,7 +289,7 @@ let package = Package(
             [
                 "Cluster", "CommandOptions", "EtcdFrontEnd", "FaultyIO", "FileIO", "FrontEndKit", "GRPCFrontEnd",
                 "HTTPFrontEnd", "IOBackend", "KafkaFrontEnd", "PeerNetworking", "RESPFrontEnd", "ServerCommands",
-                "ServerConfig", "ServerRuntime", "StrataNode", "UserInput", "WebConsole", arguments, configuration,
+                "ServerConfig", "ServerRuntime", "StrataNode", "UserInput", "WebConsole", arguments,
                 lifecycle, logging, signals,
             ] + nio),
         .executableTarget(
@@ -428,7 +426,7 @@ let package = Package(
                 "ServerCommands", "ServerConfig", "ServerProgram", "ServerRuntime", "SimulatedIO", "Storage",
                 "SteppedNodes", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", "TestSupport", "UserInput",
                 "DocumentInput", "EtcdFrontEnd", "WebConsole",
-                arguments, configuration, embeddedNIO, http1, hummingbird, lifecycle, logging, tracing,
+                arguments, embeddedNIO, http1, hummingbird, lifecycle, logging, tracing,
             ] + grpc + nio + http2 + tls + cryptography),
         tests("ClientTests", ["StrataClient", "StrataProtocol", "Records", "TestSupport", "UserInput"] + grpc + nio),
         tests("KafkaProtocolTests", ["Base", "KafkaProtocol"] + nio),

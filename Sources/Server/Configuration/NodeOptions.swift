@@ -1,7 +1,6 @@
 // A node's flags, which override the environment and the configuration file. `Server` runs with them; `Server config`
 // shows and checks them. Names, defaults and help come from `Setting`.
 package import ArgumentParser
-import Configuration
 import Foundation
 import UserInput
 
@@ -191,6 +190,6 @@ package struct EffectiveSettings: Sendable {
 
     /// - Throws: ``ServerError`` or ``CommandError`` when the values don't fit together.
     package func configuration() throws -> ServerConfiguration {
-        try ServerConfiguration(config: ConfigReader(providers: sources.map(\.provider)))
+        try ServerConfiguration(self)
     }
 }

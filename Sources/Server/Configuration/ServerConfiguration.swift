@@ -1,7 +1,6 @@
 // A node's configuration, merged from the command line, the environment and the configuration file, in that order of
 // precedence.
 package import Cluster
-import Configuration
 package import FaultyIO
 import Foundation
 import IOBackend
@@ -64,10 +63,9 @@ package struct ServerConfiguration: Sendable {
     /// One in this many requests without a trace context starts a trace; 0 means none.
     package var traceSampling: UInt64 = 1000
 
-    init(config: ConfigReader) throws {
-        let config = config.scoped(to: "strata")
+    init(_ settings: EffectiveSettings) throws {
         func text(_ setting: Setting) throws(ServerError) -> String? {
-            guard let text = config.string(forKey: ConfigKey(setting.path)) else { return nil }
+            guard let text = settings.given(setting)?.text else { return nil }
             do throws(InputError) {
                 return try setting.parse(text)
             } catch {

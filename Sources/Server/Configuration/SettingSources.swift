@@ -1,6 +1,5 @@
 // Reads settings from the environment and the configuration file, and validates them before anything starts. An unknown
 // name is refused with a suggestion. Each source yields one string for each setting that it has.
-import Configuration
 import DocumentInput
 import Foundation
 import UserInput
@@ -31,15 +30,6 @@ package struct SettingValues: Sendable {
         values.texts[.port] = nil
         values.texts[.address] = "\(ListenAddress.loopback):\(port)"
         return values
-    }
-
-    /// The values as a provider for `ConfigReader`, which merges the sources.
-    var provider: InMemoryProvider {
-        var values: [AbsoluteConfigKey: ConfigValue] = [:]
-        for (setting, text) in texts {
-            values[AbsoluteConfigKey(["strata"] + setting.path)] = ConfigValue(.string(text), isSecret: false)
-        }
-        return InMemoryProvider(name: source, values: values)
     }
 }
 

@@ -2,7 +2,6 @@
 // SIGTERM or SIGINT. Settings, listen addresses and certificates are checked before the data folder is created.
 import ArgumentParser
 import Cluster
-import Configuration
 import FaultyIO
 import Foundation
 import FrontEndKit

@@ -1,6 +1,5 @@
 // Reloads the configuration on SIGHUP and applies the reloadable settings. Other changes, and an invalid file, are only
 // logged: a running node never stops because of its configuration file.
-import Configuration
 package import Logging
 package import ServerConfig
 import ServiceLifecycle

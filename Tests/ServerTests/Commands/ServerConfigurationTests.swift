@@ -1,5 +1,4 @@
 // How settings are parsed into a `ServerConfiguration`.
-import Configuration
 import FaultyIO
 import SuiteTraits
 import Testing
@@ -8,13 +7,9 @@ import Testing
 
 @Suite(.shared) struct ServerConfigurationTests {
     private func configuration(_ values: [String: String]) throws -> ServerConfiguration {
-        var keys: [AbsoluteConfigKey: ConfigValue] = [:]
-        for (key, value) in values {
-            let path = ["strata"] + key.split(separator: ".").map(String.init)
-            keys[AbsoluteConfigKey(path)] = ConfigValue(.string(value), isSecret: false)
-        }
-        return try ServerConfiguration(
-            config: ConfigReader(provider: InMemoryProvider(name: "test", values: keys)))
+        var source = SettingValues(source: "the test")
+        for (name, text) in values { source.set(try #require(Setting.all.first { $0.name == name }), text) }
+        return try EffectiveSettings([source]).configuration()
     }
 
     @Test func etcdsVersionAndLimitsAreSettings() throws {

@@ -2,7 +2,6 @@
 // accepted. An invalid setting must never be ignored: a node that ignores `peers` forms its own cluster.
 import Base
 import Cluster
-import Configuration
 import Foundation
 import Logging
 import SuiteTraits
@@ -18,8 +17,7 @@ import Testing
     }
 
     private func environment(_ values: [String: String]) throws -> ServerConfiguration {
-        try ServerConfiguration(
-            config: ConfigReader(providers: [SettingValues(environment: values).provider]))
+        try EffectiveSettings([SettingValues(environment: values)]).configuration()
     }
 
     @Test(arguments: [
