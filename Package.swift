@@ -92,7 +92,6 @@ let yaml = Target.Dependency.product(name: "Yams", package: "Yams")
 let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let signals = Target.Dependency.product(name: "UnixSignals", package: "swift-service-lifecycle")
 let system = Target.Dependency.product(name: "SystemPackage", package: "swift-system")
-let metrics = Target.Dependency.product(name: "CoreMetrics", package: "swift-metrics")
 let tracing = Target.Dependency.product(name: "Tracing", package: "swift-distributed-tracing")
 
 let consolePage = ["html", "css", "js"].map { Resource.embedInCode("Page/console.\($0)") }
@@ -131,7 +130,6 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-crypto", from: "4.5.2"),
         .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.7.3"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
-        .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-nio-http2", from: "1.46.0"),
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
@@ -168,7 +166,7 @@ let package = Package(
         disk("SimulatedIO", ["Base", "FileIO", "FaultyIO"]),
         disk("FaultyIO", ["Base", "FileIO"]),
 
-        engine("Telemetry", [metrics]),
+        engine("Telemetry"),
         engine("Memory", ["CEngine", "CJemalloc"]),
         engine("Records", ["CEngine", "CLz4", "CZstd", "CZlib"]),
         engine("SegmentedLog", ["FileIO", "CEngine"]),
@@ -237,7 +235,7 @@ let package = Package(
                 "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit", "GroupService",
                 "KeyValue", "Memory", "PeerNetworking", "PosixIO", "Raft", "ReplicatedStore", "SegmentedLog",
                 "ServerConfig", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", "UserInput",
-                lifecycle, logging, metrics, signals,
+                lifecycle, logging, signals,
             ] + grpc),
         part(
             "RESPFrontEnd", in: "Server/RESP",

@@ -2,7 +2,6 @@
 // table on each scrape.
 import Broker
 package import Cluster
-import CoreMetrics
 package import FrontEndKit
 import GroupService
 import KeyValue
@@ -40,7 +39,6 @@ package final class NodeMetrics: Sendable {
         turns = registry.histogram(
             "strata_host_turn_seconds",
             help: "One turn of the host's thread; while it runs, no tick or message is heard.")
-        MetricsSystem.bootstrap(RegistryMetricsFactory(registry: registry))
     }
 
     func logWrite(nanoseconds: UInt64, syncs: Int) {
