@@ -105,7 +105,7 @@ package enum ConfigurationReference {
           Kubernetes makes for services called `strata` or `strata-…` (`STRATA_SERVICE_HOST`, `STRATA_PORT=tcp://…`,
           `STRATA_PORT_9092_TCP_ADDR`, …), and those of client commands: `STRATA_ENDPOINT`, `STRATA_TLS`,
           `STRATA_CA_FILE`, `STRATA_CERT_FILE`, `STRATA_KEY_FILE`, `STRATA_USER`, `STRATA_PASSWORD_FILE` and
-          `STRATA_TOKEN_FILE`.
+          `STRATA_TOKEN_FILE`. So are those of the build: `STRATA_COMMIT`, `STRATA_BENCHMARKS` and `STRATA_DOCS`.
         - A refused node says one sentence on standard error and ends with status 1, or 64 where a flag is wrong in
           form. It has made no folder, opened no port and spoken to nobody.
 

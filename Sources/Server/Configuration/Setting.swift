@@ -63,6 +63,8 @@ package struct Setting: Hashable, Sendable {
         "STRATA_ENDPOINT", "STRATA_TLS", "STRATA_CA_FILE", "STRATA_CERT_FILE", "STRATA_KEY_FILE", "STRATA_USER",
         "STRATA_PASSWORD_FILE", "STRATA_TOKEN_FILE",
     ]
+    /// The variables of Package.swift, which a node ignores. Build systems often set them for a whole job.
+    static let buildVariables: [String] = ["STRATA_COMMIT", "STRATA_BENCHMARKS", "STRATA_DOCS"]
 
     package static let id = Setting(
         "id", kind: .name, standard: "stored, or made up", help: "The node's name, which is stored in its data folder.")

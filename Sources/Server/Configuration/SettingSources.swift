@@ -48,6 +48,7 @@ extension SettingValues {
         for (variable, text) in environment.sorted(by: { $0.key < $1.key })
         where variable.hasPrefix("STRATA_") && !Self.isServiceLink(variable, text) {
             if variable == Setting.fileVariable || Setting.clientVariables.contains(variable) { continue }
+            if Setting.buildVariables.contains(variable) { continue }
             guard let setting = Setting.all.first(where: { $0.variable == variable }) else {
                 let hint = NearestName.hint(variable, in: known + Setting.clientVariables)
                 throw .configuration("the environment variable \(variable) is not a setting; \(hint)")

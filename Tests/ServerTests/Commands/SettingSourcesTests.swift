@@ -110,6 +110,14 @@ import Testing
         #expect(found.peers.count == 2 && found.isJoining && found.peerPort == 4 && found.logLevel == .debug)
     }
 
+    @Test func theVariablesOfTheBuildAreNoSettings() throws {
+        let path = URL(filePath: #filePath).appending(path: "../../../../Package.swift").standardized
+        let manifest = try String(contentsOf: path, encoding: .utf8)
+        let variables = manifest.matches(of: /environment\["(STRATA_\w+)"\]/).map { String($0.1) }
+        #expect(variables.contains("STRATA_COMMIT"))
+        for variable in variables { #expect(try SettingValues(environment: [variable: "1"]).texts.isEmpty) }
+    }
+
     @Test func theServiceVariablesOfKubernetesAreNoSettings() throws {
         let found = try environment([
             "STRATA_SERVICE_HOST": "10.0.0.1", "STRATA_SERVICE_PORT": "9092", "STRATA_SERVICE_PORT_GRPC": "9092",
