@@ -156,7 +156,8 @@ let package = Package(
             linkerSettings: [.linkedLibrary("lua5.1-cjson"), .linkedLibrary("lua5.1")]),
         .target(name: "CEngine", path: "Sources/Engine/CEngine", cSettings: [.define("_GNU_SOURCE")]),
 
-        .target(name: "BuildInfo", cSettings: [.define("STRATA_COMMIT", to: "\"\(commit)\"")]),
+        .target(name: "CBuildInfo", cSettings: [.define("STRATA_COMMIT", to: "\"\(commit)\"")]),
+        .target(name: "BuildInfo", dependencies: ["CBuildInfo"], swiftSettings: settings),
 
         module("Base", in: "", ["CEngine"]),
         disk("FileIO"),
@@ -214,14 +215,14 @@ let package = Package(
         part(
             "ServerConfig", in: "Server/Configuration",
             [
-                "Base", "BuildInfo", "Cluster", "DocumentInput", "FaultyIO", "FileIO", "IOBackend", "Memory", "Raft",
-                "Storage", "StrataNode", "Telemetry", "UserInput", arguments, logging,
+                "Base", "Cluster", "DocumentInput", "FaultyIO", "FileIO", "IOBackend", "Memory", "Raft", "Storage",
+                "StrataNode", "Telemetry", "UserInput", arguments, logging,
             ] + nio),
         part(
             "FrontEndKit", in: "Server/FrontEnd",
             [
-                "AccessControl", "Base", "Broker", "Cluster", "KeyValue", "PosixIO", "Raft", "Records", "ServerConfig",
-                "Telemetry", "UserInput", embeddedNIO, hummingbird, lifecycle, logging, system, tracing,
+                "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "KeyValue", "PosixIO", "Raft", "Records",
+                "ServerConfig", "Telemetry", "UserInput", embeddedNIO, hummingbird, lifecycle, logging, system, tracing,
             ] + grpc + nio + tls + cryptography),
         part(
             "PeerNetworking", in: "Server/PeerTransport",
@@ -232,16 +233,16 @@ let package = Package(
         part(
             "ServerRuntime", in: "Server/Runtime",
             [
-                "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit", "GroupService",
-                "KeyValue", "Memory", "PeerNetworking", "PosixIO", "Raft", "ReplicatedStore", "SegmentedLog",
-                "ServerConfig", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", "UserInput",
-                lifecycle, logging, signals,
+                "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit",
+                "GroupService", "KeyValue", "Memory", "PeerNetworking", "PosixIO", "Raft", "ReplicatedStore",
+                "SegmentedLog", "ServerConfig", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry",
+                "UserInput", lifecycle, logging, signals,
             ] + grpc),
         part(
             "RESPFrontEnd", in: "Server/RESP",
             [
-                "AccessControl", "Base", "CLua", "Cluster", "FrontEndKit", "KeyValue", "Memory", "ServerConfig",
-                cryptography[0], lifecycle, logging,
+                "AccessControl", "Base", "BuildInfo", "CLua", "Cluster", "FrontEndKit", "KeyValue", "Memory",
+                "ServerConfig", cryptography[0], lifecycle, logging,
             ] + nio),
         part(
             "EtcdFrontEnd", in: "Server/Etcd",
@@ -265,8 +266,9 @@ let package = Package(
         part(
             "HTTPFrontEnd", in: "Server/HTTP",
             [
-                "AccessControl", "Base", "Broker", "Cluster", "DocumentInput", "EtcdFrontEnd", "FrontEndKit",
-                "KeyValue", "Raft", "ServerConfig", "StrataNode", "UserInput", http1, hummingbird, lifecycle, logging,
+                "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "DocumentInput", "EtcdFrontEnd",
+                "FrontEndKit", "KeyValue", "Raft", "ServerConfig", "StrataNode", "UserInput", http1, hummingbird,
+                lifecycle, logging,
             ] + nio),
         part(
             "WebConsole", in: "Server/Console",
@@ -278,16 +280,17 @@ let package = Package(
         part(
             "ServerCommands", in: "Server/Commands",
             [
-                "AccessControl", "Base", "Broker", "Cluster", "CommandOptions", "ConsumerGroups", "DocumentInput",
-                "FileIO", "FrontEndKit", "IOBackend", "KeyValue", "PosixIO", "Raft", "SegmentedLog", "ServerConfig",
-                "Storage", "StrataClient", "StrataNode", "StrataProtocol", "UserInput", arguments, http1, signals,
+                "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "CommandOptions", "ConsumerGroups",
+                "DocumentInput", "FileIO", "FrontEndKit", "IOBackend", "KeyValue", "PosixIO", "Raft", "SegmentedLog",
+                "ServerConfig", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "UserInput", arguments,
+                http1, signals,
             ] + grpc + nio + httpClient + tls),
         part(
             "ServerProgram", in: "Server/Program",
             [
-                "Cluster", "CommandOptions", "EtcdFrontEnd", "FaultyIO", "FileIO", "FrontEndKit", "GRPCFrontEnd",
-                "HTTPFrontEnd", "IOBackend", "KafkaFrontEnd", "PeerNetworking", "RESPFrontEnd", "ServerCommands",
-                "ServerConfig", "ServerRuntime", "StrataNode", "UserInput", "WebConsole", arguments,
+                "BuildInfo", "Cluster", "CommandOptions", "EtcdFrontEnd", "FaultyIO", "FileIO", "FrontEndKit",
+                "GRPCFrontEnd", "HTTPFrontEnd", "IOBackend", "KafkaFrontEnd", "PeerNetworking", "RESPFrontEnd",
+                "ServerCommands", "ServerConfig", "ServerRuntime", "StrataNode", "UserInput", "WebConsole", arguments,
                 lifecycle, logging, signals,
             ] + nio),
         .executableTarget(
@@ -418,13 +421,13 @@ let package = Package(
         tests(
             "ServerTests",
             [
-                "AccessControl", "Base", "Broker", "Cluster", "CommandOptions", "ConsumerGroups", "FaultyIO", "FileIO",
-                "FrontEndKit", "GRPCFrontEnd", "GroupService", "HTTPFrontEnd", "KafkaFrontEnd", "KafkaProtocol",
-                "KeyValue", "PeerNetworking", "PosixIO", "RESPFrontEnd", "Raft", "Records", "SegmentedLog",
-                "ServerCommands", "ServerConfig", "ServerProgram", "ServerRuntime", "SimulatedIO", "Storage",
-                "SteppedNodes", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", "TestSupport", "UserInput",
-                "DocumentInput", "EtcdFrontEnd", "WebConsole",
-                arguments, embeddedNIO, http1, hummingbird, lifecycle, logging, tracing,
+                "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "CommandOptions", "ConsumerGroups",
+                "DocumentInput", "EtcdFrontEnd", "FaultyIO", "FileIO", "FrontEndKit", "GRPCFrontEnd", "GroupService",
+                "HTTPFrontEnd", "KafkaFrontEnd", "KafkaProtocol", "KeyValue", "PeerNetworking", "PosixIO",
+                "RESPFrontEnd", "Raft", "Records", "SegmentedLog", "ServerCommands", "ServerConfig", "ServerProgram",
+                "ServerRuntime", "SimulatedIO", "SteppedNodes", "Storage", "StrataClient", "StrataNode",
+                "StrataProtocol", "Telemetry", "TestSupport", "UserInput", "WebConsole", arguments, embeddedNIO, http1,
+                hummingbird, lifecycle, logging, tracing,
             ] + grpc + nio + http2 + tls + cryptography),
         tests("ClientTests", ["StrataClient", "StrataProtocol", "Records", "TestSupport", "UserInput"] + grpc + nio),
         tests("KafkaProtocolTests", ["Base", "KafkaProtocol"] + nio),

@@ -39,13 +39,12 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
     /// Twelve digits of the commit that this program was built from, with `+` if it may have later changes; nil if
     /// unknown.
     public static var builtCommit: String? {
-        let commit = String(cString: strata_build_commit())
-        return commit.isEmpty ? nil : commit
+        StrataVersion.commit.isEmpty ? nil : StrataVersion.commit
     }
 
     /// What `--version` prints: `strata-loadgen 0.15.0 (commit 3f9c1ab00000)`.
     public static var version: String {
-        "strata-loadgen \(String(cString: strata_version()))" + (builtCommit.map { " (commit \($0))" } ?? "")
+        "strata-loadgen \(StrataVersion.number)" + (builtCommit.map { " (commit \($0))" } ?? "")
     }
 
     /// True when this program was compiled without optimization: its numbers mean nothing.

@@ -12,6 +12,7 @@
 // These paths allow HEAD wherever GET is read-only, so not on `/put`. A route must never report success before the
 // store does. A route that reads its query or its body refuses unknown names there. A route that changes something
 // checks both.
+import BuildInfo
 package import Cluster
 import Foundation
 package import FrontEndKit

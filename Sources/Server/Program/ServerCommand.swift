@@ -1,6 +1,7 @@
 // The command `Server`: runs a node when no subcommand is named, and is the broker's command line otherwise.
 // Failures go to standard error. The exit status is 64 for usage errors, 3 for a torn log, and otherwise 1.
 import ArgumentParser
+import BuildInfo
 import CommandOptions
 import Foundation
 import ServerCommands

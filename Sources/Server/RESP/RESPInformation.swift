@@ -1,6 +1,7 @@
 // The answer to INFO, in Redis's sections and with its names for the fields. A field that Strata can't measure is left
 // out. INFO must answer without a leader, so its keys are those of the node's census, unless Keyspace is named.
 import Base
+import BuildInfo
 import Cluster
 import FrontEndKit
 import Glibc

@@ -1,6 +1,7 @@
 // Collects the status of the cluster's members by asking each of them. A member that doesn't answer in time is left out
 // and doesn't delay the others.
 import Broker
+import BuildInfo
 package import Cluster
 import Foundation
 package import FrontEndKit

@@ -1,5 +1,6 @@
 // The commands' options: the names accepted with one dash match the declared ones, and contradictions are refused.
 import ArgumentParser
+import BuildInfo
 import CommandOptions
 import Foundation
 import SuiteTraits

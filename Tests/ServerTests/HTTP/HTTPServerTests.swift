@@ -1,5 +1,6 @@
 // The HTTP front end over a real socket, byte for byte: the commands of the README, every status code, odd keys and
 // values, and broken requests.
+import BuildInfo
 import Cluster
 import Foundation
 import KeyValue

@@ -1,5 +1,6 @@
 // A backup on disk: a folder for each group, and `backup.json`, which lists every file with its length and checksum.
 // The list is written last, so that a backup without one was interrupted. A backup is good as a whole or not at all.
+import BuildInfo
 import Cluster
 import FileIO
 import Foundation

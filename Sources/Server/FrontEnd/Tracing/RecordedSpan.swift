@@ -1,5 +1,6 @@
 // A span and its encoding as one line of OTLP JSON (opentelemetry-proto, `ExportTraceServiceRequest`). OpenTelemetry's
 // file exporter writes the same format, and its collector reads it.
+import BuildInfo
 import Foundation
 import ServerConfig
 import Synchronization

@@ -1,4 +1,4 @@
-#include "BuildInfo.h"
+#include "CBuildInfo.h"
 
 // Package.swift defines it.
 const char *strata_build_commit(void) { return STRATA_COMMIT; }

@@ -1,5 +1,6 @@
-// The version that `Server --version` and `/status` report.
-import BuildInfo
+// The version that both programs report. A module that imports CBuildInfo is compiled again for each commit, so no
+// other module may.
+import CBuildInfo
 
 package enum StrataVersion {
     /// The version of the features and formats.
