@@ -58,12 +58,11 @@ func tests(
         swiftSettings: settings)
 }
 
-let grpc: [Target.Dependency] = [
-    .product(name: "GRPCCore", package: "grpc-swift-2"),
-    .product(name: "GRPCNIOTransportHTTP2", package: "grpc-swift-nio-transport"),
-    .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf"),
-    .product(name: "SwiftProtobuf", package: "swift-protobuf"),
-]
+let grpcCore = Target.Dependency.product(name: "GRPCCore", package: "grpc-swift-2")
+let protobuf = Target.Dependency.product(name: "SwiftProtobuf", package: "swift-protobuf")
+let grpc: [Target.Dependency] = [grpcCore, protobuf, .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf")]
+/// It waits for TLS and for certificates, so only a module that opens connections should depend on it.
+let grpcTransport = Target.Dependency.product(name: "GRPCNIOTransportHTTP2", package: "grpc-swift-nio-transport")
 let nio: [Target.Dependency] = [
     .product(name: "NIOCore", package: "swift-nio"),
     .product(name: "NIOPosix", package: "swift-nio"),
@@ -86,6 +85,8 @@ let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let histogram = Target.Dependency.product(name: "Histogram", package: "hdrhistogram-swift")
 let hummingbird = Target.Dependency.product(name: "Hummingbird", package: "hummingbird")
+let httpTypes = Target.Dependency.product(name: "HTTPTypes", package: "swift-http-types")
+let nioHTTPTypes = Target.Dependency.product(name: "NIOHTTPTypes", package: "swift-nio-extras")
 let http1 = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
 let embeddedNIO = Target.Dependency.product(name: "NIOEmbedded", package: "swift-nio")
 let yaml = Target.Dependency.product(name: "Yams", package: "Yams")
@@ -129,8 +130,10 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-certificates", from: "1.21.1"),
         .package(url: "https://github.com/apple/swift-crypto", from: "4.5.2"),
         .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.7.3"),
+        .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
+        .package(url: "https://github.com/apple/swift-nio-extras", from: "1.35.2"),
         .package(url: "https://github.com/apple/swift-nio-http2", from: "1.46.0"),
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0"),
@@ -200,7 +203,8 @@ let package = Package(
             name: "StrataProtocol", dependencies: grpc, path: "Sources/Protocol", exclude: ["Proto"],
             resources: [.embedInCode("Generated/descriptors.binpb")], swiftSettings: settings),
         .target(
-            name: "StrataClient", dependencies: ["StrataProtocol", "Records", "UserInput"] + grpc + nio + tls,
+            name: "StrataClient",
+            dependencies: ["Records", "StrataProtocol", "UserInput", grpcTransport] + grpc + nio + tls,
             path: "Sources/Client", swiftSettings: settings),
         .target(
             name: "KafkaProtocol", dependencies: [.product(name: "NIOCore", package: "swift-nio")],
@@ -222,13 +226,14 @@ let package = Package(
             "FrontEndKit", in: "Server/FrontEnd",
             [
                 "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "KeyValue", "PosixIO", "Raft", "Records",
-                "ServerConfig", "Telemetry", "UserInput", embeddedNIO, hummingbird, lifecycle, logging, system, tracing,
-            ] + grpc + nio + tls + cryptography),
+                "ServerConfig", "Telemetry", "UserInput", embeddedNIO, grpcCore, httpTypes, lifecycle, logging, system,
+                tracing,
+            ] + nio + tls + cryptography),
         part(
             "PeerNetworking", in: "Server/PeerTransport",
             [
-                "Base", "Cluster", "FrontEndKit", "Raft", "ServerConfig", "StrataClient", "StrataProtocol",
-                "UserInput", lifecycle, logging,
+                "Base", "Cluster", "FrontEndKit", "Raft", "ServerConfig", "StrataClient", "StrataProtocol", "UserInput",
+                grpcTransport, lifecycle, logging,
             ] + grpc + nio + tls),
         part(
             "ServerRuntime", in: "Server/Runtime",
@@ -236,7 +241,7 @@ let package = Package(
                 "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit",
                 "GroupService", "KeyValue", "Memory", "PeerNetworking", "PosixIO", "Raft", "ReplicatedStore",
                 "SegmentedLog", "ServerConfig", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry",
-                "UserInput", lifecycle, logging, signals,
+                "UserInput", grpcTransport, lifecycle, logging, signals,
             ] + grpc),
         part(
             "RESPFrontEnd", in: "Server/RESP",
@@ -248,14 +253,14 @@ let package = Package(
             "EtcdFrontEnd", in: "Server/Etcd",
             [
                 "AccessControl", "Base", "Cluster", "FrontEndKit", "KeyValue", "Raft", "ServerConfig", "StrataProtocol",
-                http1, hummingbird, logging, tracing,
-            ] + grpc + nio),
+                grpcCore, httpTypes, nioHTTPTypes, protobuf, tracing,
+            ] + nio),
         part(
             "GRPCFrontEnd", in: "Server/GRPC",
             [
                 "AccessControl", "Base", "Broker", "CNghttp2", "Cluster", "ConsumerGroups", "EtcdFrontEnd",
                 "FrontEndKit", "GroupService", "KeyValue", "Raft", "Records", "ServerConfig", "StrataClient",
-                "StrataNode", "StrataProtocol", "UserInput", lifecycle, logging,
+                "StrataNode", "StrataProtocol", lifecycle, logging,
             ] + grpc + nio),
         part(
             "KafkaFrontEnd", in: "Server/Kafka",
@@ -275,7 +280,7 @@ let package = Package(
             [
                 "AccessControl", "Broker", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit", "GroupService",
                 "HTTPFrontEnd", "KeyValue", "PeerNetworking", "Raft", "ServerConfig", "ServerRuntime", "Storage",
-                "StrataNode", "Telemetry", "UserInput", hummingbird, lifecycle,
+                "StrataNode", "Telemetry", hummingbird, lifecycle,
             ] + nio + cryptography, resources: consolePage),
         part(
             "ServerCommands", in: "Server/Commands",
@@ -283,7 +288,7 @@ let package = Package(
                 "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "CommandOptions", "ConsumerGroups",
                 "DocumentInput", "FileIO", "FrontEndKit", "IOBackend", "KeyValue", "PosixIO", "Raft", "SegmentedLog",
                 "ServerConfig", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "UserInput", arguments,
-                http1, signals,
+                grpcTransport, http1, signals,
             ] + grpc + nio + httpClient + tls),
         part(
             "ServerProgram", in: "Server/Program",
@@ -300,8 +305,8 @@ let package = Package(
             "LoadCore", in: "LoadGen/Core",
             [
                 "Base", "IOBackend", "KafkaProtocol", "LabKit", "Memory", "Records", "Storage", "StrataClient",
-                "StrataProtocol", "UserInput", arguments, embeddedNIO,
-            ] + grpc + nio + http2 + tls),
+                "StrataProtocol", "UserInput", arguments, embeddedNIO, protobuf,
+            ] + nio + http2 + tls),
         part(
             "LabCluster", in: "LoadGen/Cluster",
             ["Base", "LabKit", "LoadCore", "StrataClient", "UserInput", arguments, http1] + nio + httpClient + tls
@@ -317,8 +322,8 @@ let package = Package(
             "LabScenarios", in: "LoadGen/Scenarios",
             [
                 "Base", "CommandOptions", "LabCluster", "LabKit", "LoadCore", "Memory", "Records", "Storage",
-                "StrataClient", "StrataProtocol", "UserInput", arguments, http1,
-            ] + grpc + nio + httpClient),
+                "StrataClient", "StrataProtocol", "UserInput", arguments, http1, protobuf,
+            ] + nio + httpClient),
         part(
             "LabComparison", in: "LoadGen/Comparison",
             [
@@ -426,10 +431,12 @@ let package = Package(
                 "HTTPFrontEnd", "KafkaFrontEnd", "KafkaProtocol", "KeyValue", "PeerNetworking", "PosixIO",
                 "RESPFrontEnd", "Raft", "Records", "SegmentedLog", "ServerCommands", "ServerConfig", "ServerProgram",
                 "ServerRuntime", "SimulatedIO", "SteppedNodes", "Storage", "StrataClient", "StrataNode",
-                "StrataProtocol", "Telemetry", "TestSupport", "UserInput", "WebConsole", arguments, embeddedNIO, http1,
-                hummingbird, lifecycle, logging, tracing,
+                "StrataProtocol", "Telemetry", "TestSupport", "UserInput", "WebConsole", arguments, embeddedNIO,
+                grpcTransport, http1, hummingbird, lifecycle, logging, tracing,
             ] + grpc + nio + http2 + tls + cryptography),
-        tests("ClientTests", ["StrataClient", "StrataProtocol", "Records", "TestSupport", "UserInput"] + grpc + nio),
+        tests(
+            "ClientTests",
+            ["Records", "StrataClient", "StrataProtocol", "TestSupport", "UserInput", grpcTransport] + grpc + nio),
         tests("KafkaProtocolTests", ["Base", "KafkaProtocol"] + nio),
         tests("LabKitTests", ["Base", "LabKit", "Telemetry", "UserInput", histogram], exclude: ["Fixtures"]),
         tests(
@@ -442,10 +449,11 @@ let package = Package(
         tests(
             "InterfaceTests",
             [
-                "Server", "LoadGen", "LabKit", "SimulatedIO", "StrataProtocol", "TestSupport",
-                .product(name: "SwiftProtobuf", package: "swift-protobuf"),
+                "Server", "LoadGen", "LabKit", "SimulatedIO", "StrataProtocol", "TestSupport", protobuf,
             ], exclude: ["full-run.json"]),
-        tests("StoredDataTests", ["Server", "LoadGen", "StrataClient", "StrataProtocol", "TestSupport"] + grpc),
+        tests(
+            "StoredDataTests",
+            ["LoadGen", "Server", "StrataClient", "StrataProtocol", "TestSupport", grpcTransport] + grpc),
         tests("SmokeTests", ["Server", "TestSupport"]),
         tests(
             "ClusterProcessTests",
