@@ -43,10 +43,10 @@ func engine(_ name: String, _ dependencies: [Target.Dependency] = [], mutants: S
 
 /// A library below Sources/Server or Sources/LoadGen.
 func part(
-    _ name: String, in folder: String, _ dependencies: [Target.Dependency], resources: [Resource]? = nil
+    _ name: String, in folder: String, _ dependencies: [Target.Dependency], exclude: [String] = []
 ) -> Target {
     .target(
-        name: name, dependencies: dependencies, path: "Sources/\(folder)", resources: resources, swiftSettings: settings
+        name: name, dependencies: dependencies, path: "Sources/\(folder)", exclude: exclude, swiftSettings: settings
     )
 }
 
@@ -94,8 +94,6 @@ let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "sw
 let signals = Target.Dependency.product(name: "UnixSignals", package: "swift-service-lifecycle")
 let system = Target.Dependency.product(name: "SystemPackage", package: "swift-system")
 let tracing = Target.Dependency.product(name: "Tracing", package: "swift-distributed-tracing")
-
-let consolePage = ["html", "css", "js"].map { Resource.embedInCode("Page/console.\($0)") }
 
 func benchmarks(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .executableTarget(
@@ -161,6 +159,8 @@ let package = Package(
 
         .target(name: "CBuildInfo", cSettings: [.define("STRATA_COMMIT", to: "\"\(commit)\"")]),
         .target(name: "BuildInfo", dependencies: ["CBuildInfo"], swiftSettings: settings),
+        .target(name: "CEmbeddedFiles"),
+        .target(name: "EmbeddedFiles", dependencies: ["CEmbeddedFiles"], swiftSettings: settings),
 
         module("Base", in: "", ["CEngine"]),
         disk("FileIO"),
@@ -200,8 +200,8 @@ let package = Package(
             path: "Sources/Engine/Node", swiftSettings: engineSettings),
 
         .target(
-            name: "StrataProtocol", dependencies: grpc, path: "Sources/Protocol", exclude: ["Proto"],
-            resources: [.embedInCode("Generated/descriptors.binpb")], swiftSettings: settings),
+            name: "StrataProtocol", dependencies: ["EmbeddedFiles"] + grpc, path: "Sources/Protocol",
+            exclude: ["Proto", "Generated/descriptors.binpb"], swiftSettings: settings),
         .target(
             name: "StrataClient",
             dependencies: ["Records", "StrataProtocol", "UserInput", grpcTransport] + grpc + nio + tls,
@@ -278,10 +278,10 @@ let package = Package(
         part(
             "WebConsole", in: "Server/Console",
             [
-                "AccessControl", "Broker", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit", "GroupService",
-                "HTTPFrontEnd", "KeyValue", "PeerNetworking", "Raft", "ServerConfig", "ServerRuntime", "Storage",
-                "StrataNode", "Telemetry", hummingbird, lifecycle,
-            ] + nio + cryptography, resources: consolePage),
+                "AccessControl", "Broker", "Cluster", "ConsumerGroups", "EmbeddedFiles", "FileIO", "FrontEndKit",
+                "GroupService", "HTTPFrontEnd", "KeyValue", "PeerNetworking", "Raft", "ServerConfig", "ServerRuntime",
+                "Storage", "StrataNode", "Telemetry", hummingbird, lifecycle,
+            ] + nio + cryptography, exclude: ["Page"]),
         part(
             "ServerCommands", in: "Server/Commands",
             [
@@ -309,9 +309,10 @@ let package = Package(
             ] + nio + http2 + tls),
         part(
             "LabCluster", in: "LoadGen/Cluster",
-            ["Base", "LabKit", "LoadCore", "StrataClient", "UserInput", arguments, http1] + nio + httpClient + tls
+            ["Base", "EmbeddedFiles", "LabKit", "LoadCore", "StrataClient", "UserInput", arguments, http1] + nio
+                + httpClient + tls
                 + cryptography,
-            resources: [.embedInCode("Faults/ClockShift/clock-shift.c")]),
+            exclude: ["Faults/ClockShift/clock-shift.c"]),
         part(
             "StorageLab", in: "LoadGen/Storage",
             [

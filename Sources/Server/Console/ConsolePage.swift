@@ -1,6 +1,7 @@
 // The console's one page, joined from the files in Page/. Its content security policy names the script and the styles
 // by their hashes, so a browser runs nothing else. Anybody may fetch the page: it must never depend on the node.
 import Crypto
+import EmbeddedFiles
 import Foundation
 import HTTPTypes
 import Hummingbird
@@ -12,10 +13,10 @@ struct ConsolePage: Sendable {
     let policy: String
 
     init() {
-        let style = String(decoding: PackageResources.console_css, as: UTF8.self)
-        let script = String(decoding: PackageResources.console_js, as: UTF8.self)
+        let style = EmbeddedFiles.consoleCSS
+        let script = EmbeddedFiles.consoleScript
         html = ByteBuffer(
-            string: String(decoding: PackageResources.console_html, as: UTF8.self)
+            string: EmbeddedFiles.consoleHTML
                 .replacing("</style>", with: style + "</style>").replacing("</script>", with: script + "</script>"))
         policy =
             "default-src 'none'; script-src \(Self.source(script)); style-src \(Self.source(style)); "

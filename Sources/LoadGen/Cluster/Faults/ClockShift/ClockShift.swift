@@ -1,5 +1,6 @@
 // Shifts the wall clock of one process with a preloaded library. Its source, `clock-shift.c`, is embedded in this
 // binary and compiled on demand. The machine's clock is never changed.
+import EmbeddedFiles
 import Foundation
 import Glibc
 import LabKit
@@ -29,7 +30,7 @@ package struct ClockShift {
     private static func compile(to path: String, in folder: String) throws(LoadGenError) {
         let source = folder + "/clock-shift.c"
         do {
-            try Data(PackageResources.clock_shift_c).write(to: URL(fileURLWithPath: source))
+            try Data(EmbeddedFiles.clockShift.utf8).write(to: URL(fileURLWithPath: source))
         } catch {
             throw LoadGenError.failed("can't write \(source): \(error)")
         }
