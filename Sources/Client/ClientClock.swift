@@ -46,6 +46,7 @@ struct ClientClock: Sendable {
     ///
     /// gRPC's own time-out also tells the server when to give up, but it knows only the continuous clock. With a
     /// substitute, a timer on that clock takes its place.
+    @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func call<Value: Sendable>(
         within timeout: Duration, _ options: CallOptions, _ body: @escaping @Sendable (CallOptions) async -> Value
     ) async -> Value {

@@ -64,6 +64,7 @@ extension StrataClient {
     ///   - deadline: limits all attempts and pauses together.
     ///   - isRepeatable: an attempt whose answer is late may be sent to another server.
     ///   - effect: decides the error after an attempt that may have been carried out.
+    @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func retrying<Value: Sendable>(
         first: String?, until deadline: ClientClock.Instant, isRepeatable: Bool = true, effect: RequestEffect = .none,
         _ attempt: @escaping @Sendable (_ address: String, _ options: CallOptions) async -> Attempt<Value>
@@ -109,6 +110,7 @@ extension StrataClient {
     /// - Parameters:
     ///   - wasSent: the request may have reached a server.
     ///   - isIdempotent: doing it twice does no harm.
+    @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func judge<Value: Sendable>(
         _ error: any Error, from address: String, wasSent: Bool, isIdempotent: Bool
     ) -> Attempt<Value> {

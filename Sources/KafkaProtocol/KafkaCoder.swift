@@ -140,12 +140,26 @@ package struct KafkaCoder {
         if has(first, last) { nullableArray(&value, empty: "") { $0.field(&$1) } }
     }
 
+    package mutating func field<Element: KafkaHotStructure>(
+        _ value: inout [Element], from first: Int16 = 0, through last: Int16 = .max
+    ) {
+        if has(first, last) { array(&value, empty: Element()) { $0.structure(&$1) } }
+    }
+
+    package mutating func field<Element: KafkaHotStructure>(
+        _ value: inout [Element]?, from first: Int16 = 0, through last: Int16 = .max
+    ) {
+        if has(first, last) { nullableArray(&value, empty: Element()) { $0.structure(&$1) } }
+    }
+
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     package mutating func field<Element: KafkaStructure>(
         _ value: inout [Element], from first: Int16 = 0, through last: Int16 = .max
     ) {
         if has(first, last) { array(&value, empty: Element()) { $0.structure(&$1) } }
     }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     package mutating func field<Element: KafkaStructure>(
         _ value: inout [Element]?, from first: Int16 = 0, through last: Int16 = .max
     ) {

@@ -9,6 +9,10 @@ package protocol KafkaStructure: Equatable, Sendable {
     mutating func code(_ coder: inout KafkaCoder)
 }
 
+/// An element of the arrays in Produce, Fetch and Metadata, which are frequent or long. Each gets a coder of its own
+/// from the compiler. All other arrays share one, which halves the time to compile this module.
+package protocol KafkaHotStructure: KafkaStructure {}
+
 /// The body of a request.
 package protocol KafkaRequest: KafkaStructure {
     associatedtype Response: KafkaResponse

@@ -6,7 +6,7 @@ package struct FetchRequest: KafkaRequest {
     package static let versions: ClosedRange<Int16> = 4...12
     package static let firstFlexibleVersion: Int16 = 12
 
-    package struct Partition: KafkaStructure {
+    package struct Partition: KafkaHotStructure {
         package var index: Int32 = 0
         package var currentLeaderEpoch: Int32 = -1
         package var fetchOffset: Int64 = 0
@@ -26,7 +26,7 @@ package struct FetchRequest: KafkaRequest {
         }
     }
 
-    package struct Topic: KafkaStructure {
+    package struct Topic: KafkaHotStructure {
         package var name: String = ""
         package var partitions: [Partition] = []
 
@@ -38,7 +38,7 @@ package struct FetchRequest: KafkaRequest {
         }
     }
 
-    package struct ForgottenTopic: KafkaStructure {
+    package struct ForgottenTopic: KafkaHotStructure {
         package var name: String = ""
         package var partitions: [Int32] = []
 
@@ -80,7 +80,7 @@ package struct FetchRequest: KafkaRequest {
 }
 
 package struct FetchResponse: KafkaResponse {
-    package struct AbortedTransaction: KafkaStructure {
+    package struct AbortedTransaction: KafkaHotStructure {
         package var producerID: Int64 = 0
         package var firstOffset: Int64 = 0
 
@@ -96,7 +96,7 @@ package struct FetchResponse: KafkaResponse {
         }
     }
 
-    package struct Partition: KafkaStructure {
+    package struct Partition: KafkaHotStructure {
         package var index: Int32 = 0
         package var errorCode: KafkaErrorCode = .none
         package var highWatermark: Int64 = -1
@@ -121,7 +121,7 @@ package struct FetchResponse: KafkaResponse {
         }
     }
 
-    package struct Topic: KafkaStructure {
+    package struct Topic: KafkaHotStructure {
         package var name: String = ""
         package var partitions: [Partition] = []
 

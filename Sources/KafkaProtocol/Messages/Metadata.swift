@@ -6,7 +6,7 @@ package struct MetadataRequest: KafkaRequest {
     package static let versions: ClosedRange<Int16> = 0...12
     package static let firstFlexibleVersion: Int16 = 9
 
-    package struct Topic: KafkaStructure {
+    package struct Topic: KafkaHotStructure {
         package var id: KafkaUUID = .zero
         package var name: String?
 
@@ -36,7 +36,7 @@ package struct MetadataRequest: KafkaRequest {
 }
 
 package struct MetadataResponse: KafkaResponse {
-    package struct Broker: KafkaStructure {
+    package struct Broker: KafkaHotStructure {
         package var nodeID: Int32 = 0
         package var host: String = ""
         package var port: Int32 = 0
@@ -52,7 +52,7 @@ package struct MetadataResponse: KafkaResponse {
         }
     }
 
-    package struct Partition: KafkaStructure {
+    package struct Partition: KafkaHotStructure {
         package var errorCode: KafkaErrorCode = .none
         package var index: Int32 = 0
         package var leaderID: Int32 = -1
@@ -74,7 +74,7 @@ package struct MetadataResponse: KafkaResponse {
         }
     }
 
-    package struct Topic: KafkaStructure {
+    package struct Topic: KafkaHotStructure {
         package var errorCode: KafkaErrorCode = .none
         package var name: String?
         package var id: KafkaUUID = .zero

@@ -8,7 +8,7 @@ package struct ProduceRequest: KafkaRequest {
     package static let versions: ClosedRange<Int16> = 0...9
     package static let firstFlexibleVersion: Int16 = 9
 
-    package struct Partition: KafkaStructure {
+    package struct Partition: KafkaHotStructure {
         package var index: Int32 = 0
         /// One record batch.
         package var records: [UInt8] = []
@@ -21,7 +21,7 @@ package struct ProduceRequest: KafkaRequest {
         }
     }
 
-    package struct Topic: KafkaStructure {
+    package struct Topic: KafkaHotStructure {
         package var name: String = ""
         package var partitions: [Partition] = []
 
@@ -56,7 +56,7 @@ extension ProduceRequest {
 }
 
 package struct ProduceResponse: KafkaResponse {
-    package struct RecordError: KafkaStructure {
+    package struct RecordError: KafkaHotStructure {
         package var batchIndex: Int32 = 0
         package var message: String?
 
@@ -68,7 +68,7 @@ package struct ProduceResponse: KafkaResponse {
         }
     }
 
-    package struct Partition: KafkaStructure {
+    package struct Partition: KafkaHotStructure {
         package var index: Int32 = 0
         package var errorCode: KafkaErrorCode = .none
         package var baseOffset: Int64 = -1
@@ -90,7 +90,7 @@ package struct ProduceResponse: KafkaResponse {
         }
     }
 
-    package struct Topic: KafkaStructure {
+    package struct Topic: KafkaHotStructure {
         package var name: String = ""
         package var partitions: [Partition] = []
 

@@ -39,6 +39,7 @@ struct BrokerOptions: ParsableArguments {
 
     /// Runs `body` with a client, and closes the client whatever happens.
     /// - Throws: `CommandError`. Its message names the endpoints if they are unavailable.
+    @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func withClient<Value: Sendable>(_ body: @Sendable (StrataClient) async throws -> Value) async throws -> Value {
         let endpoints = try Endpoints(endpoint)
         var options = try endpoints.clientOptions(security)

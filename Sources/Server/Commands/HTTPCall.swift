@@ -41,6 +41,7 @@ struct HTTPCall {
     }
 
     /// - Throws: `CommandError` with the server's own sentence when it refuses.
+    @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func send<Answer: Decodable & Sendable>(
         _ method: String, _ path: String, query: String = "", body: Data?
     ) async throws -> Answer {
@@ -60,6 +61,7 @@ struct HTTPCall {
 
     /// Sends a request, and lets `read` take the answer, whatever its status.
     /// - Throws: `CommandError` if no whole answer arrives.
+    @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func send<Answer: Sendable>(
         _ request: Request, read: @escaping @Sendable (HTTPClientResponse) async throws -> Answer
     ) async throws -> Answer {
@@ -121,6 +123,7 @@ struct HTTPCall {
         return HTTPCall(address: found, options: options, mayRedirect: false)
     }
 
+    @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     private func exchange<Answer: Sendable>(
         _ wanted: Request, read: @escaping @Sendable (HTTPClientResponse) async throws -> Answer
     ) async throws -> Answer {

@@ -22,6 +22,7 @@ struct KafkaAPI: Sendable {
     let start: @Sendable (ByteBuffer, KafkaContext, KafkaAnswerSlot, EventLoopExecutor) throws -> Void
 
     /// An API whose handler runs in a task, alone on its connection.
+    @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     init<Request: KafkaRequest>(
         _ handler: @escaping @Sendable (Request, KafkaContext) async -> Request.Response, countsAs name: String? = nil,
         like model: ServiceOperation? = nil

@@ -54,6 +54,7 @@ struct KafkaCalls: Sendable {
     /// - Parameters:
     ///   - problem: what is wrong with the request. Only a caller with the permission learns of it.
     ///   - detail: for the audit log; nil for a dry run, which is not recorded.
+    @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func change<Value: Sendable>(
         _ operation: ServiceOperation, unless problem: KafkaFailure? = nil, detail: String? = "",
         _ start: (KafkaEngine, @escaping Completion<Value>) -> Void
@@ -72,6 +73,7 @@ struct KafkaCalls: Sendable {
 
     /// Asks for something if the caller may see it, both before the wait and after it.
     /// - Parameter end: ends the wait early.
+    @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func read<Value: Sendable>(
         _ operation: ServiceOperation, until end: StreamEnd? = nil,
         _ start: (KafkaEngine, @escaping Completion<Value>) -> Void
@@ -80,12 +82,14 @@ struct KafkaCalls: Sendable {
     }
 
     /// The same for a read that keeps its own deadline.
+    @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func read<Value: Sendable>(
         _ operation: ServiceOperation, by body: (KafkaEngine) async -> Result<Value, KafkaFailure>
     ) async -> Result<Value, KafkaFailure> {
         await perform(operation, isCheckedAgain: true, detail: nil) { (await body($0), .ok) }
     }
 
+    @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     private func perform<Value: Sendable>(
         _ operation: ServiceOperation, isCheckedAgain: Bool, detail: String?,
         _ body: (KafkaEngine) async -> (result: Result<Value, KafkaFailure>, outcome: AuditEvent.Outcome)
@@ -124,6 +128,7 @@ struct KafkaCalls: Sendable {
     private var timeLeft: Duration { .milliseconds(limitMilliseconds) - begun.duration(to: .now) }
 
     /// Answers each item, several at a time, and returns the answers in the order of the items.
+    @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func each<Item: Sendable, Answer: Sendable>(
         _ items: [Item], _ answer: @escaping @Sendable (Item) async -> Answer
     ) async -> [Answer] {
@@ -146,6 +151,7 @@ struct KafkaCalls: Sendable {
         return true
     }
 
+    @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     private func run<Value: Sendable>(
         _ kind: PendingRequests.Kind, until end: StreamEnd?, _ start: (@escaping Completion<Value>) -> Void
     ) async -> Result<Value, RequestError> {
