@@ -220,7 +220,7 @@ let package = Package(
             "ServerConfig", in: "Server/Configuration",
             [
                 "Base", "Cluster", "DocumentInput", "FaultyIO", "FileIO", "IOBackend", "Memory", "Raft", "Storage",
-                "StrataNode", "Telemetry", "UserInput", arguments, logging,
+                "Telemetry", "UserInput", arguments, logging,
             ] + nio),
         part(
             "FrontEndKit", in: "Server/FrontEnd",

@@ -78,7 +78,7 @@ struct ServeCommand: AsyncParsableCommand {
                 "listens on every address of the machine and tells peers and clients this one; see --advertise",
                 metadata: ["address": "\(found)"])
         }
-        descriptors.log(to: logger)
+        Self.log(descriptors, to: logger)
         logger.info("starting", metadata: Self.summary(of: configuration, backend))
         if released > 0 {
             logger.error(
@@ -89,6 +89,13 @@ struct ServeCommand: AsyncParsableCommand {
             sources: sources, started: settings, node: configuration, level: level, logger: logger)
         try await Self.run([reload] + stack.services, logger: logger)
         logger.info("stopped")
+    }
+
+    private static func log(_ limit: DescriptorLimit, to logger: Logger) {
+        let partitions = GroupBudget.partitions(within: limit.now)
+        logger.info(
+            "limit of open files",
+            metadata: ["before": "\(limit.before)", "now": "\(limit.now)", "partitions": "\(partitions)"])
     }
 
     private static func warnOfRisks(in configuration: ServerConfiguration, faultSeed seed: UInt64, _ logger: Logger) {

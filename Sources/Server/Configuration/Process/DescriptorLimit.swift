@@ -2,21 +2,11 @@
 // server does not use it, and every partition keeps files open. So the soft limit is raised to the hard one before
 // the data folder is opened.
 import Foundation
-package import Logging
-import StrataNode
 
 package struct DescriptorLimit {
     /// The soft limit when the process started, and now.
     package let before: UInt64
     package let now: UInt64
-
-    package func log(to logger: Logger) {
-        logger.info(
-            "limit of open files",
-            metadata: [
-                "before": "\(before)", "now": "\(now)", "partitions": "\(GroupBudget.partitions(within: now))",
-            ])
-    }
 
     /// Raises the soft limit to the hard one.
     package static func raise() -> DescriptorLimit {
