@@ -209,9 +209,8 @@ let package = Package(
         .target(
             name: "KafkaProtocol", dependencies: [.product(name: "NIOCore", package: "swift-nio")],
             swiftSettings: settings),
-        .target(
-            name: "LabKit", dependencies: ["Base", "BuildInfo", "Telemetry", "UserInput", histogram],
-            path: "Sources/LabKit", swiftSettings: settings),
+        .target(name: "LabInstruments", dependencies: ["Base", histogram], swiftSettings: settings),
+        part("LabKit", in: "LabKit", ["Base", "BuildInfo", "LabInstruments", "Telemetry", "UserInput"]),
         .target(name: "UserInput", swiftSettings: settings),
         .target(name: "DocumentInput", dependencies: [yaml], swiftSettings: settings),
         .target(name: "CommandOptions", dependencies: [arguments], swiftSettings: settings),
@@ -439,7 +438,9 @@ let package = Package(
             "ClientTests",
             ["Records", "StrataClient", "StrataProtocol", "TestSupport", "UserInput", grpcTransport] + grpc + nio),
         tests("KafkaProtocolTests", ["Base", "KafkaProtocol"] + nio),
-        tests("LabKitTests", ["Base", "LabKit", "Telemetry", "UserInput", histogram], exclude: ["Fixtures"]),
+        tests(
+            "LabKitTests", ["Base", "LabInstruments", "LabKit", "Telemetry", "UserInput", histogram],
+            exclude: ["Fixtures"]),
         tests(
             "LoadGenTests",
             [

@@ -4,6 +4,7 @@ import Foundation
 import SuiteTraits
 import Testing
 
+@testable import LabInstruments
 @testable import LabKit
 
 @Suite(.shared) struct ChangePointTests {

@@ -4,6 +4,7 @@
 import SuiteTraits
 import Testing
 
+@testable import LabInstruments
 @testable import LabKit
 
 private func operation(

@@ -5,6 +5,7 @@ import Base
 import SuiteTraits
 import Testing
 
+@testable import LabInstruments
 @testable import LabKit
 
 private func operation(

@@ -4,6 +4,7 @@ import Base
 import SuiteTraits
 import Testing
 
+@testable import LabInstruments
 @testable import LabKit
 
 private typealias Value = LogChecker.Value

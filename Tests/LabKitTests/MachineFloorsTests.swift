@@ -2,6 +2,7 @@
 import SuiteTraits
 import Testing
 
+@testable import LabInstruments
 @testable import LabKit
 
 @Suite(.shared) struct MachineFloorsTests {

@@ -4,6 +4,7 @@ import Foundation
 import SuiteTraits
 import Testing
 
+@testable import LabInstruments
 @testable import LabKit
 
 /// A row whose ratios lie in turn `spread` above and below `ratio`.

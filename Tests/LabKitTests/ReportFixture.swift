@@ -1,4 +1,5 @@
 // A report with every part filled and every number known.
+@testable import LabInstruments
 @testable import LabKit
 
 enum ReportFixture {

@@ -3,6 +3,7 @@ import Base
 import SuiteTraits
 import Testing
 
+@testable import LabInstruments
 @testable import LabKit
 
 @Suite(.shared) struct RunMergeTests {

@@ -5,6 +5,7 @@ import Foundation
 import SuiteTraits
 import Testing
 
+@testable import LabInstruments
 @testable import LabKit
 
 /// What scipy says.

@@ -2,6 +2,7 @@
 import SuiteTraits
 import Testing
 
+@testable import LabInstruments
 @testable import LabKit
 
 private typealias Record = TransactionChecker.Record

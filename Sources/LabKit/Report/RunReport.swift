@@ -191,62 +191,6 @@ public struct ServerBuild: Codable, Hashable, Sendable {
     var text: String { "strata \(version)" + (commit.isEmpty ? "" : " (commit \(commit))") }
 }
 
-/// The result of checking one validity rule on a run.
-public struct Check: Codable, Hashable, Sendable {
-    /// The name of the check, in snake_case, from a fixed set.
-    public var check: String
-    /// Whether the run met the rule.
-    public var passed: Bool
-    /// What was found, for people.
-    public var detail: String
-    /// A failure makes the run invalid.
-    public var voidsRun: Bool
-    /// A failure means that acknowledged data was lost or came back wrong.
-    public var isAboutData: Bool
-
-    /// The name of the check that the user's own thresholds are kept.
-    public static let threshold = "threshold"
-
-    /// Whether it failed and is more than a warning. A missed threshold counts, although the run stays valid.
-    var isFailure: Bool { !passed && (voidsRun || isAboutData || check == Check.threshold) }
-
-    /// Creates the result of a check. By default, a failure makes the run invalid.
-    public init(_ check: String, passed: Bool, detail: String, voidsRun: Bool = true, isAboutData: Bool = false) {
-        self.check = check
-        self.passed = passed
-        self.detail = detail
-        self.voidsRun = voidsRun
-        self.isAboutData = isAboutData
-    }
-}
-
-/// The outcomes of operations. Each operation counts in exactly one of `ok`, `error` and `unknown`.
-public struct OperationCounts: Codable, Hashable, Sendable {
-    /// Operations that succeeded.
-    public var ok: UInt64
-    /// Operations that failed. They had no effect, unless the scenario counts unknown outcomes here too.
-    public var error: UInt64
-    /// Operations that may or may not have taken effect: no answer came, or the connection broke.
-    public var unknown: UInt64
-    /// Further attempts; they belong to an operation that is counted once above.
-    public var retries: UInt64
-
-    /// Creates counts that default to zero.
-    public init(ok: UInt64 = 0, error: UInt64 = 0, unknown: UInt64 = 0, retries: UInt64 = 0) {
-        self.ok = ok
-        self.error = error
-        self.unknown = unknown
-        self.retries = retries
-    }
-
-    /// Adds two sets of counts, field by field.
-    public static func + (left: OperationCounts, right: OperationCounts) -> OperationCounts {
-        OperationCounts(
-            ok: left.ok + right.ok, error: left.error + right.error, unknown: left.unknown + right.unknown,
-            retries: left.retries + right.retries)
-    }
-}
-
 /// What one scenario measured.
 public struct ScenarioResult: Codable, Hashable, Sendable {
     /// How a scenario paces its operations.

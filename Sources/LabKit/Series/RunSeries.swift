@@ -5,7 +5,7 @@
 /// The time series of one run. All times are in seconds since `startedMilliseconds`.
 public struct RunSeries: Codable, Hashable, Sendable {
     /// The maximum number of points per scenario or process.
-    public static let pointsMax = 600
+    public static let pointsMax = DiskWatch.pointsMax
 
     /// The start of the run, since 1970-01-01T00:00:00Z.
     public var startedMilliseconds: Int64

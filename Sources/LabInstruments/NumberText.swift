@@ -20,7 +20,7 @@ public enum NumberText {
     }
 
     /// Three significant digits, as many as one run can support: `0.0115`, `4.92`, `23 400`, `1.06 M`.
-    static func threeDigits(_ value: Double) -> String {
+    package static func threeDigits(_ value: Double) -> String {
         guard value >= 1e-9, value < 1e15 else { return value == 0 ? "0" : "–" }
         if value >= 999_500 { return threeDigits(value / 1e6) + " M" }
         var (scaled, decimals, step) = (value, 0, 1.0)

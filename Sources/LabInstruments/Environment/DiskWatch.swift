@@ -29,6 +29,8 @@ package final class DiskWatch: Sendable {
     static let slowSeconds: Double = 0.05
     /// A device that writes and discards less than this in a second is not busy.
     static let busyBytesPerSecond: Double = 20e6
+    /// The most points that are kept. The series of a run have the same limit.
+    package static let pointsMax: Int = 600
     private static let pauseSeconds: Double = 0.05
 
     private let state: Mutex<State> = Mutex(State())
@@ -96,7 +98,7 @@ package final class DiskWatch: Sendable {
     private static func add(_ point: DiskPoint, nanoseconds: UInt64, to state: inout State) {
         state.times.record(nanoseconds)
         keep(point, in: &state.points, step: state.stepSeconds)
-        guard state.points.count > RunSeries.pointsMax else { return }
+        guard state.points.count > pointsMax else { return }
         state.stepSeconds *= 2
         for point in exchange(&state.points, with: []) { keep(point, in: &state.points, step: state.stepSeconds) }
     }

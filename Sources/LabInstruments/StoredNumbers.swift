@@ -1,15 +1,15 @@
 // Checks the numbers of a stored result once, when it is read. Reports then add, scale and convert them freely.
 
 /// Finds a number that no run can have measured.
-enum StoredNumbers {
+package enum StoredNumbers {
     /// As seconds, this still fits into 64 bits of milliseconds. As a count, thousands of them can be added.
-    static let magnitudeMax: Double = 1e15
+    package static let magnitudeMax: Double = 1e15
     /// Fields that use all 64 bits, and that no report calculates with.
     private static let unbounded: Set<String> = ["seed", "memoryBytes"]
 
     /// Returns the path of the first number beyond ``magnitudeMax``, such as `.series.scenarios[0].points[3].seconds`.
     /// It uses reflection, so that a new field needs no check of its own.
-    static func firstExcess(in value: Any) -> String? {
+    package static func firstExcess(in value: Any) -> String? {
         switch value {
         case is String: return nil
         case let number as Double: return abs(number) <= magnitudeMax ? nil : ""
@@ -29,7 +29,7 @@ enum StoredNumbers {
     }
 
     /// A field's name as the files spell it.
-    static func key(of field: String) -> String {
+    package static func key(of field: String) -> String {
         field.map { $0.isUppercase ? "_" + $0.lowercased() : String($0) }.joined()
     }
 }

@@ -66,7 +66,7 @@ public struct LatencyHistogram: Sendable {
     }
 
     /// The value and count of each non-empty bucket, in ascending order.
-    var recorded: [(nanoseconds: UInt64, count: UInt64)] {
+    package var recorded: [(nanoseconds: UInt64, count: UInt64)] {
         histogram.recordedValues().map { ($0.value, $0.count) }
     }
 

@@ -81,7 +81,7 @@ public struct LatencySummary: Codable, Hashable, Sendable {
 
     /// Returns the latency at any quantile, in seconds. With too few values beyond it, or without a stored histogram,
     /// it is that of the next higher one of `quantiles`.
-    func upperBound(at quantile: Double) -> Double {
+    package func upperBound(at quantile: Double) -> Double {
         if let stored = value(at: quantile) { return stored }
         if let histogram, let values = try? LatencyHistogram(encoded: histogram), values.supports(quantile) {
             return min(Double(values.value(at: quantile)) / 1e9, maximum)

@@ -4,30 +4,38 @@ import Base
 import Glibc
 import LabCluster
 import LabKit
-import LoadCore
+package import LoadCore
 import Synchronization
 
 /// When and how the server answers.
-struct ServerScript: Sendable {
+package struct ServerScript: Sendable {
     /// From a request to its answer.
-    var serviceSeconds = 0.0
+    package var serviceSeconds: Double
     /// Each cycle begins with a pause of this length. Replies due during the pause are sent when it ends.
-    var pauseSeconds = 0.0
-    var cycleSeconds = 1.0
+    package var pauseSeconds: Double
+    package var cycleSeconds: Double
     /// The maximum reply rate.
-    var answersPerSecond = Double.infinity
+    package var answersPerSecond: Double
     /// The number of the write that is acknowledged and forgotten, from 1.
-    var lostWrite: Int?
+    package var lostWrite: Int?
+
+    package init(
+        serviceSeconds: Double = 0, pauseSeconds: Double = 0, cycleSeconds: Double = 1,
+        answersPerSecond: Double = .infinity, lostWrite: Int? = nil
+    ) {
+        (self.serviceSeconds, self.pauseSeconds, self.cycleSeconds) = (serviceSeconds, pauseSeconds, cycleSeconds)
+        (self.answersPerSecond, self.lostWrite) = (answersPerSecond, lostWrite)
+    }
 
     /// The exact response time at `quantile`, in seconds, for evenly spaced requests over whole cycles. Requests that
     /// fall into the pause wait between zero and the whole pause.
-    func truth(at quantile: Double) -> Double {
+    package func truth(at quantile: Double) -> Double {
         let waiting = pauseSeconds / cycleSeconds
         return serviceSeconds + pauseSeconds * max(0, quantile - (1 - waiting)) / waiting
     }
 
     /// When a request that came at `arrival` is answered; never before the previous one.
-    func answerTime(_ arrival: UInt64, previous: UInt64, epoch: UInt64) -> UInt64 {
+    package func answerTime(_ arrival: UInt64, previous: UInt64, epoch: UInt64) -> UInt64 {
         var due = arrival + UInt64(serviceSeconds * 1e9)
         if answersPerSecond.isFinite { due = max(due, previous + UInt64(1e9 / answersPerSecond)) }
         let (pause, cycle) = (UInt64(pauseSeconds * 1e9), UInt64(cycleSeconds * 1e9))
@@ -36,13 +44,13 @@ struct ServerScript: Sendable {
     }
 }
 
-final class ScriptedServer: Sendable {
-    let address: SocketAddress
+package final class ScriptedServer: Sendable {
+    package let address: SocketAddress
     private let isStopping = Atomic<Bool>(false)
 
-    static let connectionsMax = 200
+    package static let connectionsMax = 200
 
-    init(_ script: ServerScript) throws(LoadGenError) {
+    package init(_ script: ServerScript) throws(LoadGenError) {
         address = try SocketAddress(host: "127.0.0.1", port: try FreePorts.find(1, seed: UInt64(getpid()))[0])
         let listener = address.listen()
         guard listener >= 0 else { throw .failed("can't listen on \(address): \(String(cString: strerror(errno)))") }
@@ -56,7 +64,7 @@ final class ScriptedServer: Sendable {
     }
 
     /// The thread ends soon after.
-    func stop() { isStopping.store(true, ordering: .relaxed) }
+    package func stop() { isStopping.store(true, ordering: .relaxed) }
 }
 
 /// What the server's thread owns.

@@ -92,7 +92,7 @@ extension OperationCost {
 
     /// Combines generators that began together. Each saw the servers work for all of them, so the largest total counts
     /// once and the operations are added.
-    static func merged(_ parts: [OperationCost?]) -> OperationCost? {
+    package static func merged(_ parts: [OperationCost?]) -> OperationCost? {
         let known = parts.compactMap(\.self)
         let operations = known.reduce(UInt64(0)) { $0 &+ $1.operations }
         guard known.count == parts.count, operations > 0 else { return nil }
@@ -115,11 +115,12 @@ extension OperationCost {
             detail: "the servers counted \(NumberText.significant(syncs)) syncs for each acknowledged write")
     }
 
-    static let columns = ["cpu µs/op", "disk B/op", "syncs/op"]
-    static let explanation = "costs are those of all servers together, warm-up included; syncs are those of the logs"
+    package static let columns = ["cpu µs/op", "disk B/op", "syncs/op"]
+    package static let explanation =
+        "costs are those of all servers together, warm-up included; syncs are those of the logs"
 
     /// One text for each of ``columns``.
-    static func cells(_ cost: OperationCost?) -> [String] {
+    package static func cells(_ cost: OperationCost?) -> [String] {
         [cost?.cpuSeconds.map { $0 * 1e6 }, cost?.deviceBytes, cost?.syncs].map(NumberText.significant)
     }
 }
