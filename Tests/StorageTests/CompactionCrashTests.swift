@@ -12,11 +12,7 @@ import Testing
 @Suite(.shared) struct CompactionCrashTests {
     private static let folder = LSMStoreTests.folder
 
-    #if DEBUG
-    private static let seeds: ClosedRange<UInt64> = 1...2
-    #else
-    private static let seeds: ClosedRange<UInt64> = 1...20
-    #endif
+    private static let seeds: ClosedRange<UInt64> = isLongTier ? 1...20 : 1...2
 
     private static func batch(_ index: Int) throws -> WriteBatch {
         var random = SeededRandom(seed: UInt64(index))

@@ -24,13 +24,8 @@ import UringIO
 
     private static func number(_ name: String) -> UInt64? { getenv(name).flatMap { UInt64(String(cString: $0)) } }
 
-    #if DEBUG
-    private static let steps = 70
-    private static let count: UInt64 = 1
-    #else
-    private static let steps = 300
-    private static let count: UInt64 = 12
-    #endif
+    private static let steps = isLongTier ? 300 : 70
+    private static let count: UInt64 = isLongTier ? 12 : 1
 
     private static let seeds: [UInt64] = {
         let first = number("STRATA_HISTORY_SEED") ?? 1

@@ -79,11 +79,7 @@ import Testing
         }
     }
 
-    #if DEBUG
-    private static let step = 7
-    #else
-    private static let step = 1
-    #endif
+    private static let step = isLongTier ? 1 : 7
 
     @Test(arguments: [
         [WriteDurability.process, .power, .process, .process, .power, .process], [.power, .power, .power],

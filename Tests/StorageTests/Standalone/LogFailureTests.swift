@@ -12,11 +12,7 @@ import Testing
 @Suite(.shared) struct LogFailureTests {
     private static let folder = "data"
 
-    #if DEBUG
-    private static let capacityStep = 14_900
-    #else
-    private static let capacityStep = 490
-    #endif
+    private static let capacityStep = isLongTier ? 490 : 14_900
 
     private static func open(_ system: any FileSystem, segmentBytes: Int = 32 << 10) throws -> StandaloneStore {
         var options = StandaloneOptions()
