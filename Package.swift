@@ -8,9 +8,14 @@ let settings: [SwiftSetting] = [
     .enableUpcomingFeature("InternalImportsByDefault"),
     .enableUpcomingFeature("MemberImportVisibility"),
     .enableExperimentalFeature("Lifetimes"),
-    // Checks of exclusive access at run time cost a twentieth of a request. Debug builds, and so the tests, keep them.
+    // Checks of exclusive access at run time cost a twentieth of a request. Debug builds, and so CI, keep them.
     .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)),
+    // One release build serves the programs and their tests; see decision 29.
+    .unsafeFlags(["-enable-testing"], .when(configuration: .release)),
 ]
+
+/// For tests, and for code that no request and no measurement runs through. It compiles in a third of the time.
+let unoptimized = settings + [.unsafeFlags(["-Onone"], .when(configuration: .release))]
 
 /// The engine is optimised in debug builds too, with its assertions on: simulations then take a fraction of the time.
 /// UNOPTIMIZED=1 turns that off, for a debugger. The last line keeps a whole-module build within SwiftPM's debug plan.
@@ -41,21 +46,30 @@ func engine(_ name: String, _ dependencies: [Target.Dependency] = [], mutants: S
     return target
 }
 
-/// A library below Sources/Server or Sources/LoadGen.
+/// A library outside the engine.
 func part(
-    _ name: String, in folder: String, _ dependencies: [Target.Dependency], exclude: [String] = []
+    _ name: String, in folder: String, _ dependencies: [Target.Dependency], _ settings: [SwiftSetting] = settings,
+    exclude: [String] = []
 ) -> Target {
     .target(
-        name: name, dependencies: dependencies, path: "Sources/\(folder)", exclude: exclude, swiftSettings: settings
-    )
+        name: name, dependencies: dependencies, path: "Sources/\(folder)", exclude: exclude, swiftSettings: settings)
 }
 
-func tests(
-    _ name: String, _ dependencies: [Target.Dependency], _ settings: [SwiftSetting] = settings, exclude: [String] = []
+func program(
+    _ name: String, in path: String, _ dependencies: [Target.Dependency], _ settings: [SwiftSetting] = unoptimized,
+    exclude: [String] = []
 ) -> Target {
+    .executableTarget(name: name, dependencies: dependencies, path: path, exclude: exclude, swiftSettings: settings)
+}
+
+func support(
+    _ name: String, in path: String, _ dependencies: [Target.Dependency], _ settings: [SwiftSetting] = unoptimized
+) -> Target { .target(name: name, dependencies: dependencies, path: path, swiftSettings: settings) }
+
+func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
     .testTarget(
         name: name, dependencies: dependencies + ["SuiteTraits"], path: "Tests/\(name)", exclude: exclude,
-        swiftSettings: settings)
+        swiftSettings: unoptimized)
 }
 
 let grpcCore = Target.Dependency.product(name: "GRPCCore", package: "grpc-swift-2")
@@ -63,14 +77,8 @@ let protobuf = Target.Dependency.product(name: "SwiftProtobuf", package: "swift-
 let grpc: [Target.Dependency] = [grpcCore, protobuf, .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf")]
 /// It waits for TLS and for certificates, so only a module that opens connections should depend on it.
 let grpcTransport = Target.Dependency.product(name: "GRPCNIOTransportHTTP2", package: "grpc-swift-nio-transport")
-let nio: [Target.Dependency] = [
-    .product(name: "NIOCore", package: "swift-nio"),
-    .product(name: "NIOPosix", package: "swift-nio"),
-]
-let http2: [Target.Dependency] = [
-    .product(name: "NIOHTTP2", package: "swift-nio-http2"),
-    .product(name: "NIOHPACK", package: "swift-nio-http2"),
-]
+let nio = ["NIOCore", "NIOPosix"].map { Target.Dependency.product(name: $0, package: "swift-nio") }
+let http2 = ["NIOHTTP2", "NIOHPACK"].map { Target.Dependency.product(name: $0, package: "swift-nio-http2") }
 let httpClient: [Target.Dependency] = [.product(name: "AsyncHTTPClient", package: "async-http-client")]
 let tls: [Target.Dependency] = [
     .product(name: "NIOSSL", package: "swift-nio-ssl"),
@@ -95,6 +103,12 @@ let signals = Target.Dependency.product(name: "UnixSignals", package: "swift-ser
 let system = Target.Dependency.product(name: "SystemPackage", package: "swift-system")
 let tracing = Target.Dependency.product(name: "Tracing", package: "swift-distributed-tracing")
 
+let belowNode: [Target.Dependency] = [
+    "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FileIO", "GroupService", "KeyValue", "Raft",
+    "Records", "SegmentedLog", "Storage",
+]
+let node = belowNode + ["StrataNode"]
+
 func benchmarks(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .executableTarget(
         name: name, dependencies: dependencies + [.product(name: "Benchmark", package: "benchmark")],
@@ -102,12 +116,10 @@ func benchmarks(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
         plugins: [.plugin(name: "BenchmarkPlugin", package: "benchmark")])
 }
 
-// What `Server --version` says. Packages and images are built with STRATA_COMMIT; else it is the commit at which this
-// file was last evaluated, and the '+' says that the build may have more.
-let commit =
-    (Context.environment["STRATA_COMMIT"].map { String($0.prefix(12)) }
-    ?? Context.gitInformation.map { $0.currentCommit.prefix(12) + "+" } ?? "")
-    .filter { $0.isHexDigit || $0 == "+" }
+// What `Server --version` says. Scripts/build and images set STRATA_COMMIT; else it is the commit at which this file
+// was last evaluated. A '+' says that the build may have more.
+let named = Context.environment["STRATA_COMMIT"] ?? Context.gitInformation.map { $0.currentCommit + "+" } ?? ""
+let commit = named.prefix(12).filter(\.isHexDigit) + (named.hasSuffix("+") ? "+" : "")
 
 let package = Package(
     name: "strata",
@@ -188,29 +200,17 @@ let package = Package(
         engine("ConsumerGroups", ["Base"]),
         engine(
             "GroupService",
-            [
-                "Base", "Cluster", "ConsumerGroups", "ReplicatedStore", "Storage", "SegmentedLog", "Raft", "FileIO",
-            ]),
-        .target(
-            name: "StrataNode",
-            dependencies: [
-                "Base", "Cluster", "KeyValue", "Broker", "ConsumerGroups", "GroupService", "ReplicatedStore", "Storage",
-                "SegmentedLog", "Raft", "FileIO", "CEngine", "AccessControl", "Records",
-            ],
-            path: "Sources/Engine/Node", swiftSettings: engineSettings),
+            ["Base", "Cluster", "ConsumerGroups", "ReplicatedStore", "Storage", "SegmentedLog", "Raft"]),
+        part("StrataNode", in: "Engine/Node", belowNode + ["CEngine", "ReplicatedStore"], engineSettings),
 
-        .target(
-            name: "StrataProtocol", dependencies: ["EmbeddedFiles"] + grpc, path: "Sources/Protocol",
-            exclude: ["Proto", "Generated/descriptors.binpb"], swiftSettings: settings),
-        .target(
-            name: "StrataClient",
-            dependencies: ["Records", "StrataProtocol", "UserInput", grpcTransport] + grpc + nio + tls,
-            path: "Sources/Client", swiftSettings: settings),
-        .target(
-            name: "KafkaProtocol", dependencies: [.product(name: "NIOCore", package: "swift-nio")],
-            swiftSettings: settings),
+        part(
+            "StrataProtocol", in: "Protocol", ["EmbeddedFiles"] + grpc,
+            exclude: ["Proto", "Generated/descriptors.binpb"]),
+        part(
+            "StrataClient", in: "Client", ["Records", "StrataProtocol", "UserInput", grpcTransport] + grpc + nio + tls),
+        .target(name: "KafkaProtocol", dependencies: [nio[0]], swiftSettings: settings),
         .target(name: "LabInstruments", dependencies: ["Base", histogram], swiftSettings: settings),
-        part("LabKit", in: "LabKit", ["Base", "BuildInfo", "LabInstruments", "Telemetry", "UserInput"]),
+        part("LabKit", in: "LabKit", ["Base", "BuildInfo", "LabInstruments", "Telemetry", "UserInput"], unoptimized),
         .target(name: "UserInput", swiftSettings: settings),
         .target(name: "DocumentInput", dependencies: [yaml], swiftSettings: settings),
         .target(name: "CommandOptions", dependencies: [arguments], swiftSettings: settings),
@@ -280,7 +280,7 @@ let package = Package(
                 "AccessControl", "Broker", "Cluster", "ConsumerGroups", "EmbeddedFiles", "FileIO", "FrontEndKit",
                 "GroupService", "HTTPFrontEnd", "KeyValue", "PeerNetworking", "Raft", "ServerConfig", "ServerRuntime",
                 "Storage", "StrataNode", "Telemetry", hummingbird, lifecycle,
-            ] + nio + cryptography, exclude: ["Page"]),
+            ] + nio + cryptography, unoptimized, exclude: ["Page"]),
         part(
             "ServerCommands", in: "Server/Commands",
             [
@@ -297,8 +297,7 @@ let package = Package(
                 "ServerCommands", "ServerConfig", "ServerRuntime", "StrataNode", "UserInput", "WebConsole", arguments,
                 lifecycle, logging, signals,
             ] + nio),
-        .executableTarget(
-            name: "Server", dependencies: ["ServerProgram"], path: "Sources/Server/Main", swiftSettings: settings),
+        program("Server", in: "Sources/Server/Main", ["ServerProgram"], settings),
 
         part(
             "LoadCore", in: "LoadGen/Core",
@@ -309,8 +308,7 @@ let package = Package(
         part(
             "LabCluster", in: "LoadGen/Cluster",
             ["Base", "EmbeddedFiles", "LabKit", "LoadCore", "StrataClient", "UserInput", arguments, http1] + nio
-                + httpClient + tls
-                + cryptography,
+                + httpClient + tls + cryptography,
             exclude: ["Faults/ClockShift/clock-shift.c"]),
         part(
             "StorageLab", in: "LoadGen/Storage",
@@ -329,32 +327,23 @@ let package = Package(
             [
                 "Base", "CommandOptions", "LabCluster", "LabKit", "LabScenarios", "LoadCore", "Memory", "StorageLab",
                 "Telemetry", "UserInput", arguments,
-            ]),
+            ], unoptimized),
         part(
             "LoadGenCommands", in: "LoadGen/Commands",
             [
                 "Base", "CommandOptions", "DocumentInput", "LabCluster", "LabComparison", "LabKit", "LabScenarios",
                 "LoadCore", "StorageLab", "UserInput", arguments,
-            ]),
-        .executableTarget(
-            name: "LoadGen", dependencies: ["LoadGenCommands"], path: "Sources/LoadGen/Main", swiftSettings: settings),
+            ], unoptimized),
+        program("LoadGen", in: "Sources/LoadGen/Main", ["LoadGenCommands"], settings),
+        .target(name: "Programs", dependencies: ["Server", "LoadGen"]),
 
-        .executableTarget(
-            name: "EventStream", dependencies: ["StrataClient"], path: "Examples/EventStream", swiftSettings: settings),
-        .executableTarget(
-            name: "KeyValueStore", dependencies: ["StrataClient"], path: "Examples/KeyValueStore",
-            swiftSettings: settings),
-        .executableTarget(
-            name: "LockAndWatch", dependencies: ["StrataClient"], path: "Examples/LockAndWatch",
-            swiftSettings: settings),
-        .executableTarget(
-            name: "EmbeddedEngine", dependencies: ["FileIO", "PosixIO", "SegmentedLog", "Storage"],
-            path: "Examples/EmbeddedEngine", swiftSettings: settings),
+        program("EventStream", in: "Examples/EventStream", ["StrataClient"]),
+        program("KeyValueStore", in: "Examples/KeyValueStore", ["StrataClient"]),
+        program("LockAndWatch", in: "Examples/LockAndWatch", ["StrataClient"]),
+        program("EmbeddedEngine", in: "Examples/EmbeddedEngine", ["FileIO", "PosixIO", "SegmentedLog", "Storage"]),
 
-        .target(
-            name: "TestSupport", dependencies: ["FileIO", "PosixIO", "UringIO"], path: "Tests/TestSupport",
-            swiftSettings: settings),
-        .target(name: "SuiteTraits", path: "Tests/SuiteTraits", swiftSettings: settings),
+        support("TestSupport", in: "Tests/TestSupport", ["FileIO", "PosixIO", "UringIO"]),
+        support("SuiteTraits", in: "Tests/SuiteTraits", []),
         tests("BaseTests", ["Base"]),
         tests("CommandOptionsTests", ["CommandOptions", arguments]),
         tests("PosixIOTests", ["PosixIO", "FileIO", "TestSupport"]),
@@ -366,35 +355,25 @@ let package = Package(
         tests(
             "SegmentedLogTests",
             ["Base", "SegmentedLog", "SimulatedIO", "PosixIO", "FileIO", "CEngine", "TestSupport"]),
-        .executableTarget(
-            name: "KilledWriter", dependencies: ["Storage", "FileIO", "UringIO", "IOBackend", "Memory"],
-            path: "Tests/StorageTests/KilledWriter", swiftSettings: settings),
+        program(
+            "KilledWriter", in: "Tests/StorageTests/KilledWriter",
+            ["Storage", "FileIO", "UringIO", "IOBackend", "Memory"]),
         tests(
             "StorageTests",
             [
                 "Base", "Storage", "SegmentedLog", "SimulatedIO", "PosixIO", "UringIO", "FileIO", "Memory", "CEngine",
                 "TestSupport", "KilledWriter",
             ], exclude: ["KilledWriter", "Releases/Writer"]),
-        .target(
-            name: "RaftSimulation", dependencies: ["Raft"], path: "Tests/Simulation/RaftSimulation",
-            swiftSettings: engineSettings),
-        .executableTarget(
-            name: "RaftCheck", dependencies: ["Raft", "RaftSimulation"], path: "Tests/Simulation/RaftCheck",
-            swiftSettings: settings),
-        .target(
-            name: "SteppedNodes",
-            dependencies: ["Cluster", "FileIO", "KeyValue", "Raft", "SimulatedIO", "Storage", "StrataNode"],
-            path: "Tests/SteppedNodes", swiftSettings: settings),
-        .target(name: "RaftTrio", dependencies: ["Raft"], path: "Benchmarks/RaftTrio", swiftSettings: settings),
-        .executableTarget(
-            name: "HotPaths",
-            dependencies: [
-                "Base", "Raft", "RaftTrio", "Records", "SegmentedLog", "SimulatedIO", "Storage", "FileIO", "Memory",
-                "Telemetry", "Cluster", "KeyValue", "Broker", "GroupService", "StrataNode",
-            ],
-            path: "Benchmarks/HotPaths", exclude: ["counts.tsv"], swiftSettings: settings),
-        .executableTarget(
-            name: "ClientRate", dependencies: ["StrataClient"], path: "Benchmarks/ClientRate", swiftSettings: settings),
+        support("RaftSimulation", in: "Tests/Simulation/RaftSimulation", ["Raft"], engineSettings),
+        program("RaftCheck", in: "Tests/Simulation/RaftCheck", ["Raft", "RaftSimulation"], settings),
+        support(
+            "SteppedNodes", in: "Tests/SteppedNodes",
+            ["Cluster", "FileIO", "KeyValue", "Raft", "SimulatedIO", "Storage", "StrataNode"]),
+        support("RaftTrio", in: "Benchmarks/RaftTrio", ["Raft"], settings),
+        program(
+            "HotPaths", in: "Benchmarks/HotPaths",
+            node + ["RaftTrio", "SimulatedIO", "Memory", "Telemetry"], settings, exclude: ["counts.tsv"]),
+        program("ClientRate", in: "Benchmarks/ClientRate", ["StrataClient"], settings),
         tests("RaftTests", ["Raft", "RaftSimulation"], exclude: ["Scenarios"]),
         tests(
             "KeyValueTests",
@@ -413,26 +392,21 @@ let package = Package(
             "ClusterTests", ["Base", "CEngine", "Cluster", "Raft", "SegmentedLog", "SimulatedIO", "FileIO", "Memory"]),
         tests(
             "NodeTests",
-            [
-                "StrataNode", "KeyValue", "Cluster", "Raft", "Storage", "SegmentedLog", "Memory", "SimulatedIO",
-                "FileIO", "SteppedNodes",
-            ]),
+            node + ["Memory", "SimulatedIO", "SteppedNodes"]),
+        support(
+            "NodeSimulation", in: "Tests/Simulation/NodeSimulation",
+            node + ["LabKit", "SimulatedIO"], engineSettings),
         tests(
             "SimulationTests",
-            [
-                "Base", "StrataNode", "Cluster", "KeyValue", "Broker", "ConsumerGroups", "GroupService", "Storage",
-                "Raft", "SegmentedLog", "SimulatedIO", "FileIO", "Records", "AccessControl", "LabKit",
-            ], engineSettings),
+            node + ["LabKit", "NodeSimulation", "SimulatedIO"]),
         tests(
             "ServerTests",
-            [
-                "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "CommandOptions", "ConsumerGroups",
-                "DocumentInput", "EtcdFrontEnd", "FaultyIO", "FileIO", "FrontEndKit", "GRPCFrontEnd", "GroupService",
-                "HTTPFrontEnd", "KafkaFrontEnd", "KafkaProtocol", "KeyValue", "PeerNetworking", "PosixIO",
-                "RESPFrontEnd", "Raft", "Records", "SegmentedLog", "ServerCommands", "ServerConfig", "ServerProgram",
-                "ServerRuntime", "SimulatedIO", "SteppedNodes", "Storage", "StrataClient", "StrataNode",
-                "StrataProtocol", "Telemetry", "TestSupport", "UserInput", "WebConsole", arguments, embeddedNIO,
-                grpcTransport, http1, hummingbird, lifecycle, logging, tracing,
+            node + [
+                "BuildInfo", "CommandOptions", "DocumentInput", "EtcdFrontEnd", "FaultyIO", "FrontEndKit",
+                "GRPCFrontEnd", "HTTPFrontEnd", "KafkaFrontEnd", "KafkaProtocol", "PeerNetworking", "PosixIO",
+                "RESPFrontEnd", "ServerCommands", "ServerConfig", "ServerProgram", "ServerRuntime", "SimulatedIO",
+                "SteppedNodes", "StrataClient", "StrataProtocol", "Telemetry", "TestSupport", "UserInput", "WebConsole",
+                arguments, embeddedNIO, grpcTransport, http1, hummingbird, lifecycle, logging, tracing,
             ] + grpc + nio + http2 + tls + cryptography),
         tests(
             "ClientTests",
@@ -485,17 +459,16 @@ if Context.environment["STRATA_DOCS"] != nil {
     package.dependencies.append(.package(url: "https://github.com/swiftlang/swift-docc-plugin", from: "1.5.0"))
 }
 
-// The parsers' fuzzer looks inside modules, which only a debug build allows. So it is there only with FUZZER=1.
+// The parsers' fuzzer is there only with FUZZER=1, so that a plain `swift build` does not compile it.
 if Context.environment["FUZZER"] != nil {
     package.targets.append(
-        .executableTarget(
-            name: "ParserFuzz",
-            dependencies: [
-                "AccessControl", "Base", "Broker", "CEngine", "Cluster", "DocumentInput", "EtcdFrontEnd", "FileIO",
-                "FrontEndKit", "GRPCFrontEnd", "HTTPFrontEnd", "KafkaProtocol", "KeyValue", "Memory", "PeerNetworking",
-                "RESPFrontEnd", "Raft", "Records", "SegmentedLog", "ServerConfig", "SimulatedIO", "Storage",
-                "StrataNode", "StrataProtocol", "TestSupport", embeddedNIO, logging,
-            ] + grpc + nio, path: "Tests/Fuzz", swiftSettings: settings))
+        program(
+            "ParserFuzz", in: "Tests/Fuzz",
+            node + [
+                "CEngine", "DocumentInput", "EtcdFrontEnd", "FrontEndKit", "GRPCFrontEnd", "HTTPFrontEnd",
+                "KafkaProtocol", "Memory", "PeerNetworking", "RESPFrontEnd", "ServerConfig", "SimulatedIO",
+                "StrataProtocol", "TestSupport", embeddedNIO, logging,
+            ] + grpc + nio))
 }
 
 // SwiftPM links all tests into one program. It holds the first tier, or the targets in TEST_TARGETS, as in "A,B".

@@ -14,8 +14,7 @@ WORKDIR /source
 COPY . .
 # What `strata --version` says: --build-arg STRATA_COMMIT="$(git rev-parse HEAD)".
 ARG STRATA_COMMIT=""
-RUN swift build --configuration release --static-swift-stdlib --product Server \
-    && swift build --configuration release --static-swift-stdlib --product LoadGen \
+RUN swift build --configuration release --static-swift-stdlib --target Programs \
     && folder="$(swift build --configuration release --static-swift-stdlib --show-bin-path)" \
     && install -D --strip "$folder/Server" /image/usr/bin/strata \
     && install -D --strip "$folder/LoadGen" /image/usr/bin/strata-loadgen

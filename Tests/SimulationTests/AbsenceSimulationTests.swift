@@ -13,6 +13,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 /// A cluster with the topic `tt` of one partition.
 struct AbsenceCluster {
     static let second: UInt64 = 1_000_000_000

@@ -15,6 +15,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 private let second: UInt64 = 1_000_000_000
 
 @Suite(.shared) struct BackupSimulationTests {

@@ -9,6 +9,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct BrokerStatisticsSimulationTests {
     private static let second: UInt64 = 1_000_000_000
     private static let partitions: UInt32 = 6

@@ -10,6 +10,7 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
 @testable import StrataNode
 
 @Suite(.shared) struct BudgetSimulationTests {

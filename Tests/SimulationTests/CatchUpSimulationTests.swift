@@ -8,6 +8,8 @@ import StrataNode
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct CatchUpSimulationTests {
     private static let second: UInt64 = 1_000_000_000
     private static let seeds = (0..<4).map { UInt64($0) }

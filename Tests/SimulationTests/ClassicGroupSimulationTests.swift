@@ -8,6 +8,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 private let second: UInt64 = 1_000_000_000
 private let parts: UInt8 = 8
 

@@ -7,6 +7,8 @@ import StrataNode
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 private let second: UInt64 = 1_000_000_000
 
 extension Result where Failure == RequestError {

@@ -5,6 +5,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct ClosedHostSimulationTests {
     @Test func queuedAndLateRequestsAreRefused() throws {
         let cluster = try SimulatedCluster(seed: 9)

@@ -9,6 +9,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 /// What one writer knows of its key: values are the numbers 1, 2, 3 … in the order in which they were tried.
 private final class KeyOracle: Sendable {
     struct State {

@@ -11,6 +11,8 @@ import StrataNode
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct CompactionReplicaSimulationTests {
     /// A run whose logs are trimmed behind a base of several files.
     private func cleanedRun(seed: UInt64, size: Int = 3) throws -> CompactionRun {

@@ -6,6 +6,8 @@ import StrataNode
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct CompactionSettingsSimulationTests {
     private static let hour: Int64 = 3_600_000
 

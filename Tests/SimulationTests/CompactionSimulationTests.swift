@@ -10,6 +10,8 @@ import StrataNode
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct CompactionSimulationTests {
     private static let retention = CompactionOracle.retention
 

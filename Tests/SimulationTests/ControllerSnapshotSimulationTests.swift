@@ -13,6 +13,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct ControllerSnapshotSimulationTests {
     private static let second: UInt64 = 1_000_000_000
     private static let folder = "data/node/controller"
@@ -24,7 +26,7 @@ import Testing
         var nodes: [SimulatedNode] { cluster.nodes }
 
         init(seed: UInt64, size: Int = 3) throws {
-            cluster = try SimulatedCluster(seed: seed, size: size, snapshots: SnapshotSimulationTests.settings)
+            cluster = try SimulatedCluster(seed: seed, size: size, snapshots: .small)
             try create("events")
         }
 

@@ -8,6 +8,8 @@ import StrataNode
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct DamageSimulationTests {
     private static let values = (0..<6).map { "m\($0)" }
     private static let segment = "data/tt-0/00000000000000000000.log"

@@ -8,6 +8,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct ElectionLoadSimulationTests {
     private static let partitions = 300
     private static let second: UInt64 = 1_000_000_000

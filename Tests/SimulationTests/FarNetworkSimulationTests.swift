@@ -8,6 +8,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct FarNetworkSimulationTests {
     static let second: UInt64 = 1_000_000_000
     static let millisecond: UInt64 = 1_000_000

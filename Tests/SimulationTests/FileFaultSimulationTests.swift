@@ -13,6 +13,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct FileFaultSimulationTests {
     /// More on demand: `STRATA_FILE_FAULT_SEEDS=2000`.
     static let seeds = (seedFirst()..<seedFirst() + seedCount(40)).map { UInt64($0) }

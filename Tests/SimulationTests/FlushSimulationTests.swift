@@ -9,6 +9,8 @@ import StrataNode
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct FlushSimulationTests {
     private static let second: UInt64 = 1_000_000_000
 

@@ -14,6 +14,8 @@ import StrataNode
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct FullDiskSimulationTests {
     private static let second: UInt64 = 1_000_000_000
     private static let diskBytes = 8 << 20

@@ -8,6 +8,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct HandoverSimulationTests {
     private final class Answers: Sendable {
         let state = Mutex((now: UInt64(0), acknowledged: 0, failed: [RequestError](), last: UInt64(0), gap: UInt64(0)))

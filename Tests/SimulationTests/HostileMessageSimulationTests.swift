@@ -10,6 +10,7 @@ import Synchronization
 import Testing
 
 @testable import Cluster
+@testable import NodeSimulation
 
 @Suite(.shared) struct HostileMessageSimulationTests {
     private final class Count: Sendable {

@@ -11,6 +11,7 @@ import Testing
 
 @testable import Cluster
 @testable import KeyValue
+@testable import NodeSimulation
 @testable import Storage
 
 @Suite(.shared) struct HostileSnapshotSimulationTests {

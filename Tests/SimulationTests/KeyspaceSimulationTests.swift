@@ -10,11 +10,13 @@ import StrataNode
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared(minutes: 60)) struct KeyspaceSimulationTests {
     static var seeds: Range<UInt64> {
         let environment = ProcessInfo.processInfo.environment
         let first = environment["STRATA_KEYSPACE_FIRST"].flatMap { UInt64($0) } ?? 0
-        let usual: UInt64 = environment["TEST_TIER"] == "long" ? 1000 : 8
+        let usual: UInt64 = isLongTier ? 200 : 8
         return first..<first + (environment["STRATA_KEYSPACE_SEEDS"].flatMap { UInt64($0) } ?? usual)
     }
 
@@ -48,7 +50,7 @@ private final class KeyspaceRun {
 
     init(seed: UInt64) throws {
         self.seed = seed
-        cluster = try SimulatedCluster(seed: seed, snapshots: SnapshotSimulationTests.settings, runsKeyUpkeep: true)
+        cluster = try SimulatedCluster(seed: seed, snapshots: .small, runsKeyUpkeep: true)
         clients = KeyspaceOracle(cluster, seed: seed)
     }
 

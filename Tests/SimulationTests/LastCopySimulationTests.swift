@@ -12,6 +12,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct LastCopySimulationTests {
     private static let timeout: UInt64 = 30_000_000_000
     private static let segment = "data/t-0/00000000000000000000.log"

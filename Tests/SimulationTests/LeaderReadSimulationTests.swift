@@ -8,6 +8,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct LeaderReadSimulationTests {
     private static let second: UInt64 = 1_000_000_000
 

@@ -9,6 +9,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct LivenessSimulationTests {
     static let partitions = 40
     static let second: UInt64 = 1_000_000_000

@@ -7,6 +7,8 @@ import StrataNode
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct LostLeaderSimulationTests {
     private static let millisecond: UInt64 = 1_000_000
 

@@ -12,6 +12,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct MembershipSimulationTests {
     private final class Oracle: Sendable {
         let acknowledged = Mutex<[Int]>([])
@@ -35,7 +37,7 @@ import Testing
             self.seed = seed
             // Half of the runs with a log that is cut all the time, so that newcomers need snapshots.
             cluster = try SimulatedCluster(
-                seed: seed, snapshots: seed % 4 < 2 ? SnapshotSimulationTests.settings : nil)
+                seed: seed, snapshots: seed % 4 < 2 ? .small : nil)
             let isLed = world.run(for: 5_000_000_000, until: { self.cluster.leader != nil })
             #expect(isLed, "seed \(seed): no leader")
             topic.create(in: cluster)

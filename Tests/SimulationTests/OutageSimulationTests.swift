@@ -11,6 +11,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct OutageSimulationTests {
     private static let second: UInt64 = 1_000_000_000
     private static let partition = GroupID(rawValue: GroupID.firstPartition.rawValue + 1)

@@ -6,12 +6,12 @@ import Foundation
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 private let partitions =
     ProcessInfo.processInfo.environment["STRATA_PLACEMENT_PARTITIONS"].flatMap { UInt32($0) } ?? 1000
 
-@Suite(
-    .shared(minutes: 60), .enabled(if: ProcessInfo.processInfo.environment["TEST_TIER"] == "long", "set TEST_TIER=long")
-)
+@Suite(.shared(minutes: 60), .enabled(if: isLongTier, "set TEST_TIER=long"))
 struct PlacementScaleSimulationTests {
     private static let second: UInt64 = 1_000_000_000
 

@@ -8,6 +8,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct PlannedStopSimulationTests {
     private static let millisecond: UInt64 = 1_000_000
     private static let seeds = (0..<6).map { UInt64($0) }

@@ -10,6 +10,8 @@ import StrataNode
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct ProducerSimulationTests {
     private static let second: UInt64 = 1_000_000_000
 
@@ -119,7 +121,7 @@ import Testing
 
     @Test(arguments: 0..<10 as Range<UInt64>)
     func whoWasAwayWhileTheLogWasCutKnowsAllProducers(seed: UInt64) throws {
-        let run = try Run(seed: seed, snapshots: SnapshotSimulationTests.settings)
+        let run = try Run(seed: seed, snapshots: .small)
         run.produce(for: Self.second)
         let away = try #require(run.cluster.nodes.first { $0 !== run.leader })
         if seed.isMultiple(of: 2) { away.crash() } else { run.cluster.isolated = [away.member.id] }

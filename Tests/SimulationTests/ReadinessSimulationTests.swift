@@ -8,6 +8,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct ReadinessSimulationTests {
     /// Collects answers; the calls run on the host's turns.
     private final class Answer<Value: Sendable>: Sendable {

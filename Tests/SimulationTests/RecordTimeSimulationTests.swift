@@ -7,6 +7,8 @@ import StrataNode
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct RecordTimeSimulationTests {
     private static let second: UInt64 = 1_000_000_000
     private static let hour: Int64 = 3_600_000
@@ -20,7 +22,7 @@ import Testing
         var time: Int64 { Int64(cluster.world.now / 1_000_000) + cluster.skippedMilliseconds }
 
         init(_ settings: [String: Int64]) throws {
-            cluster = try SimulatedCluster(seed: 1, size: 1, snapshots: SnapshotSimulationTests.settings)
+            cluster = try SimulatedCluster(seed: 1, size: 1, snapshots: .small)
             cluster.skippedMilliseconds = 1_700_000_000_000
             cluster.world.run(for: second)
             var topic = NewTopic(name: "t", partitions: 1)

@@ -11,6 +11,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct RepairSimulationTests {
     private static let second: UInt64 = 1_000_000_000
     private let cluster: SimulatedCluster

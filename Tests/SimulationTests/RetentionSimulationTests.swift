@@ -14,6 +14,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct RetentionSimulationTests {
     private static let second: UInt64 = 1_000_000_000
 
@@ -34,7 +36,7 @@ import Testing
         init(seed: UInt64, settings: [String: String], featureLevel: UInt32 = FeatureLevel.supported) throws {
             self.seed = seed
             cluster = try SimulatedCluster(
-                seed: seed, snapshots: SnapshotSimulationTests.settings, featureLevel: featureLevel)
+                seed: seed, snapshots: .small, featureLevel: featureLevel)
             let isLed = cluster.world.run(for: 10 * second, until: { [cluster] in cluster.leader != nil })
             #expect(isLed, "seed \(seed): no leader")
             var topic = NewTopic(name: TopicOracle.topic, partitions: 1)

@@ -9,6 +9,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct SingleReplicaSimulationTests {
     private static let timeout: UInt64 = 20_000_000_000
     private let cluster: SimulatedCluster

@@ -9,23 +9,10 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct SnapshotSimulationTests {
     static let seeds = (0..<24).map { UInt64($0) }
-
-    static var settings: SnapshotSettings {
-        var settings = SnapshotSettings()
-        settings.logRetainedBytes = 32 * 1024
-        settings.logRetainedForLiveBytes = 48 * 1024
-        settings.compactionInterval = 50_000_000
-        settings.chunkBytes = 4 * 1024
-        settings.windowBytes = 16 * 1024
-        settings.bytesPerSecond.value = 1 << 20
-        settings.syncBytes = 16 * 1024
-        settings.retryInterval = 200_000_000
-        settings.timeout = 1_500_000_000
-        settings.checkpointLifetime = 3_000_000_000
-        return settings
-    }
 
     @Test(arguments: seeds)
     func whoeverWasAwayComesBackBySnapshot(seed: UInt64) throws {
@@ -76,7 +63,7 @@ private struct SnapshotRun {
 
     init(seed: UInt64) throws {
         self.seed = seed
-        cluster = try SimulatedCluster(seed: seed, snapshots: SnapshotSimulationTests.settings)
+        cluster = try SimulatedCluster(seed: seed, snapshots: .small)
     }
 
     mutating func go() throws {

@@ -7,6 +7,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct SoleMemberSimulationTests {
     /// A counter that only grows. A read must return at least what any client had seen when the read began.
     private final class Counter: Sendable {

@@ -4,6 +4,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import NodeSimulation
+
 @Suite(.shared) struct SpareAppendSimulationTests {
     private static let millisecond: UInt64 = 1_000_000
 

@@ -11,15 +11,15 @@ import StrataNode
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 private let (millisecond, second) = (TransactionRun.millisecond, TransactionRun.second)
 
 @Suite(.shared(minutes: 60)) struct TransactionChaosSimulationTests {
-    private static let isLong = ProcessInfo.processInfo.environment["TEST_TIER"] == "long"
-
     static var seeds: Range<UInt64> {
         let environment = ProcessInfo.processInfo.environment
         let first = environment["STRATA_TRANSACTION_FIRST"].flatMap { UInt64($0) } ?? 2
-        let usual: UInt64 = isLong ? 200 : 3
+        let usual: UInt64 = isLongTier ? 200 : 3
         return first..<first + (environment["STRATA_TRANSACTION_SEEDS"].flatMap { UInt64($0) } ?? usual)
     }
 
@@ -73,7 +73,7 @@ private let (millisecond, second) = (TransactionRun.millisecond, TransactionRun.
     }
 
     /// A partition lists its newest 16,384 aborts. It must find the older ones in its log.
-    @Test(.enabled(if: isLong, "set TEST_TIER=long")) func abortsBeyondThePartitionsListStayHidden() throws {
+    @Test(.enabled(if: isLongTier, "set TEST_TIER=long")) func abortsBeyondThePartitionsListStayHidden() throws {
         let (run, left) = (try TransactionRun(seed: 1, size: 1), TransactionRun.left)
         let producers = try (0..<128).map { try run.producer("writer\($0)") }
         var (wanted, endedCount) = ([String](), 0)

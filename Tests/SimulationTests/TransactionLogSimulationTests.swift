@@ -12,6 +12,8 @@ import StrataNode
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 private let (left, right, table) = (TransactionRun.left, TransactionRun.right, TransactionRun.table)
 private let (group, second) = (TransactionRun.group, TransactionRun.second)
 

@@ -10,6 +10,8 @@ import StrataNode
 import SuiteTraits
 import Testing
 
+@testable import NodeSimulation
+
 private let (left, right, group) = (TransactionRun.left, TransactionRun.right, TransactionRun.group)
 private let (millisecond, second) = (TransactionRun.millisecond, TransactionRun.second)
 

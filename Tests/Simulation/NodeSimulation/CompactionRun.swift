@@ -37,7 +37,7 @@ final class CompactionRun {
         seed: UInt64, size: Int, limits: LogCleaner.Limits, date: Int64
     ) throws -> SimulatedCluster {
         let cluster = try SimulatedCluster(
-            seed: seed, size: size, snapshots: SnapshotSimulationTests.settings, cleaningLimits: limits)
+            seed: seed, size: size, snapshots: .small, cleaningLimits: limits)
         cluster.maintenanceSpeed = speed
         cluster.skippedMilliseconds = date - cluster.date
         return cluster

@@ -36,7 +36,7 @@ final class TransactionRun {
     ///   about their open transactions.
     init(seed: UInt64, size: Int = 3, speed: UInt64 = 1, limits: LogCleaner.Limits = CompactionRun.tiny) throws {
         cluster = try SimulatedCluster(
-            seed: seed, size: size, snapshots: SnapshotSimulationTests.settings, cleaningLimits: limits)
+            seed: seed, size: size, snapshots: .small, cleaningLimits: limits)
         cluster.maintenanceSpeed = speed
         cluster.skippedMilliseconds = 1_700_000_000_000
         try createTopic(Self.left.topic, partitions: 2)
