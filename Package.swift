@@ -475,3 +475,23 @@ if Context.environment["FUZZER"] != nil {
 let laterTiers = ["ClusterProcessTests", "LongTests", "TimeBoundTests"]
 let chosenTests = Context.environment["TEST_TARGETS"]?.split(separator: ",").map(String.init)
 package.targets.removeAll { $0.isTest && !(chosenTests?.contains($0.name) ?? !laterTiers.contains($0.name)) }
+
+// SwiftPM compiles a module again only if one of its direct dependencies has changed. But a module knows the layout of
+// types further down too, and would read their fields at the old offsets. So each module depends on all our Swift
+// libraries below it. DIRECT_DEPENDENCIES=1 leaves the lists as they are written, for Tests/Scripts/check-style.
+if Context.environment["DIRECT_DEPENDENCIES"] == nil {
+    func names(in dependencies: [Target.Dependency]) -> [String] {
+        dependencies.compactMap { if case .byNameItem(let name, _) = $0 { name } else { nil } }
+    }
+    let libraries = package.targets.filter { $0.type == .regular && $0.swiftSettings != nil }
+    let below = Dictionary(uniqueKeysWithValues: libraries.map { ($0.name, names(in: $0.dependencies)) })
+    for target in package.targets {
+        var known = Set(names(in: target.dependencies))
+        var waiting = known.sorted()
+        while let next = waiting.popLast() {
+            let new = (below[next] ?? []).filter { below[$0] != nil && known.insert($0).inserted }
+            target.dependencies += new.map { .byName(name: $0) }
+            waiting += new
+        }
+    }
+}
