@@ -1,5 +1,4 @@
-// A release build of another commit, in a git worktree of its own below the data folder. Both stay for the next
-// comparison; `git worktree remove` takes one away.
+// The release programs of a commit. Scripts/build-release builds them, and keeps them for the next comparison.
 import Foundation
 import LabKit
 import LoadCore
@@ -20,22 +19,10 @@ struct CommitBuild {
         name = commit.hasPrefix(word) ? short : "\(word) (\(short))"
     }
 
-    /// Creates and builds the worktree if necessary. Call it before `SignalThread` starts, so Ctrl-C stops the build.
+    /// Builds the programs unless they are kept. Call it before `SignalThread` starts, so Ctrl-C stops the build.
     /// - Returns: the commit's LoadGen, with its Server beside it.
-    func build(checkout: String, data: String) throws(LoadGenError) -> String {
-        let folder = "\(data)/commits/\(commit.prefix(12))"
-        let built = folder + "/.build/release/LoadGen"
-        let isBuilt = ["LoadGen", "Server"].allSatisfy { product in
-            FileManager.default.isExecutableFile(atPath: "\(folder)/.build/release/\(product)")
-        }
-        if isBuilt { return built }
-        if !FileManager.default.fileExists(atPath: folder + "/Package.swift") {
-            let line = ["git", "-C", checkout, "worktree", "add", "--force", "--detach", folder, commit]
-            guard let output = CommandCapture.run(line, deadlineSeconds: 120), output.status == 0 else {
-                throw .failed("no worktree could be made; try it by hand: " + line.joined(separator: " "))
-            }
-        }
-        StandardError.write("building \(name) for release in \(folder)\n")
-        return try ReleaseBuild.build(checkout: folder, scratch: folder + "/.build")
+    func build(checkout: String) throws(LoadGenError) -> String {
+        let line = [checkout + "/Scripts/build-release", commit, "Server", "LoadGen"]
+        return try ReleaseBuild.folder(builtBy: line, namedBy: line) + "/LoadGen"
     }
 }

@@ -70,11 +70,10 @@ package enum ComparisonStage {
         }
         var builds: [CommitBuild] = []
         for word in command.words { builds.append(try CommitBuild(word, checkout: checkout)) }
-        let data = URL(fileURLWithPath: command.options.folder).path
         var sides: [ComparisonSide] = []
         for build in builds {
             sides.append(
-                ComparisonSide(name: build.name, executable: try build.build(checkout: checkout, data: data)))
+                ComparisonSide(name: build.name, executable: try build.build(checkout: checkout)))
         }
         return sides
     }

@@ -56,25 +56,24 @@ package enum ReleaseBuild {
 
     /// Builds Server and LoadGen of a checkout for release.
     /// - Returns: the release LoadGen.
-    package static func build(checkout: String, scratch: String) throws(LoadGenError) -> String {
-        // With a random order of a package's traits, SwiftPM compiles SwiftProtobuf and Hummingbird again for about
-        // every second build plan. Scripts/build fixes the order in the same way, so each reuses the other's work.
-        let base = [
-            "env", "SWIFT_DETERMINISTIC_HASHING=1", "swift", "build", "-c", "release", "--package-path", checkout,
-            "--scratch-path", scratch,
-        ]
-        for product in ["Server", "LoadGen"] {
-            let line = base + ["--product", product]
-            guard try run(line) == 0 else {
-                throw LoadGenError.failed("the release build failed; try it by hand: " + line.joined(separator: " "))
-            }
+    private static func build(checkout: String, scratch: String) throws(LoadGenError) -> String {
+        // A package that only depends on Strata has no such script.
+        let script = checkout + "/Scripts/build"
+        let tool =
+            access(script, X_OK) == 0 ? ["env", "CONFIGURATION=release", script] : ["swift", "build", "-c", "release"]
+        let base = tool + ["--package-path", checkout, "--scratch-path", scratch]
+        return try folder(builtBy: base + ["--target", "Programs"], namedBy: base + ["--show-bin-path"]) + "/LoadGen"
+    }
+
+    /// Runs a build, which shows its progress, and then a command that prints the folder of the programs.
+    package static func folder(builtBy build: [String], namedBy query: [String]) throws(LoadGenError) -> String {
+        guard try run(build) == 0 else {
+            throw .failed("the release build failed; try it by hand: " + build.joined(separator: " "))
         }
-        guard let output = CommandCapture.run(base + ["--show-bin-path"], deadlineSeconds: 60), output.status == 0,
+        guard let output = CommandCapture.run(query, deadlineSeconds: 60), output.status == 0,
             let folder = output.text.split(separator: "\n").last
-        else {
-            throw LoadGenError.failed("swift build does not say where it put the release build")
-        }
-        return folder + "/LoadGen"
+        else { throw .failed("the build does not say where its programs are: " + query.joined(separator: " ")) }
+        return String(folder)
     }
 
     /// Runs a command with its output on standard error; standard output belongs to the results.
