@@ -1,0 +1,1 @@
+"""What `Scripts/test` runs, and in which order."""
