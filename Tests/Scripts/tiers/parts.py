@@ -33,10 +33,10 @@ def parts(programs: str) -> dict[str, list[Job]]:
             check("etcd", programs, "--timed only", lane=Lane.ALONE)],
         "growth": [Job("growth", Lane.ALONE, f"Scripts/growth {folder}")],
         "kafka": checks("kafka"),
-        "applications": checks("applications"),
+        "applications": checks("applications", places=2),
         "transactions": checks("exactly-once"),
         "redis": checks("redis"),
-        "etcd": checks("etcd --timed skip") + checks("etcd-move", "kubernetes", places=1),
+        "etcd": checks("etcd --timed skip") + checks("etcd-move", "kubernetes", places=2),
         "security": checks("security --full"),
         "leaks": checks("leaks"),
         "endurance": [
@@ -48,7 +48,8 @@ def parts(programs: str) -> dict[str, list[Job]]:
             processes("^(Absence|Chaos|Cluster|Descriptor|Snapshot)", suite, variables=f"STRATA_IO=uring {given}")],
         "upgrade": [suites("LongTests", r"^LongTests\.(?!Endurance)", suite, older, variables=given)],
         # What is below Deploy, as its users would run it.
-        "deploy": [*checks("deploy", "topologies", places=1), command("Tests/Scripts/check-manifests", Lane.WAIT)],
+        "deploy": [
+            *checks("topologies"), *checks("deploy", places=1), command("Tests/Scripts/check-manifests", Lane.WAIT)],
         "simulations": [
             long("placement at scale", r"^SimulationTests\.PlacementScale"),
             long("keyspace seeds", r"^SimulationTests\.Keyspace"),
