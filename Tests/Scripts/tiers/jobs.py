@@ -1,4 +1,5 @@
 """The kinds of jobs that tiers and parts consist of."""
+import dataclasses
 import os
 import pathlib
 import re
@@ -70,7 +71,9 @@ def suites(name: str, pattern: str, *needs: Job, variables: str = "", only: str 
                 for suite in found if re.search(only, re.split(r"[./]", suite)[-1])]
         if others:
             skip = "--skip " + shlex.quote(f"^({'|'.join(own.values())})") if own else ""
-            made.insert(0, tests(f"{name}: shared suites", Lane.COMPUTE, pattern, variables=variables, options=skip))
+            shared = tests(f"{name}: shared suites", Lane.COMPUTE, pattern, variables=variables, options=skip)
+            # At a low priority, the jobs beside them would use up these suites' time limits.
+            made.insert(0, dataclasses.replace(shared, lane=Lane.WAIT, places=2))
         return made or [Job(name, Lane.WAIT, "echo 'no suite has such a name'; false")]
 
     return Job(f"list {name}", Lane.WAIT, f"{TESTS} --list-tests >/dev/null", needs, places=0, then=jobs)
