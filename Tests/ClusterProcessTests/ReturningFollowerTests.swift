@@ -25,6 +25,18 @@ private func sentBytes(to peer: String, by addresses: [String], in folder: Strin
     try total("strata_peer_sent_bytes_total{peer=\"\(peer)\"}", at: addresses, in: folder)
 }
 
+/// Waits until a leader has stopped sending entries to a silent peer. The log's line about the silence may come
+/// earlier: the transport writes it, and the host starts counting anew after each pause of its own.
+private func waitUntilGivenUp(_ peer: String, by leader: TestNode, in folder: String) throws {
+    let addresses = ["localhost:\(leader.http)"]
+    let sent = try sentBytes(to: peer, by: addresses, in: folder)
+    try eventually("the leader waits for no acknowledgement of \(peer)") {
+        // The host refreshes both figures together, so more bytes show that the gauge is newer than the last write.
+        try sentBytes(to: peer, by: addresses, in: folder) > sent
+            && total("strata_raft_inflight_bytes", at: addresses, in: folder) == 0
+    }
+}
+
 /// Waits until a peer lacks nothing and the groups sleep, so that no more entries will be sent.
 private func waitUntilSettled(_ peer: String, by addresses: [String], in folder: String) throws {
     try eventually("\(peer) has caught up and all groups sleep") {
@@ -47,12 +59,6 @@ extension ProcessTests {
             let value = String(repeating: "v", count: 16 << 10)
             try leader.put("before", value)
             let before = try sent()
-            func silences() -> Int {
-                leader.log.split(separator: "\n").count {
-                    $0.contains("nothing is heard from a peer") && $0.contains("peer=\(follower.name)")
-                }
-            }
-            let silencesBefore = silences()
             follower.program?.signal(SIGSTOP)
             var lacked = 0
             for number in 0..<60 {
@@ -60,7 +66,7 @@ extension ProcessTests {
                 lacked += value.utf8.count
                 // Entries that leave before the pause is noticed may be sent twice. Their number must not grow with
                 // the speed of the machine.
-                if number == 9 { try eventually("the leader notices the pause") { silences() > silencesBefore } }
+                if number == 9 { try waitUntilGivenUp(follower.name, by: leader, in: cluster.folder.path) }
             }
             // From here on the follower is sent only heartbeats.
             let rest = try sent()
