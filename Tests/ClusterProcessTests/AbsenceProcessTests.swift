@@ -104,9 +104,11 @@ extension ProcessTests {
             let cluster = try TestCluster()
             try cluster.start()
             let (n1, n2, n3) = (cluster.nodes[0], cluster.nodes[1], cluster.nodes[2])
-            try create(n1, cluster)
+            try n1.change("topics create tt --partitions 1")
             #expect(try produce("first", n1, cluster).status == 0)
-            try eventually("n3 has the record") { try segmentBytes(n3) >= segmentBytes(n1) }
+            try eventually("n3 has the record") {
+                try Program.shell("grep -q first node3/tt-0/*.log", folder: cluster.folder.path).status == 0
+            }
             _ = try n3.stop()
             for number in 0..<5 { #expect(try produce("m\(number)", n1, cluster).status == 0) }
             _ = try n1.stop()
@@ -129,11 +131,6 @@ extension ProcessTests {
                 Array(try records(n2, cluster).prefix(6)) == ["first"] + (0..<5).map { "m\($0)" }
             }
             #expect(n2.log.contains("tt-0"), "it says what it lost")
-        }
-
-        private func segmentBytes(_ node: TestNode) throws -> Int {
-            let bytes = try Data(contentsOf: URL(fileURLWithPath: try segment(node, "tt-0")))
-            return (bytes.lastIndex { $0 != 0 } ?? -1) + 1
         }
 
         // MARK: Damage at the end
@@ -295,6 +292,16 @@ extension ProcessTests {
             #expect(try node.get("a") == "b")
         }
 
+        private struct Starts: Decodable {
+            struct Start: Decodable, Equatable { var nonce: UInt64 }
+            var newest: Start
+            var members: [Start]
+        }
+
+        private func starts(of node: TestNode) throws -> Starts {
+            try JSONDecoder().decode(Starts.self, from: Data(contentsOf: URL(filePath: path(node, "node/starts.json"))))
+        }
+
         /// A member started from an old copy of its folder lacks writes that it acknowledged. Regression: it formed a
         /// majority with a member that had been down, and those writes were lost.
         @Test func aMemberThatComesBackFromACopyOfItsFolderIsRefused() throws {
@@ -304,10 +311,11 @@ extension ProcessTests {
             try n1.put("a", "old")
             try n2.stopWell()
             _ = try Program.shell("cp -r node2 copy", folder: cluster.folder.path)
+            let copied = try starts(of: n2).newest
             try n2.start()
-            try eventually("node3 hears of node2's start") {
-                n3.log.split(separator: "\n").count { $0.contains("connected to a peer") && $0.contains("peer=node2") }
-                    > 1
+            try eventually("node3 remembers node2's start") {
+                let newest = try starts(of: n2).newest
+                return try newest != copied && starts(of: n3).members.contains(newest)
             }
             try n3.stopWell()
             try eventually("a write without node3") { try n1.set("a", "new") == 200 }
@@ -367,15 +375,13 @@ extension ProcessTests {
             try eventually("node4 asks to be added") {
                 try command("status", n1).output.contains("node4 waits to be added")
             }
-            let added = try command("add node4", n1)
-            #expect(added.status == 0, "\(added.errors)")
+            try n1.change("cluster add node4")
             try eventually("node4 votes in every group") {
                 try command("status", n1).output.split(separator: "\n")
                     .contains { $0.hasPrefix("node4") && $0.contains(" 2/2 ") && $0.hasSuffix("0/2") }
             }
             try cluster.kill(n3, noticedBy: n1)
-            let removed = try command("remove node3", n1)
-            #expect(removed.status == 0, "\(removed.errors)")
+            try n1.change("cluster remove node3")
             try eventually("node3 is no member any more") { try !command("status", n1).output.contains("node3") }
             try n1.put("c", "d")
             for node in [n1, n2, n4] { try node.kill() }

@@ -34,7 +34,7 @@ extension ProcessTests {
             try eventually("the log says that the majority is lost") {
                 cluster.nodes[0].log.contains("the majority is lost")
             }
-            #expect(cluster.nodes[0].log.contains("lost a peer"))
+            try eventually("the log names a lost peer") { cluster.nodes[0].log.contains("lost a peer") }
             try cluster.nodes[1].start()
             try eventually("the log says that it is back") { cluster.nodes[0].log.contains("a majority is back") }
             let log = cluster.nodes[0].log

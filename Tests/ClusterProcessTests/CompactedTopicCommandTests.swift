@@ -18,10 +18,8 @@ extension ProcessTests {
             func command(_ line: String) throws -> String { try run(line, at: cluster.nodes[0], in: cluster) }
             func total(_ sample: String) throws -> Double { try cluster.nodes.reduce(0) { try $0 + $1.metric(sample) } }
             let settings = "--set cleanup.policy=compact --set min.compaction.lag.ms=1d"
-            try eventually("the topic is created") {
-                (try? command("topics create state --replication-factor 1 \(settings)")) != nil
-            }
-            _ = try command("topics create plain")
+            try cluster.nodes[0].change("topics create state --replication-factor 1 \(settings)")
+            try cluster.nodes[0].change("topics create plain")
             let marks = "--topic state --key-separator = --null-marker NULL"
             _ = try command("produce \(marks) --message a=1 --message b=2 --message a=3 --message b=NULL")
             let before = try command("topics describe state")

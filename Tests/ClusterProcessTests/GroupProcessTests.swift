@@ -57,9 +57,7 @@ extension ProcessTests {
             let cluster = try TestCluster()
             try cluster.start()
             let (node, folder) = (cluster.nodes[0], cluster.folder.path)
-            let created = try Program.shell(
-                "Server topics create t --partitions 4 --endpoint :\(node.grpc)", folder: folder)
-            #expect(created.status == 0, "\(created.errors)")
+            try node.change("topics create t --partitions 4")
             let consumers = try ["first", "second"].map { try consumer($0, at: node, in: folder) }
             try eventually("both have partitions: \(consumers.map(\.errors))") {
                 let described = try Program.shell("Server groups describe g --endpoint :\(node.grpc)", folder: folder)

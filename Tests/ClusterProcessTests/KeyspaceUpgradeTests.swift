@@ -27,8 +27,10 @@ extension ProcessTests {
                 }
                 #expect(try node.curlUntilServed("HOST/v1/kv/kept").body == "old")
             }
-            #expect(try old.curlUntilServed("-X PUT -d soon 'HOST/v1/kv/brief?ttl=300ms'").status == 200)
-            let written = try old.metric("strata_keys_revision")
+            let brief = try old.curlUntilServed("-X PUT -d soon 'HOST/v1/kv/brief?ttl=300ms'")
+            #expect(brief.status == 200)
+            let answer = try JSONSerialization.jsonObject(with: Data(brief.body.utf8)) as? [String: Any]
+            let written = Double(try #require(answer?["revision"] as? Int))
             try eventually("the key ends without a read") { try old.metric("strata_keys_revision") > written }
             #expect(try first.get("brief") == nil)
         }

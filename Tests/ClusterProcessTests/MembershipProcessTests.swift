@@ -36,8 +36,7 @@ extension ProcessTests {
             let fourth = try cluster.startNewcomer("node4")
             defer { try? fourth.kill() }
             let writer = NumberedWriter(Array(cluster.nodes[1...]))
-            let added = try command("add node4", cluster.nodes[0], cluster)
-            #expect(added.status == 0, "\(added.errors)")
+            try cluster.nodes[0].change("cluster add node4")
             // The topic's partition has its three replicas already.
             try eventually("node4 votes for the controller and the keys") {
                 try votes(of: "node4", from: cluster.nodes[1], cluster) == "2/3"
@@ -45,8 +44,7 @@ extension ProcessTests {
             // Remove the first node, which may be the leader.
             let victim = cluster.nodes[0]
             _ = try command("transfer node1", cluster.nodes[1], cluster)
-            let removed = try command("remove node1", cluster.nodes[1], cluster)
-            #expect(removed.status == 0, "\(removed.errors)")
+            try cluster.nodes[1].change("cluster remove node1")
             try eventually("node1 ends by itself") { victim.program?.isRunning == false }
             #expect(victim.log.contains("was removed from cluster"), "\(victim.log)")
             let left = [cluster.nodes[1], cluster.nodes[2], fourth]
@@ -74,15 +72,13 @@ extension ProcessTests {
             let node = cluster.nodes[2]
             try cluster.kill(node, noticedBy: cluster.nodes[0])
             try FileManager.default.removeItem(atPath: "\(cluster.folder.path)/node3")
-            let removed = try command("remove node3", cluster.nodes[0], cluster)
-            #expect(removed.status == 0, "\(removed.errors)")
+            try cluster.nodes[0].change("cluster remove node3")
             node.extraArguments = ["--join"]
             try node.start()
             try eventually("node3 asks to be added") {
                 try command("status", cluster.nodes[0], cluster).output.contains("node3 waits to be added")
             }
-            let added = try command("add node3", cluster.nodes[0], cluster)
-            #expect(added.status == 0, "\(added.errors)")
+            try cluster.nodes[0].change("cluster add node3")
             try eventually("node3 votes again") {
                 try votes(of: "node3", from: cluster.nodes[1], cluster) == "2/2"
             }

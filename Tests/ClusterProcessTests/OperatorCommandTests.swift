@@ -34,7 +34,7 @@ extension ProcessTests {
             let cluster = try TestCluster()
             try cluster.start()
             let node = cluster.nodes[0]
-            try output("topics create t --replication-factor 1", at: node)
+            try node.change("topics create t --replication-factor 1")
             try output("topics reassign t 0 --to node3", at: node)
             try eventually("only node3 has the partition") {
                 cluster.nodes.map { FileManager.default.fileExists(atPath: "\($0.folder)/\($0.name)/t-0") }
@@ -112,7 +112,7 @@ extension ProcessTests {
                 return try FileManager.default.contentsOfDirectory(atPath: folder)
                     .first { $0.hasPrefix("t-0@") && $0.hasSuffix(".state") }.map { folder + $0 }
             }
-            try output("topics create t --replication-factor 3 --set flush=os", at: first)
+            try first.change("topics create t --replication-factor 3 --set flush=os")
             try output("produce --topic t --message before", at: first)
             try eventually("each node has the partition") {
                 try cluster.nodes.allSatisfy { try stateFile(of: $0) != nil }

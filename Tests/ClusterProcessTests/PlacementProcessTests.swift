@@ -118,26 +118,19 @@ extension ProcessTests {
             let cluster = try TestCluster(size: 5)
             try cluster.start()
             let folder = cluster.folder.path
-            let created = try Program.shell(
-                "Server topics create t --partitions 12 --replication-factor 3 --endpoint :\(cluster.nodes[0].grpc)",
-                folder: folder)
-            #expect(created.status == 0, "\(created.errors)")
+            try cluster.nodes[0].change("topics create t --partitions 12 --replication-factor 3")
             try waitUntilEven(cluster.nodes, leaders: true, "five nodes share the partitions")
             let ingest = try Ingest(to: cluster.nodes, in: folder)
             try ingest.expectMore()
 
             let sixth = try cluster.startNewcomer("node6")
             defer { try? sixth.kill() }
-            let added = try Program.shell(
-                "Server cluster add node6 --endpoint :\(cluster.nodes[0].http)", folder: folder)
-            #expect(added.status == 0, "\(added.errors)")
+            try cluster.nodes[0].change("cluster add node6")
             try waitUntilEven(cluster.nodes + [sixth], leaders: false, "the sixth takes its share")
             try ingest.expectMore()
 
             try cluster.kill(cluster.nodes[1], noticedBy: cluster.nodes[0])
-            let removed = try Program.shell(
-                "Server cluster remove node2 --endpoint :\(cluster.nodes[0].http)", folder: folder)
-            #expect(removed.status == 0, "\(removed.errors)")
+            try cluster.nodes[0].change("cluster remove node2")
             let left = cluster.nodes.filter { $0.name != "node2" } + [sixth]
             try waitUntilEven(left, leaders: true, "the lost replicas are made anew")
             try ingest.expectMore()

@@ -95,10 +95,17 @@ extension ProcessTests {
             let folder = cluster.folder.path
             let survivor = cluster.nodes[1]
             for number in 0..<20 { try survivor.put("k\(number)", "v\(number)") }
+            try survivor.change("topics create t --replication-factor 3")
             let produced = try Program.shell(
-                "Server topics create t --replication-factor 3 --endpoint :\(survivor.grpc) && "
-                    + "Server produce --topic t --message kept --endpoint :\(survivor.grpc)", folder: folder)
+                "Server produce --topic t --message kept --endpoint :\(survivor.grpc)", folder: folder)
             #expect(produced.status == 0, "\(produced.errors)")
+            try eventually("the survivor has all that the others have") {
+                let applied = try cluster.nodes.map { node -> Set<Substring> in
+                    let lines = try node.curl("HOST/metrics").body.split(separator: "\n")
+                    return Set(lines.filter { $0.hasPrefix("strata_raft_applied_index{") })
+                }
+                return applied[0].count == 3 && Set(applied).count == 1
+            }
             for node in cluster.nodes where node !== survivor { try node.kill() }
             try eventually("the status says who is gone") {
                 let status = try Program.shell("Server cluster status --endpoint :\(survivor.http)", folder: folder)

@@ -91,7 +91,10 @@ private final class TranscriptShell {
     func startServer(_ command: String) throws {
         let log = "server\(count).log"
         _ = try type(":")
-        try keyboard.write(contentsOf: Data("\(command.dropLast()) </dev/null >\(folder)/\(log) 2>&1 &\n".utf8))
+        // The pages show no elections, which a busy machine would cause.
+        let steady = command.contains("--peers") ? TestNode.steadyLeader.joined(separator: " ") : ""
+        let line = "\(command.dropLast()) \(steady) </dev/null >\(folder)/\(log) 2>&1 &\n"
+        try keyboard.write(contentsOf: Data(line.utf8))
         let port = command.firstMatch(of: /--http :(\d+)/)?.1
         let address = port.map { "localhost:\($0)/healthz" } ?? "localhost:8080/health"
         do {

@@ -108,6 +108,21 @@ package final class TestNode {
         guard answer.status == 200 else { throw TestFailure("\(name) refused \(key): \(answer)") }
     }
 
+    /// Runs a command that changes topics or members, again and again until the change is made. After an unknown
+    /// outcome, a refusal can show that it was.
+    package func change(_ words: String) throws {
+        let port = words.hasPrefix("cluster") ? http : grpc
+        let signs = ["exists already", "is not a member", "is a member already"]
+        var (errors, isInDoubt) = ("", false)
+        try eventually("Server \(words): \(errors)") {
+            let result = try Program.shell("Server \(words) --endpoint :\(port)", folder: folder)
+            errors = result.errors
+            if result.status == 0 || isInDoubt && signs.contains(where: { errors.contains($0) }) { return true }
+            isInDoubt = isInDoubt || errors.contains("may have been")
+            return false
+        }
+    }
+
     private static func write(_ key: String, _ value: String) -> String {
         "-X POST HOST/set -H 'Content-Type: application/json' -d '{\"key\":\"\(key)\",\"value\":\"\(value)\"}'"
     }
