@@ -60,7 +60,7 @@ def parts(programs: str) -> dict[str, list[Job]]:
         "fuzz": [command(f"{BUILD}/ParserFuzz --seconds 10", Lane.COMPUTE, fuzzer)],
         "mutants": [command(f"Scripts/mutants {kind}--quick", Lane.COMPUTE, minutes_max=90)
                     for kind in ("", "--keys ", "--transactions ")],
-        "dependent": [check("dependent", programs, "", lane=Lane.COMPUTE)],
-        "docs": [command("Scripts/docs", Lane.BUILD)],
+        "dependent": [dataclasses.replace(check("dependent", programs, "", lane=Lane.COMPUTE), minutes_max=150)],
+        "docs": [Job("docs", Lane.BUILD, f"Scripts/docs --bin-path {BUILD}", [suite], minutes_max=90)],
     }
     return {name: [dataclasses.replace(job, part=name) for job in jobs] for name, jobs in found.items()}
