@@ -10,10 +10,11 @@
 | packages | other people's programs and Python clients             |
 """
 from .checks import Part
-from .nodes import LISTENERS, PASSWORD, Answer, Cluster, Node, basic, dev_certs, single_node
+from .nodes import LISTENERS, PASSWORD, STEADY_LEADER, Answer, Cluster, Node, basic, dev_certs, single_node
 from .packages import ROOT
 from .ports import HOST, free_port, fresh_source
 from .waiting import LONG_WAIT_SECONDS, WAIT_SECONDS, Failure, poll, wait
 
-__all__ = ["HOST", "LISTENERS", "LONG_WAIT_SECONDS", "PASSWORD", "ROOT", "WAIT_SECONDS", "Answer", "Cluster", "Failure",
-           "Node", "Part", "basic", "dev_certs", "free_port", "fresh_source", "poll", "single_node", "wait"]
+__all__ = ["HOST", "LISTENERS", "LONG_WAIT_SECONDS", "PASSWORD", "ROOT", "STEADY_LEADER", "WAIT_SECONDS", "Answer",
+           "Cluster", "Failure", "Node", "Part", "basic", "dev_certs", "free_port", "fresh_source", "poll",
+           "single_node", "wait"]

@@ -31,6 +31,9 @@ from .waiting import LONG_WAIT_SECONDS, WAIT_SECONDS, Failure, poll, wait
 
 LISTENERS = ("grpc", "http", "resp", "peers")
 PASSWORD = "a password for checks"
+# With these flags, a pause of a second or a slow disk causes no election, and no node counts as away. An election fails
+# the writes in flight, and librdkafka can hang for good if its group's coordinator is away (its issue 5511).
+STEADY_LEADER: list[str] = ["--election-timeout", "2000", "--stall-limit", "60000"]
 
 # Parts of a command line, such as texts, numbers and paths.
 Words = Iterable[object]

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, OFFSET_INVALID, Consumer, KafkaException, Producer, TopicPartition
-from harness import WAIT_SECONDS, Failure, Part, wait
+from harness import STEADY_LEADER, WAIT_SECONDS, Failure, Part, wait
 from kafka_checks import messages
 from kafka_checks.stage import Stage
 
@@ -118,7 +118,7 @@ def scenarios(part: Part, chance: random.Random) -> None:
         *((empty, *choice) for choice in itertools.product((False, True), repeat=2)),
         *((interleaved, *each) for each in enumerate(INTERLEAVINGS))]
     chance.shuffle(steps)
-    with part.cluster(3, tls="off") as cluster:
+    with part.cluster(3, STEADY_LEADER, tls="off") as cluster:
         stage = Stage(cluster)
         for first in range(0, len(steps), 7):
             part.side_by_side([(step, stage, *more) for step, *more in steps[first:first + 7]])

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 
 import confluent_kafka
 from confluent_kafka import KafkaException, TopicPartition
-from harness import WAIT_SECONDS, Failure, Part, wait
+from harness import STEADY_LEADER, WAIT_SECONDS, Failure, Part, wait
 
 from .clients import Settings
 from .stage import Stage
@@ -116,7 +116,7 @@ class Backup:
 
 def backups(part: Part) -> None:
     # With four nodes, none has all coordinators or all partitions.
-    with part.cluster(4, tls="off") as cluster:
+    with part.cluster(4, STEADY_LEADER, tls="off") as cluster:
         stage = Stage(cluster)
         for topic, count in (("debits", 3), ("credits", 3), ("input", 1)):
             stage.add_topic(topic, count)

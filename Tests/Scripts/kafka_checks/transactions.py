@@ -2,7 +2,7 @@
 import time
 from typing import Any
 
-from harness import Node, Part, wait
+from harness import STEADY_LEADER, Node, Part, wait
 
 from . import messages, transactional_clients
 from .coordination import INVALID_REQUEST, but, expect
@@ -27,7 +27,7 @@ def transactions(part: Part) -> None:
         part.side_by_side([(run, rule, cluster.nodes[0]) for rule in (
             outside, ends, late_end, fencing, repeated_init, additions, limits, timeout, stable_offset, times,
             unstable_offsets, members, descriptions)])
-    with part.cluster(3, tls="off") as cluster:
+    with part.cluster(3, STEADY_LEADER, tls="off") as cluster:
         stage = Stage(cluster)
         part.side_by_side([(transactional_clients.check, stage, client) for client in transactional_clients.CLIENTS])
         part.step(transactional_clients.administration, stage)

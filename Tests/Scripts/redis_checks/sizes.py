@@ -4,15 +4,13 @@ import fnmatch
 import pathlib
 import re
 
-from harness import Node, Part
+from harness import STEADY_LEADER, Node, Part
 from harness.resp import Command, Connection, Reply, command
 
 from . import servers
 
 MB: int = 1_000_000
 OK: Reply = Reply("+", b"OK")
-# An election on a busy machine would fail the writes in flight.
-STEADY_LEADER: list[str] = ["--election-timeout", "2000", "--stall-limit", "60000"]
 
 
 def sizes(part: Part) -> None:
