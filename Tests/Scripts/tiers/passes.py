@@ -3,6 +3,12 @@ import hashlib
 import pathlib
 import re
 import subprocess
+from typing import NamedTuple
+
+
+class Cost(NamedTuple):
+    seconds: float = 0
+    processor_seconds: float = 0
 
 
 def said(*command: str | pathlib.Path) -> str:
@@ -32,20 +38,21 @@ class Passes:
                 return f"{program.name} was built from {built[1] if built else 'an unknown commit'}"
         return None
 
-    def seconds(self, part: str) -> float | None:
-        """How long the part took when it passed; None if it has not."""
+    def cost(self, part: str) -> Cost | None:
+        """What the part took when it passed; None if it has not."""
         try:
-            return float((self._folder / part).read_text())
+            seconds, processor_seconds = map(float, (self._folder / part).read_text().split())
+            return Cost(seconds, processor_seconds)
         except (OSError, ValueError):
             return None
 
-    def record(self, part: str, seconds: float | None) -> None:
+    def record(self, part: str, cost: Cost | None) -> None:
         """None records a failure, which takes an earlier pass away."""
-        if seconds is None:
+        if cost is None:
             (self._folder / part).unlink(missing_ok=True)
         else:
             self._folder.mkdir(parents=True, exist_ok=True)
-            (self._folder / part).write_text(f"{seconds:.0f}\n")
+            (self._folder / part).write_text(f"{cost.seconds:.0f} {cost.processor_seconds:.0f}\n")
 
     def _digest_now(self) -> str:
         whole = hashlib.sha256()
