@@ -17,11 +17,7 @@ extension ProcessTests {
             return result
         }
 
-        private func create(_ node: TestNode, _ cluster: TestCluster) throws {
-            let result = try Program.shell(
-                "Server topics --create tt --partitions 1 --endpoint :\(node.grpc)", folder: cluster.folder.path)
-            #expect(result.status == 0, "\(result.errors)")
-        }
+        private func create(_ node: TestNode) throws { try node.change("topics --create tt --partitions 1") }
 
         /// The records that a consumer reads through one node; none if it is refused.
         private func records(_ node: TestNode, _ cluster: TestCluster) throws -> [String] {
@@ -58,7 +54,7 @@ extension ProcessTests {
             let cluster = try TestCluster(size: 1)
             try cluster.start()
             let node = cluster.nodes[0]
-            try create(node, cluster)
+            try create(node)
             for number in 0..<3 { #expect(try produce("m\(number)", node, cluster).status == 0) }
             try node.stopWell()
             _ = try Program.shell(order, folder: cluster.folder.path)
@@ -104,7 +100,7 @@ extension ProcessTests {
             let cluster = try TestCluster()
             try cluster.start()
             let (n1, n2, n3) = (cluster.nodes[0], cluster.nodes[1], cluster.nodes[2])
-            try n1.change("topics create tt --partitions 1")
+            try create(n1)
             #expect(try produce("first", n1, cluster).status == 0)
             try eventually("n3 has the record") {
                 try Program.shell("grep -q first node3/tt-0/*.log", folder: cluster.folder.path).status == 0
@@ -140,7 +136,7 @@ extension ProcessTests {
             let cluster = try TestCluster(size: 1)
             try cluster.start()
             let node = cluster.nodes[0]
-            try create(node, cluster)
+            try create(node)
             for message in ["a", "b", "c"] { #expect(try produce(message, node, cluster).status == 0) }
             try node.stopWell()
             #expect(try verify(node, cluster).status == 0)
@@ -159,7 +155,7 @@ extension ProcessTests {
             let cluster = try TestCluster(size: 1)
             try cluster.start()
             let node = cluster.nodes[0]
-            try create(node, cluster)
+            try create(node)
             #expect(try produce("a", node, cluster).status == 0)
             try node.waitForSeal(of: "tt-0")
             try node.kill()
@@ -184,7 +180,7 @@ extension ProcessTests {
             let cluster = try TestCluster(size: 1)
             try cluster.start()
             let node = cluster.nodes[0]
-            try create(node, cluster)
+            try create(node)
             for message in ["a", "b", "c"] { #expect(try produce(message, node, cluster).status == 0) }
             try node.waitForSeal(of: "tt-0")
             try node.kill()
@@ -209,7 +205,7 @@ extension ProcessTests {
             let cluster = try TestCluster(size: 1)
             try cluster.start()
             let node = cluster.nodes[0]
-            try create(node, cluster)
+            try create(node)
             #expect(try produce("a", node, cluster).status == 0)
             try node.stopWell()
             let file = try segment(node, "node/controller")
@@ -229,7 +225,7 @@ extension ProcessTests {
             let cluster = try TestCluster(size: 1)
             try cluster.start()
             let node = cluster.nodes[0]
-            try create(node, cluster)
+            try create(node)
             #expect(try produce("a", node, cluster).status == 0)
             let other = try Program.shell(
                 "Server produce --topic other --message b --endpoint :\(node.grpc)", folder: cluster.folder.path)
@@ -255,7 +251,7 @@ extension ProcessTests {
             let cluster = try TestCluster(size: 1)
             try cluster.start()
             let node = cluster.nodes[0]
-            try create(node, cluster)
+            try create(node)
             #expect(try produce("a", node, cluster).status == 0)
             #expect(try node.set("a", "b") == 200)
             try node.stopWell()
