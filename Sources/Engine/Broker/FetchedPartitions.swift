@@ -11,6 +11,8 @@ package struct FetchPosition: Hashable, Sendable {
     package let offset: UInt64
     /// The bytes that this partition may contribute.
     package let maxBytes: Int
+    /// Whether the reader is known to hide a transaction's marker from its application.
+    package var skipsMarkers: Bool = true
 
     package init(topic: String, partition: UInt32, offset: UInt64, maxBytes: Int) {
         (self.topic, self.partition, self.offset, self.maxBytes) = (topic, partition, offset, maxBytes)
@@ -104,7 +106,8 @@ package struct FetchedPartitions: Sendable {
         if let budget, byteCount == 0 || byteCount < budget && missCount < Self.missesMax {
             let limit = max(min(budget - byteCount, position.maxBytes), 0)
             let manner = Partition.ReadManner(
-                maxBytes: limit, mayExceed: byteCount == 0, isolation: isolation, keepsHoles: true)
+                maxBytes: limit, mayExceed: byteCount == 0, isolation: isolation, keepsHoles: true,
+                skipsMarkers: position.skipsMarkers)
             found = try local.read(from: offset, manner, window: window) { damaged(local.group, $0) }
             byteCount += found.bytes.count
             traffic.append((local.counters, found.recordCount ?? found.nextOffset - offset, found.bytes.count))

@@ -35,6 +35,8 @@ extension Partition {
         let isolation: Isolation
         /// Whether batches may have holes, and markers and aborted records stay, as Kafka's clients know it.
         let keepsHoles: Bool
+        /// See ``FetchPosition/skipsMarkers``.
+        var skipsMarkers: Bool = true
     }
 
     /// Reads without counting the batches as consumed.
@@ -47,13 +49,7 @@ extension Partition {
         guard offset < end else { return found }
         if let error = lateness(at: offset, end: found.highWatermark) { throw error }
         do {
-            if base?.exists == true,
-                try readBase(
-                    into: &found, below: end, maxBytes: manner.maxBytes, mayExceed: manner.mayExceed,
-                    keepsHoles: manner.keepsHoles)
-            {
-                return found
-            }
+            if base?.exists == true, try readBase(into: &found, below: end, manner) { return found }
             let frames = try log.readOffsets(
                 from: found.nextOffset, belowOffset: end, maxBytes: manner.maxBytes, window: window)
             guard manner.mayExceed || Int(frames.headers.first?.payloadCount ?? 0) <= manner.maxBytes else {

@@ -33,24 +33,18 @@ package struct SparseBatch {
     /// Whether every offset has its record.
     package var isDense: Bool { UInt64(count) == offsets.upperBound - offsets.lowerBound }
 
-    /// A batch without records, which tells a Kafka consumer that the offsets up to `offset` are holes.
-    package static func empty(at offset: UInt64) -> [UInt8] { filler(at: offset, record: []) }
-
     /// A control batch with a commit marker of no producer. Consumers skip it, and their position moves past it.
     package static func marker(at offset: UInt64) -> [UInt8] {
         // Its length; no attributes or deltas; a key of version 0 and type 1; a value of version 0 and epoch 0.
-        filler(at: offset, record: [32, 0, 0, 0, 8, 0, 0, 0, 1, 12, 0, 0, 0, 0, 0, 0, 0])
-    }
-
-    private static func filler(at offset: UInt64, record: [UInt8]) -> [UInt8] {
+        let record: [UInt8] = [32, 0, 0, 0, 8, 0, 0, 0, 1, 12, 0, 0, 0, 0, 0, 0, 0]
         var bytes = [UInt8](repeating: 0, count: BatchField.headerBytes) + record
         // Unsafe: the buffer is used only during the call, and has a whole header.
         bytes.withUnsafeMutableBytes { raw in
             raw.putBigEndian(offset, at: BatchField.baseOffset)
             raw.putBigEndian(Int32(-1), at: BatchField.leaderEpoch)
             raw.putBigEndian(Int8(2), at: BatchField.version)
-            raw.putBigEndian(Int16(record.isEmpty ? 0 : 0x30), at: BatchField.attributes)
-            raw.putBigEndian(Int32(record.isEmpty ? 0 : 1), at: BatchField.recordCount)
+            raw.putBigEndian(Int16(0x30), at: BatchField.attributes)
+            raw.putBigEndian(Int32(1), at: BatchField.recordCount)
             raw.putBigEndian(Int64(-1), at: BatchField.baseTimestamp)
             raw.putBigEndian(Int64(-1), at: BatchField.maxTimestamp)
             raw.removeProducer()

@@ -69,11 +69,11 @@ extension Partition {
     /// - Parameters:
     ///   - found: the partition's offsets, and the one to read from.
     ///   - limit: the reader's end.
-    ///   - keepsHoles: whether batches may have holes, and may be empty to mark holes at the end.
     /// - Returns: false if the read goes on in the log, at `found.nextOffset`.
     func readBase(
-        into found: inout FetchedBatches, below limit: UInt64, maxBytes: Int, mayExceed: Bool, keepsHoles: Bool
+        into found: inout FetchedBatches, below limit: UInt64, _ manner: ReadManner
     ) throws(SegmentedLogError) -> Bool {
+        let (maxBytes, mayExceed, keepsHoles) = (manner.maxBytes, manner.mayExceed, manner.keepsHoles)
         let offset = found.nextOffset
         var records: UInt64 = 0
         defer { if found.nextOffset > offset { found.recordCount = records } }
@@ -85,7 +85,11 @@ extension Partition {
             if batches.isEmpty {
                 found.nextOffset = end
                 if end < limit { continue }
-                if keepsHoles { found.bytes = SparseBatch.empty(at: end - 1) }
+                // The base holds no markers, so the last one is made anew. Without transactions, the holes are those of
+                // a last tombstone that 0.17 removed, and a reader that shows markers must not see one.
+                if keepsHoles, manner.skipsMarkers || (try? withTransactions(\.isUsed)) == true {
+                    found.bytes = SparseBatch.marker(at: end - 1)
+                }
                 return true
             }
             for batch in batches {

@@ -49,10 +49,8 @@ struct RoundPlanner {
         let end = ripeEnd(
             of: first..<max(first, settled), look, lag: settings[.minCompactionLagMilliseconds] ?? 0, visit)
         let retention = settings[.deleteRetentionMilliseconds] ?? TopicSettings.deleteRetentionMillisecondsDefault
-        // Kafka never removes a partition's last record, and programs such as Faust wait for it when they start. So it
-        // goes only where a topic has asked for a time.
-        let mayGo =
-            look.dirty.upperBound - min(look.dirty.upperBound, settings[.deleteRetentionMilliseconds] == nil ? 1 : 0)
+        // Kafka never removes a partition's last record. Faust waits for it, and kafka-go loops without it.
+        let mayGo = look.dirty.upperBound - min(look.dirty.upperBound, 1)
         let tombstonesEnd = max(min(Self.tombstonesEnd(look, retention: retention), mayGo), finished.tombstonesEnd)
         let dirtyBytes = end > first ? bytes(end) : 0
         let isCleaningDue =

@@ -6,7 +6,6 @@ import FrontEndKit
 import KafkaProtocol
 import NIOCore
 import NIOPosix
-import Records
 
 struct FetchHandler {
     static let partitionsMax: Int = Int(BrokerLimits.partitionsPerClusterMax)
@@ -15,8 +14,7 @@ struct FetchHandler {
     /// A shorter wait has its own timer, because `PendingRequests` notices a deadline up to 50 ms late.
     private static let coarseWaitMillisecondsMin: Int64 = 500
 
-    /// From this version on, holes at a partition's end are marked by a control batch, because an empty one does not
-    /// move librdkafka's position. Some clients of older versions would show its marker as a record.
+    /// Some clients of older versions, such as kafka-python 2.0 and kafka-go, show a marker as a record.
     private static let markerVersionMin: Int16 = 11
 
     private let request: FetchRequest
@@ -59,10 +57,11 @@ struct FetchHandler {
         for (topic, refusal) in zip(request.topics, refusals) where refusal == nil {
             for partition in topic.partitions {
                 // A negative number becomes one that no topic and no log reaches.
-                positions.append(
-                    FetchPosition(
-                        topic: topic.name, partition: UInt32(bitPattern: partition.index),
-                        offset: UInt64(bitPattern: partition.fetchOffset), maxBytes: Int(partition.maxBytes)))
+                var position = FetchPosition(
+                    topic: topic.name, partition: UInt32(bitPattern: partition.index),
+                    offset: UInt64(bitPattern: partition.fetchOffset), maxBytes: Int(partition.maxBytes))
+                position.skipsMarkers = context.version >= Self.markerVersionMin
+                positions.append(position)
                 leaderEpochs.append(partition.currentLeaderEpoch)
             }
         }
@@ -180,10 +179,7 @@ struct FetchHandler {
                     .init(producerID: $0.producerID, firstOffset: Int64(clamping: $0.firstOffset))
                 }
             }
-            let isEmptyBatch = batches.bytes.count == RecordBatchView.headerBytes
-            partition.records =
-                isEmptyBatch && context.version >= Self.markerVersionMin
-                ? SparseBatch.marker(at: batches.nextOffset - 1) : batches.bytes
+            partition.records = batches.bytes
         }
         return partition
     }
