@@ -230,6 +230,8 @@ public struct ClusterDescription: Hashable, Sendable {
     public var topics: [TopicDescription]
     /// The names of the members that this node did not hear at its last check, which is up to a second ago.
     package var away: [String] = []
+    /// The racks of the members that have one, by name.
+    package var racks: [String: String] = [:]
     /// Creates a description of a cluster.
     public init(clusterID: String, members: [MemberAddress], controller: MemberAddress?, topics: [TopicDescription]) {
         self.clusterID = clusterID

@@ -13,6 +13,7 @@ package struct FetchPosition: Hashable, Sendable {
     package let maxBytes: Int
     /// Whether the reader is known to hide a transaction's marker from its application.
     package var skipsMarkers: Bool = true
+    package var replica: ReadReplica = .leader
 
     package init(topic: String, partition: UInt32, offset: UInt64, maxBytes: Int) {
         (self.topic, self.partition, self.offset, self.maxBytes) = (topic, partition, offset, maxBytes)
@@ -23,7 +24,7 @@ package struct FetchPosition: Hashable, Sendable {
 package struct FetchedPartitions: Sendable {
     /// The answer for one position.
     package struct Part: Sendable {
-        /// The term in which this node leads the partition; nil if it can't serve the partition.
+        /// The term of this replica's newest entry; nil if it can't serve the partition.
         package let term: UInt64?
         package let batches: Result<FetchedBatches, RequestError>
     }

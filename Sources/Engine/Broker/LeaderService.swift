@@ -18,10 +18,13 @@ package struct TermEnd: Hashable, Sendable {
     package let offset: UInt64
 }
 
-/// The reads that only a partition's leader answers.
+/// The reads of a client that tracks leaders.
 package protocol LeaderService: Sendable {
     /// Returns nil unless this node leads the partition and has applied an entry of its own term. Does not wait.
     func leadership(topic: String, partition: UInt32) -> Leadership?
+
+    /// Whether this node would serve a read at this position now. Does not wait.
+    func serves(_ position: FetchPosition) -> Bool
 
     /// Reads committed batches of many partitions, in their order, until `maxBytes` are used. Waits for no records.
     ///
@@ -45,21 +48,24 @@ extension ReplicatedBroker: LeaderService {
         return Leadership(term: local.appliedTerm, logStartOffset: local.logStartOffset)
     }
 
+    package func serves(_ position: FetchPosition) -> Bool { (try? source(of: position).get()) != nil }
+
     package func fetch(
         _ positions: [FetchPosition], maxBytes: Int, isolation: Isolation,
         completion: @escaping @Sendable (FetchedPartitions) -> Void
     ) {
         // Two answers need a majority's word: that a partition does not exist, and that an offset is beyond the end.
+        // So does a follower of a compacted partition, which may have values whose tombstones are gone elsewhere.
         let sources = positions.map { source(of: $0) }
         var doubted: Set<GroupID> = []
         for (position, source) in zip(positions, sources) {
-            if let group = Self.doubt(source, at: position.offset) { doubted.insert(group) }
+            if let group = doubt(source, at: position.offset) { doubted.insert(group) }
         }
         guard !doubted.isEmpty else { return read(sources, positions, maxBytes, isolation, confirmed: [], completion) }
         inbox.confirm(doubted.sorted(), timeout: Self.confirmationTimeout) { [self] confirmed in
             let settled = positions.map { position in
                 let found = source(of: position)
-                guard let group = Self.doubt(found, at: position.offset), !confirmed.contains(group) else {
+                guard let group = doubt(found, at: position.offset), !confirmed.contains(group) else {
                     return found
                 }
                 return .failure(.unavailable("no majority has confirmed this node's view of the partition; try again"))
@@ -76,13 +82,21 @@ extension ReplicatedBroker: LeaderService {
         guard let group = topics.record(topic)?.group(of: number) else {
             return .failure(.invalid(.unknownTopic, "there is no partition \(number) of a topic \(topic.excerpt)"))
         }
-        return Result { () throws(RequestError) in try readable(group, topic, number, from: .leader) }
+        // A follower that is cut off would let its reader wait for records that only other replicas get.
+        let replica = position.replica == .any && statuses.status(of: group)?.leader != nil ? ReadReplica.any : .leader
+        return Result { () throws(RequestError) in
+            try readable(group, topic, number, from: replica, offset: position.offset)
+        }
     }
 
-    /// The group that must be confirmed before a read from this source is refused.
-    private static func doubt(_ source: Result<Partition, RequestError>, at offset: UInt64) -> GroupID? {
+    private func followsCompacted(_ local: Partition) -> Bool {
+        statuses.status(of: local.group)?.role != .leader && topics.record(local.topic)?.settings.compacts == true
+    }
+
+    /// The group that must be confirmed before a read from this source is answered.
+    private func doubt(_ source: Result<Partition, RequestError>, at offset: UInt64) -> GroupID? {
         switch source {
-        case .success(let local): local.isBeyondLog(offset) ? local.group : nil
+        case .success(let local): local.isBeyondLog(offset) || followsCompacted(local) ? local.group : nil
         case .failure(.invalid(.unknownTopic, _)): GroupID.controller
         case .failure: nil
         }

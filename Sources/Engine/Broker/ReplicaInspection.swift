@@ -1,4 +1,4 @@
-// What tools ask about the replicas of one node: their sizes, and the producers that they remember. Nothing here waits
+// What tools ask about the replicas of one node: their sizes, and the producers that they remember. No caller waits
 // for the disk.
 package import Cluster
 import FileIO
@@ -34,6 +34,9 @@ package struct ProducerProgress: Hashable, Sendable {
     package let lastSequence: Int32
     /// The first offset of its open transaction; nil without one.
     package let transactionStart: UInt64?
+    /// The newest time of its last batch; nil if that batch is gone or was not read.
+    package fileprivate(set) var lastTimestamp: Int64?
+    fileprivate let lastBatch: Range<UInt64>
 }
 
 /// Describes the replicas of this node.
@@ -41,7 +44,7 @@ package protocol ReplicaInspection: Sendable {
     /// Returns nil while the node is starting.
     func storedReplicas() -> StoredReplicas?
 
-    /// Lists the producers of a partition that this node leads, by id.
+    /// Lists the producers that this node's replica of a partition remembers, by id.
     ///
     /// Completes with nil while the partition's table of producers is being read. Ask again then.
     func producers(
@@ -69,8 +72,11 @@ extension ReplicatedBroker: ReplicaInspection {
     ) {
         locate(topic, partition, timeout: Self.confirmationTimeout, completion) { [self] group in
             do throws(RequestError) {
-                let local = try readable(group, topic, partition, from: .leader)
-                if let table = local.producers?.table { return completion(.success(table.progress)) }
+                let local = try readable(group, topic, partition, from: .any)
+                if let table = local.producers?.table {
+                    let isTaken = blocking.offer { completion(.success(local.addingTimes(to: table.progress))) }
+                    return isTaken ? () : completion(.failure(.tooManyReads))
+                }
                 if case .unreadable(let why) = local.history(of: 0) { throw .storage(why) }
                 local.loadProducers()
                 completion(.success(nil))
@@ -81,13 +87,35 @@ extension ReplicatedBroker: ReplicaInspection {
     }
 }
 
+extension Partition {
+    /// The producers of one answer whose last batch is read for its time.
+    static let timedProducersMax: Int = 256
+
+    /// Those with an open transaction come first, because tools tell a hanging one by its time. Blocks.
+    fileprivate func addingTimes(to producers: [ProducerProgress]) -> [ProducerProgress] {
+        var timed = producers
+        func rank(_ place: Int) -> (Int, UInt64) {
+            (producers[place].transactionStart == nil ? 0 : 1, producers[place].lastBatch.lowerBound)
+        }
+        for place in producers.indices.sorted(by: { rank($0) > rank($1) }).prefix(Self.timedProducersMax)
+        where producers[place].lastBatch.lowerBound >= logStartOffset {
+            visitTimes(in: producers[place].lastBatch, bytesMax: 1) { newest, _, _ in
+                timed[place].lastTimestamp = newest
+                return false
+            }
+        }
+        return timed
+    }
+}
+
 extension ProducerTable {
     /// All producers, by id.
     var progress: [ProducerProgress] {
         let all = histories.map { id, history in
             ProducerProgress(
                 id: id, epoch: history.epoch, lastSequence: Int32(clamping: history.lastSequence),
-                transactionStart: transactions.open[id]?.firstOffset)
+                transactionStart: transactions.open[id]?.firstOffset,
+                lastBatch: history.newest.baseOffset..<history.newest.baseOffset + UInt64(history.newest.count))
         }
         return all.sorted { $0.id < $1.id }
     }

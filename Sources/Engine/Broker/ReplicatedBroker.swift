@@ -251,6 +251,8 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
             clusterID: clusterID, members: all.map(\.memberAddress), controller: leader(of: .controller), topics: topics
         )
         cluster.away = all.filter { silent.contains($0.id) }.map(\.name)
+        let state = controller.current
+        for member in all { cluster.racks[member.name] = state.rack(of: member.id) }
         return cluster
     }
 

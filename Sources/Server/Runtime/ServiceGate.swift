@@ -172,6 +172,8 @@ extension ServiceGate: LeaderService {
         leader?.leadership(topic: topic, partition: partition)
     }
 
+    package func serves(_ position: FetchPosition) -> Bool { leader?.serves(position) ?? false }
+
     package func fetch(
         _ positions: [FetchPosition], maxBytes: Int, isolation: Isolation,
         completion: @escaping @Sendable (FetchedPartitions) -> Void

@@ -88,8 +88,8 @@ enum TopicHandlers {
         let calls = KafkaCalls(context, .topics, timeoutMs: request.timeoutMs)
         let wanted: [DeleteTopicsRequest.Topic] = (request.topics + request.names.map { .init(name: $0, id: .zero) })
             .withoutRepeats { $0.name.unlessEmpty ?? "\($0.id)" }
-        let names =
-            wanted.allSatisfy { $0.id == .zero } ? .success([:]) : await namesByID(calls)
+        // From version 6 on, a request can name ids, and the answer names them.
+        let names = context.version < 6 ? .success([:]) : await namesByID(calls)
         var response = DeleteTopicsResponse()
         response.topics = await calls.each(wanted) { await delete(topic: $0, names, calls) }
         return response
@@ -121,6 +121,7 @@ enum TopicHandlers {
         if topic.id != .zero, topic.name.unlessEmpty != nil {
             result = .failure(KafkaFailure(.invalidRequest, "give a topic's name or its id, not both"))
         } else if let name = answer.name {
+            answer.id = (try? names.get())?.first { $0.value == name }?.key ?? topic.id
             result = await calls.change(.deleteTopic(name)) {
                 $0.topics.deleteTopic(name, completion: $1)
             }

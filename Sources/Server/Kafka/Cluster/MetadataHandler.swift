@@ -41,6 +41,7 @@ struct MetadataHandler {
         response.brokers = view.present.map { broker in
             var entry = DescribeClusterResponse.Broker()
             (entry.brokerID, entry.host, entry.port) = (broker.id, broker.host, broker.port)
+            entry.rack = view.cluster.racks[broker.name]
             return entry
         }
         if request.includeClusterAuthorizedOperations {
@@ -143,6 +144,7 @@ struct MetadataHandler {
         response.brokers = view.present.map { broker in
             var entry = MetadataResponse.Broker()
             (entry.nodeID, entry.host, entry.port) = (broker.id, broker.host, broker.port)
+            entry.rack = view.cluster.racks[broker.name]
             return entry
         }
         response.clusterID = view.clusterID

@@ -9,13 +9,15 @@ import NIOPosix
 
 struct FetchHandler {
     static let partitionsMax: Int = Int(BrokerLimits.partitionsPerClusterMax)
-    /// The interval at which a waiting Fetch checks that this node still leads its partitions.
+    /// The interval at which a waiting Fetch checks that this node still serves its partitions.
     private static let leaderCheckMilliseconds: Int64 = 1000
     /// A shorter wait has its own timer, because `PendingRequests` notices a deadline up to 50 ms late.
     private static let coarseWaitMillisecondsMin: Int64 = 500
 
     /// Some clients of older versions, such as kafka-python 2.0 and kafka-go, show a marker as a record.
     private static let markerVersionMin: Int16 = 11
+    /// From this version on, a follower serves a consumer (KIP-392).
+    private static let followerVersionMin: Int16 = 11
 
     private let request: FetchRequest
     private let context: KafkaContext
@@ -61,6 +63,7 @@ struct FetchHandler {
                     topic: topic.name, partition: UInt32(bitPattern: partition.index),
                     offset: UInt64(bitPattern: partition.fetchOffset), maxBytes: Int(partition.maxBytes))
                 position.skipsMarkers = context.version >= Self.markerVersionMin
+                position.replica = ReadReplica(id: request.replicaID, orIf: context.version >= Self.followerVersionMin)
                 positions.append(position)
                 leaderEpochs.append(partition.currentLeaderEpoch)
             }
@@ -106,7 +109,7 @@ struct FetchHandler {
     }
 
     /// Also ends when the client's time is over, when its connection closes, when the node drains, and when it no
-    /// longer leads one of the partitions.
+    /// longer serves one of the partitions.
     private func wait(forBytes bytes: Int, after fetched: FetchedPartitions) async {
         var left = min(Int64(request.maxWaitMs), PendingRequests.millisecondsMax)
         let deadline = NIODeadline.now() + .milliseconds(left)
@@ -114,12 +117,10 @@ struct FetchHandler {
             let slice = min(left, Self.leaderCheckMilliseconds)
             if await hasArrived(bytes: bytes, after: fetched, within: slice) { return }
             left = min(left - slice, (deadline - .now()).nanoseconds / 1_000_000)
-        } while left > 0 && !context.end.isReached && leadsAll
+        } while left > 0 && !context.end.isReached && servesAll
     }
 
-    private var leadsAll: Bool {
-        positions.allSatisfy { context.services.leadership(topic: $0.topic, partition: $0.partition) != nil }
-    }
+    private var servesAll: Bool { engine.map { positions.allSatisfy($0.broker.serves) } ?? false }
 
     private func hasArrived(bytes: Int, after fetched: FetchedPartitions, within milliseconds: Int64) async -> Bool {
         var wait: RecordWait?

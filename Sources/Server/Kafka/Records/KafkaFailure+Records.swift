@@ -63,6 +63,11 @@ extension KafkaFailure {
     }
 }
 
+extension ReadReplica {
+    /// Any replica answers tools such as `kafka-replica-verification`, which send the replica id -2.
+    init(id: Int32, orIf mayFollow: Bool = false) { self = id == -2 || mayFollow ? .any : .leader }
+}
+
 extension Isolation {
     /// - Parameter level: 1 is `read_committed`.
     init(level: Int8) { self = level == 1 ? .committed : .uncommitted }

@@ -38,7 +38,8 @@ enum OffsetHandlers {
             questions, atOnce: searches ? 1 : concurrentMax, context
         ) { question, engine in
             if let failure = KafkaFailure(isolationLevel: request.isolationLevel) { throw failure }
-            return try await position(for: question, Isolation(level: request.isolationLevel), engine, context)
+            let (isolation, replica) = (Isolation(level: request.isolationLevel), ReadReplica(id: request.replicaID))
+            return try await position(for: question, isolation, from: replica, engine, context)
         }
         var response = ListOffsetsResponse()
         for asked in request.topics {
@@ -61,25 +62,26 @@ enum OffsetHandlers {
 
     /// Returns nil if no record has such a time.
     private static func position(
-        for question: Question<Int64>, _ isolation: Isolation, _ engine: KafkaEngine, _ context: KafkaContext
+        for question: Question<Int64>, _ isolation: Isolation, from replica: ReadReplica, _ engine: KafkaEngine,
+        _ context: KafkaContext
     ) async throws -> Position? {
         let (services, time): (KafkaServices, Int64) = (context.services, question.value)
         guard time >= (context.version >= 7 ? ListOffsetsRequest.maxTimestamp : ListOffsetsRequest.earliest) else {
             throw KafkaFailure(.unsupportedVersion, "this version of ListOffsets has no timestamp \(time)")
         }
         let offsets = try await services.pending.run(.read) {
-            engine.broker.offsets(topic: question.topic, partition: question.partition, completion: $0)
+            engine.broker.offsets(topic: question.topic, partition: question.partition, from: replica, completion: $0)
         }.get()
-        let term = try term(for: question, context)
+        let term = replica == .leader ? try term(for: question, context) : try? term(for: question, context)
         if time == ListOffsetsRequest.latest {
             let end = isolation == .committed ? offsets.stableOffset : offsets.highWatermark
-            return (Int64(clamping: end), -1, Int32(clamping: term))
+            return (Int64(clamping: end), -1, term.map { Int32(clamping: $0) } ?? -1)
         }
         // The first record's epoch would cost a read, and clients do without it.
         if time == ListOffsetsRequest.earliest { return (Int64(clamping: offsets.logStartOffset), -1, -1) }
         let search = TimestampSearch(
             broker: engine.broker, pending: services.pending, topic: question.topic, partition: question.partition,
-            from: .leader, isolation: isolation, until: context.end)
+            from: replica, isolation: isolation, until: context.end)
         do {
             let found = try await besideEventLoops {
                 if time == ListOffsetsRequest.maxTimestamp { return try await search.newest(in: offsets) }

@@ -101,11 +101,12 @@ extension DescribeLogDirsResponse.Folder {
 }
 
 extension DescribeProducersResponse.Producer {
-    /// The table keeps no times, and markers need no coordinator's epoch, so those fields stay -1.
+    /// Markers need no coordinator's epoch, so that field stays -1.
     fileprivate init(_ producer: ProducerProgress) {
         var entry: Self = Self()
         (entry.id, entry.epoch, entry.lastSequence) = (producer.id, Int32(producer.epoch), producer.lastSequence)
         entry.transactionStartOffset = producer.transactionStart.map { Int64(clamping: $0) } ?? -1
+        entry.lastTimestamp = producer.lastTimestamp ?? -1
         self = entry
     }
 }
