@@ -16,7 +16,7 @@ public struct ClientOptions: Hashable, Sendable {
     /// How long connecting to a server may take, in real time.
     var connectTimeout: Duration = .milliseconds(700)
     /// Largest message that is accepted from a server.
-    public var responseBytesMax = 16 << 20
+    public var responseBytesMax = 48 << 20
     /// The largest batch or single record that a producer accepts. A server ends the stream if a message is too long.
     public var batchBytesMax = 16 << 20
     /// HTTP/2 flow-control window of each connection and stream.

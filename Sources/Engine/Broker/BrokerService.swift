@@ -24,8 +24,10 @@ public enum BrokerLimits {
     static let partitionsPerOldTopicMax: UInt32 = 256
     /// The default number of replicas per partition. A cluster with fewer voters uses all of them.
     public static let replicationFactorDefault: UInt32 = 3
-    /// The maximum size of a record batch. Each batch is one Raft entry.
+    /// The maximum size of a record batch, unless its topic or the node has another. Each batch is one Raft entry.
     public static let batchBytesMax = 8 * 1024 * 1024
+    /// The size of a record batch that no setting can raise.
+    package static let raisedBatchBytesMax: Int = 32 * 1024 * 1024
     /// The upper bound on the `maxBytes` of a fetch.
     public static let fetchBytesMax = 8 * 1024 * 1024
     /// How long a request waits for a leader, a partition that is being opened, or a node that has just started, before

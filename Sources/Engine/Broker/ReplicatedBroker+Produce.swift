@@ -28,6 +28,7 @@ extension ReplicatedBroker {
             let found = topics.record(topic)
             guard let settings = found?.settings, settings != record?.settings,
                 settings.compacts || settings.usesAppendTime || settings.codec != nil
+                    || settings.allowedTimes(at: wallClock) != nil
             else { return enqueue(checked, for: group, topic, partition, found) }
             // This is the host's thread, which must not read or compress records.
             let isTaken = blocking.offer { [self] in
@@ -46,7 +47,7 @@ extension ReplicatedBroker {
         let settings = topic?.settings ?? TopicSettings()
         let time = settings.usesAppendTime ? wallClock() : nil
         do {
-            let admitted = try BrokerLimits.admit(batch, needsKeys: settings.compacts)
+            let admitted = try admit(batch, to: settings)
             // A transaction must not commit a record that a new leader may lack, so its batches wait for a majority.
             if admitted.isTransactional, acks == .none {
                 throw RequestError.invalid(.invalidRecord, "a transaction's batch needs an answer; set acks to all")
@@ -60,6 +61,23 @@ extension ReplicatedBroker {
             completion(.failure(error as? RequestError ?? .invalid(.invalidRecord, "\(error)")))
             return nil
         }
+    }
+
+    /// The topic's own limit applies later, to the batch as it is stored.
+    private func admit(_ batch: [UInt8], to settings: TopicSettings) throws(RequestError) -> RecordBatchView {
+        let isRaised = batch.count > BrokerLimits.batchBytesMax && inbox.allows(FeatureLevel.kafkaSettings)
+        let bytesMax = isRaised ? BrokerLimits.raisedBatchBytesMax : BrokerLimits.batchBytesMax
+        let admitted: RecordBatchView
+        do {
+            admitted = try BrokerLimits.admit(batch, bytesMax: bytesMax, needsKeys: settings.compacts)
+        } catch {
+            guard settings.compacts, let whole = try? BrokerLimits.admit(batch, bytesMax: bytesMax) else { throw error }
+            throw RefusedRecords(keylessIn: whole)?.error ?? error
+        }
+        if let times = settings.allowedTimes(at: wallClock), let refused = RefusedRecords(of: admitted, outside: times) {
+            throw refused.error
+        }
+        return admitted
     }
 
     private struct CheckedBatch: Sendable {
@@ -132,7 +150,7 @@ extension ReplicatedBroker {
     ) -> RequestError? {
         // Any other node names the leader, so that the producer moves there.
         if let refusal = disk.refusal, statuses.status(of: group)?.role == .leader { return refusal }
-        if let most = record?.settings.maxMessageBytes, byteCount > most {
+        if let most = record?.settings.withDefault(batchBytes: defaultBatchBytes).maxMessageBytes, byteCount > most {
             return .invalid(
                 .batchTooLarge,
                 "the batch has \(byteCount) bytes; topic \(topic) takes at most \(most) (max.message.bytes)")
@@ -171,11 +189,13 @@ extension BrokerLimits {
     public static func check(batch: [UInt8]) throws(RequestError) -> UInt32 { UInt32(try admit(batch).count) }
 
     /// Validates a record batch as ``check(batch:)`` does, and returns the form in which it is stored.
-    static func admit(_ batch: [UInt8], needsKeys: Bool = false) throws(RequestError) -> RecordBatchView {
-        guard batch.count <= batchBytesMax else {
+    static func admit(
+        _ batch: [UInt8], bytesMax: Int = batchBytesMax, needsKeys: Bool = false
+    ) throws(RequestError) -> RecordBatchView {
+        guard batch.count <= bytesMax else {
             throw .invalid(
                 .batchTooLarge,
-                "the batch has \(batch.count) bytes; at most \(batchBytesMax) are allowed, send smaller ones")
+                "the batch has \(batch.count) bytes; at most \(bytesMax) are allowed, send smaller ones")
         }
         do throws(RecordsError) {
             return try RecordBatchView.admitting(batch, needsKeys: needsKeys)

@@ -19,12 +19,17 @@ extension ReplicatedBroker {
 
     /// The command for members of older versions. The oldest ones know only topics with default options.
     private func olderForm(of topic: NewTopic) -> [UInt8]? {
-        guard let settings = TopicSettings.Change.olderForm(of: topic.initialSettings.changes) else { return nil }
+        guard let settings = olderForm(of: topic.initialSettings.changes) else { return nil }
         var older = topic
         older.settings = settings
         if let readable = ifAllowed(older.command) { return readable }
         guard topic.replicationFactor == 0, settings.isEmpty else { return nil }
         return ControllerCommand.createTopic(name: topic.name, partitions: topic.partitions).encoded
+    }
+
+    private func olderForm(of changes: [TopicSettings.Change]) -> [TopicSettings.Change]? {
+        let level = inbox.allows(FeatureLevel.compaction) ? FeatureLevel.compaction : FeatureLevel.topicFlush
+        return TopicSettings.Change.olderForm(of: changes, level: level)
     }
 
     private func ifAllowed(_ command: ControllerCommand) -> [UInt8]? {
@@ -98,7 +103,7 @@ extension ReplicatedBroker: TopicAdministration {
             func command(_ settings: [TopicSettings.Change]) -> ControllerCommand {
                 .topics(.change(id: topic.id, replicationFactor: replicationFactor, settings: settings))
             }
-            let older = TopicSettings.Change.olderForm(of: settings).flatMap { ifAllowed(command($0)) }
+            let older = olderForm(of: settings).flatMap { ifAllowed(command($0)) }
             propose(command(settings), olderForm: older, completion: completion)
         }
     }

@@ -28,6 +28,8 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     let producerIDs: ProducerIDs
     let transactionGate: TransactionGate
     let transactionWatch: TransactionWatch
+    /// `max.message.bytes` of the topics that don't set it.
+    let defaultBatchBytes: Int
 
     /// How long a reader waits to learn whether a topic exists, or where a log ends, in nanoseconds.
     static let confirmationTimeout = UInt64(BrokerLimits.readyWaitMilliseconds) * 1_000_000
@@ -50,10 +52,10 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
         inbox: HostInbox, topics: TopicTable, controller: ControllerView, statuses: StatusTable, clusterID: String,
         members: MembershipTable, member: Member, disk: DiskWatermark, blocking: any BlockingExecutor,
         cleaning: LogCleaner.Options, coordinators: (any TransactionCoordinators)?,
-        wallClock: @escaping @Sendable () -> Int64,
+        defaultBatchBytes: Int = BrokerLimits.batchBytesMax, wallClock: @escaping @Sendable () -> Int64,
         clock: @escaping @Sendable () -> UInt64
     ) {
-        self.wallClock = wallClock
+        (self.defaultBatchBytes, self.wallClock) = (defaultBatchBytes, wallClock)
         cleaner = LogCleaner(
             topics: topics, statuses: statuses, inbox: inbox, disk: disk, blocking: blocking, options: cleaning)
         self.inbox = inbox
@@ -242,7 +244,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
         let topics = topics.records.map { record in
             TopicDescription(
                 name: record.name, id: record.id, replicationFactor: record.replicationFactor,
-                settings: record.settingsInForce,
+                settings: record.settingsInForce.withDefault(batchBytes: defaultBatchBytes),
                 partitions: (0..<record.partitionCount).map { describe($0, of: record, isConfirmed) })
         }
         let all = members.current.members.map(\.member)

@@ -38,4 +38,6 @@ extension RequestError.Invalid {
     package static let outsideTransaction: Self = Self(rawValue: 42)
     /// A partition has as many open transactions as it may have.
     package static let tooManyTransactions: Self = Self(rawValue: 43)
+    /// A record's time is further from the leader's clock than its topic allows.
+    package static let invalidTimestamp: Self = Self(rawValue: 45)
 }

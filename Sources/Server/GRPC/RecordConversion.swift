@@ -38,10 +38,10 @@ extension ProduceMessage {
                 key: record.hasKey ? Array(record.key) : nil, value: record.hasValue ? Array(record.value) : nil,
                 headers: record.headers.map { RecordHeader(key: $0.key, value: Array($0.value)) },
                 timestamp: record.timestampMs == 0 ? now : record.timestampMs)
-            guard batch.byteCount <= BrokerLimits.batchBytesMax else {
+            guard batch.byteCount <= BrokerLimits.raisedBatchBytesMax else {
                 throw .invalid(
                     .batchTooLarge,
-                    "the records make a batch of more than \(BrokerLimits.batchBytesMax) bytes; send fewer at a time")
+                    "the records make a batch of over \(BrokerLimits.raisedBatchBytesMax) bytes; send fewer at a time")
             }
         }
         return batch.encoded()

@@ -1,5 +1,6 @@
-// The table of a topic's settings: each one's number, name, values and default. A setting of Kafka is here only if
-// Strata keeps its meaning, so that none is accepted and ignored.
+// The table of a topic's settings: each one's number, name, values and default. Every setting of Kafka's topics is
+// here, because tools that copy a topic go on with the defaults after a refusal. One that only tunes Kafka's own files
+// or replication is stored and described, and has no effect.
 import Cluster
 import SegmentedLog
 
@@ -38,28 +39,48 @@ extension TopicSettings {
         case flushMessages = 15
         /// `flush.ms`: any time holds with `flush=sync`.
         case flushMilliseconds = 16
-        /// `unclean.leader.election.enable`: always false.
+        /// `unclean.leader.election.enable`: no effect, because only a replica with all committed records can lead.
         case uncleanLeaderElection = 17
-        /// `preallocate`: always false.
+        /// `preallocate`: no effect.
         case preallocate = 18
-        /// `remote.storage.enable`: always false.
+        /// `remote.storage.enable`: no effect, because all records stay on the nodes.
         case remoteStorage = 19
-        /// `local.retention.ms`: always -2, which means `retention.ms`.
+        /// `local.retention.ms`: no effect.
         case localRetentionMilliseconds = 20
-        /// `local.retention.bytes`: always -2, which means `retention.bytes`.
+        /// `local.retention.bytes`: no effect.
         case localRetentionBytes = 21
-        /// `segment.jitter.ms`: always 0.
+        /// `segment.jitter.ms`: no effect.
         case segmentJitterMilliseconds = 22
-        /// `message.downconversion.enable`: always false.
+        /// `message.downconversion.enable`: no effect, because batches are never converted to older formats.
         case downConversion = 23
-        /// `message.timestamp.difference.max.ms`: always without a limit.
+        /// `message.timestamp.difference.max.ms`: the default of the next two.
         case timestampDifferenceMax = 24
-        /// `message.timestamp.before.max.ms`: always without a limit.
+        /// `message.timestamp.before.max.ms`: how far a record's time may be behind the leader's clock.
         case timestampBeforeMax = 25
-        /// `message.timestamp.after.max.ms`: always without a limit.
+        /// `message.timestamp.after.max.ms`: how far a record's time may be ahead of the leader's clock.
         case timestampAfterMax = 26
-        /// `segment.index.bytes`: a bound that the index of any segment keeps.
+        /// `segment.index.bytes`: no effect.
         case segmentIndexBytes = 27
+        /// `index.interval.bytes`: no effect. This and all later settings need feature level 8.
+        case indexIntervalBytes = 28
+        /// `file.delete.delay.ms`: no effect.
+        case fileDeleteDelayMilliseconds = 29
+        /// `compression.gzip.level`: no effect.
+        case gzipLevel = 30
+        /// `compression.lz4.level`: no effect.
+        case lz4Level = 31
+        /// `compression.zstd.level`: no effect.
+        case zstdLevel = 32
+        /// `remote.log.copy.disable`: no effect.
+        case remoteCopyDisabled = 33
+        /// `remote.log.delete.on.disable`: no effect.
+        case remoteDeleteOnDisable = 34
+        /// `leader.replication.throttled.replicas`: accepted, and not stored.
+        case leaderThrottledReplicas = 35
+        /// `follower.replication.throttled.replicas`: accepted, and not stored.
+        case followerThrottledReplicas = 36
+        /// `message.format.version`: accepted, and not stored.
+        case messageFormatVersion = 37
 
         /// The setting's name, such as `retention.ms`.
         public var name: String { definition.name }
@@ -70,8 +91,14 @@ extension TopicSettings.Key {
     /// The values that a setting takes, and how they are stored.
     enum Form {
         case number(ClosedRange<UInt64>)
-        /// A positive number, or -1 for no limit.
-        case limit
+        /// A number from `least` on, or a negative one for no limit.
+        case limit(least: UInt64)
+        /// A number that may be negative, stored as its distance from the lowest.
+        case signed(ClosedRange<Int64>)
+        /// A number from 0 on, stored as what it lacks of the highest, which was the only value at level 7.
+        case distance
+        /// Any text. It says nothing outside Kafka, and is not stored.
+        case dropped
         /// A number from 0 to 1, stored as its bits.
         case ratio
         /// One of some words, stored as its position.
@@ -89,30 +116,40 @@ extension TopicSettings.Key {
             Definition(name: name, form: .words(words, advice: advice), fallback: words[0])
         }
 
-        fileprivate static func fixed(_ name: String, _ value: String, _ why: String) -> Definition {
-            words(name, [value], "it is always \(value), because \(why); leave it out")
+        fileprivate static func flag(_ name: String) -> Definition {
+            words(name, ["false", "true"], "give true or false")
+        }
+
+        fileprivate static func number(_ name: String, _ range: ClosedRange<UInt64>, _ fallback: UInt64) -> Definition {
+            Definition(name: name, form: .number(range), fallback: "\(fallback)")
+        }
+
+        fileprivate static func signed(_ name: String, _ range: ClosedRange<Int64>, _ fallback: Int64) -> Definition {
+            Definition(name: name, form: .signed(range), fallback: "\(fallback)")
+        }
+
+        fileprivate static func distance(_ name: String) -> Definition {
+            Definition(name: name, form: .distance, fallback: "\(Int64.max)")
         }
     }
 
-    private static let definitions: [Definition] = allCases.map { $0.makeDefinition(most: UInt64(Int64.max)) }
+    private static let definitions: [Definition] = allCases.map {
+        $0.makeDefinition(most: UInt64(Int64.max), mostInt: UInt64(Int32.max))
+    }
 
     var definition: Definition { Self.definitions[Int(rawValue) - 1] }
 
-    private func makeDefinition(most: UInt64) -> Definition {
+    private func makeDefinition(most: UInt64, mostInt: UInt64) -> Definition {
         switch self {
         case .retentionMilliseconds:
-            Definition(name: "retention.ms", form: .limit, fallback: "\(TopicSettings.retentionMillisecondsDefault)")
-        case .retentionBytes: Definition(name: "retention.bytes", form: .limit, fallback: "-1")
-        case .segmentBytes:
             Definition(
-                name: "segment.bytes", form: .number(64 * 1024...1 << 30),
-                fallback: "\(SegmentedLog.Options().segmentBytes)")
-        case .maxMessageBytes:
-            Definition(
-                name: "max.message.bytes", form: .number(64...UInt64(BrokerLimits.batchBytesMax)),
-                fallback: "\(BrokerLimits.batchBytesMax)")
+                name: "retention.ms", form: .limit(least: 0), fallback: "\(TopicSettings.retentionMillisecondsDefault)")
+        case .retentionBytes: Definition(name: "retention.bytes", form: .limit(least: 0), fallback: "-1")
+        case .segmentBytes: .number("segment.bytes", 14...mostInt, UInt64(SegmentedLog.Options().segmentBytes))
+        case .maxMessageBytes: .number("max.message.bytes", 0...mostInt, UInt64(BrokerLimits.batchBytesMax))
         case .segmentMilliseconds:
-            Definition(name: "segment.ms", form: .limit, fallback: "\(TopicSettings.segmentMillisecondsDefault)")
+            Definition(
+                name: "segment.ms", form: .limit(least: 1), fallback: "\(TopicSettings.segmentMillisecondsDefault)")
         case .flush:
             .words(
                 "flush", FlushPolicy.allCases.map(\.name),
@@ -120,44 +157,45 @@ extension TopicSettings.Key {
                     + "system writes it)")
         case .cleanupPolicy:
             .words(
-                "cleanup.policy", ["delete", "compact", "compact,delete", "delete,compact"],
+                "cleanup.policy", ["delete", "compact", "compact,delete", "delete,compact", ""],
                 "give delete, compact or compact,delete")
         case .deleteRetentionMilliseconds:
-            Definition(
-                name: "delete.retention.ms", form: .number(0...most),
-                fallback: "\(TopicSettings.deleteRetentionMillisecondsDefault)")
-        case .minCompactionLagMilliseconds:
-            Definition(name: "min.compaction.lag.ms", form: .number(0...most), fallback: "0")
-        case .maxCompactionLagMilliseconds:
-            Definition(name: "max.compaction.lag.ms", form: .number(1...most), fallback: "\(most)")
+            .number("delete.retention.ms", 0...most, TopicSettings.deleteRetentionMillisecondsDefault)
+        case .minCompactionLagMilliseconds: .number("min.compaction.lag.ms", 0...most, 0)
+        case .maxCompactionLagMilliseconds: .number("max.compaction.lag.ms", 1...most, most)
         case .minCleanableDirtyRatio: Definition(name: "min.cleanable.dirty.ratio", form: .ratio, fallback: "0.5")
-        case .minInSyncReplicas:
-            Definition(name: "min.insync.replicas", form: .number(1...UInt64(Int32.max)), fallback: "1")
+        case .minInSyncReplicas: .number("min.insync.replicas", 1...mostInt, 1)
         case .timestampType:
             .words("message.timestamp.type", ["CreateTime", "LogAppendTime"], "give CreateTime or LogAppendTime")
         case .compressionType:
             .words(
                 "compression.type", ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"],
                 "give producer, uncompressed, gzip, snappy, lz4 or zstd")
-        case .flushMessages: Definition(name: "flush.messages", form: .number(1...most), fallback: "\(most)")
-        case .flushMilliseconds: Definition(name: "flush.ms", form: .number(0...most), fallback: "\(most)")
-        case .segmentIndexBytes:
-            Definition(name: "segment.index.bytes", form: .number(4 << 20...UInt64(Int32.max)), fallback: "10485760")
-        case .uncleanLeaderElection:
-            .fixed("unclean.leader.election.enable", "false", "only a replica with all committed records can lead")
-        case .preallocate: .fixed("preallocate", "false", "segments grow as they are written")
-        case .remoteStorage: .fixed("remote.storage.enable", "false", "Strata has no tiered storage")
-        case .localRetentionMilliseconds: .fixed("local.retention.ms", "-2", "Strata has no tiered storage")
-        case .localRetentionBytes: .fixed("local.retention.bytes", "-2", "Strata has no tiered storage")
-        case .segmentJitterMilliseconds: .fixed("segment.jitter.ms", "0", "segments are closed without jitter")
-        case .downConversion:
-            .fixed("message.downconversion.enable", "false", "batches are never converted to older formats")
-        case .timestampDifferenceMax:
-            .fixed("message.timestamp.difference.max.ms", "\(most)", "no record is refused for its time")
-        case .timestampBeforeMax:
-            .fixed("message.timestamp.before.max.ms", "\(most)", "no record is refused for its time")
-        case .timestampAfterMax:
-            .fixed("message.timestamp.after.max.ms", "\(most)", "no record is refused for its time")
+        case .flushMessages: .number("flush.messages", 1...most, most)
+        case .flushMilliseconds: .number("flush.ms", 0...most, most)
+        case .timestampDifferenceMax: .distance("message.timestamp.difference.max.ms")
+        case .timestampBeforeMax: .distance("message.timestamp.before.max.ms")
+        case .timestampAfterMax: .distance("message.timestamp.after.max.ms")
+        case .segmentIndexBytes: .number("segment.index.bytes", 4...mostInt, 10 << 20)
+        case .uncleanLeaderElection: .flag("unclean.leader.election.enable")
+        case .preallocate: .flag("preallocate")
+        case .remoteStorage: .flag("remote.storage.enable")
+        case .localRetentionMilliseconds: .signed("local.retention.ms", -2...Int64.max, -2)
+        case .localRetentionBytes: .signed("local.retention.bytes", -2...Int64.max, -2)
+        case .segmentJitterMilliseconds: .number("segment.jitter.ms", 0...most, 0)
+        case .downConversion: .flag("message.downconversion.enable")
+        case .indexIntervalBytes: .number("index.interval.bytes", 0...mostInt, 4096)
+        case .fileDeleteDelayMilliseconds: .number("file.delete.delay.ms", 0...most, 60_000)
+        case .gzipLevel: .signed("compression.gzip.level", -1...9, -1)
+        case .lz4Level: .signed("compression.lz4.level", 1...17, 9)
+        case .zstdLevel: .signed("compression.zstd.level", -131_072...22, 3)
+        case .remoteCopyDisabled: .flag("remote.log.copy.disable")
+        case .remoteDeleteOnDisable: .flag("remote.log.delete.on.disable")
+        case .leaderThrottledReplicas:
+            Definition(name: "leader.replication.throttled.replicas", form: .dropped, fallback: "")
+        case .followerThrottledReplicas:
+            Definition(name: "follower.replication.throttled.replicas", form: .dropped, fallback: "")
+        case .messageFormatVersion: Definition(name: "message.format.version", form: .dropped, fallback: "3.0-IV1")
         }
     }
 
@@ -165,16 +203,36 @@ extension TopicSettings.Key {
         (Self.deleteRetentionMilliseconds.rawValue...Self.minCleanableDirtyRatio.rawValue).contains(rawValue)
     }
 
-    var hasOneValue: Bool { range.upperBound == 0 }
+    /// Whether the setting changes what Strata does.
+    var hasEffect: Bool {
+        rawValue < Self.uncleanLeaderElection.rawValue
+            || (Self.timestampDifferenceMax.rawValue...Self.timestampAfterMax.rawValue).contains(rawValue)
+    }
 
     /// The valid stored values.
     var range: ClosedRange<UInt64> {
         switch definition.form {
         case .number(let range): range
-        case .limit: 1...UInt64(Int64.max)
+        case .limit(let least): least...UInt64(Int64.max)
+        case .signed(let range): 0...UInt64(bitPattern: range.upperBound &- range.lowerBound)
+        case .distance: 0...UInt64(Int64.max)
+        case .dropped: 0...0
         // The bits of numbers that are not negative have the order of the numbers.
         case .ratio: 0...Double(1).bitPattern
         case .words(let words, _): 0...UInt64(words.count - 1)
+        }
+    }
+
+    /// The stored values that members below `FeatureLevel.kafkaSettings` can read; nil if they lack the setting.
+    var olderRange: ClosedRange<UInt64>? {
+        switch self {
+        case .retentionMilliseconds, .retentionBytes: 1...range.upperBound
+        case .segmentBytes: TopicSettings.segmentBytesInForce
+        case .maxMessageBytes: 64...UInt64(BrokerLimits.batchBytesMax)
+        case .cleanupPolicy: 0...3
+        case .segmentIndexBytes: 4 << 20...range.upperBound
+        case _ where rawValue > Self.segmentIndexBytes.rawValue: nil
+        default: rawValue < Self.uncleanLeaderElection.rawValue ? range : 0...0
         }
     }
 
@@ -183,27 +241,38 @@ extension TopicSettings.Key {
         switch definition.form {
         case .number: "\(value)"
         case .limit: value == TopicSettings.unlimited ? "-1" : "\(value)"
+        case .signed(let range): "\(Int64(bitPattern: value) &+ range.lowerBound)"
+        case .distance: "\(Int64.max - Int64(clamping: value))"
+        case .dropped: definition.fallback
         case .ratio: "\(Double(bitPattern: value))"
         case .words(let words, _): value < words.count ? words[Int(value)] : words[0]
         }
     }
 
-    /// Parses a value. As in Kafka, spaces around it and its items don't count, nor capitals in `false`.
-    func value(of text: String) throws(RequestError) -> UInt64 {
+    /// Parses a value; nil if none is stored. As in Kafka, spaces around it and its items don't count, nor capitals in
+    /// `true` and `false`.
+    func value(of text: String) throws(RequestError) -> UInt64? {
         let plain = text.split(separator: ",", omittingEmptySubsequences: false)
             .map { $0.split(separator: " ").joined(separator: " ") }.joined(separator: ",")
-        let (value, advice): (UInt64?, String) =
-            switch definition.form {
-            case .number(let range): (UInt64(plain), "give a number from \(range.lowerBound) to \(range.upperBound)")
-            case .limit:
-                (
-                    plain == "-1" ? TopicSettings.unlimited : UInt64(plain).map { min($0, range.upperBound) },
-                    "give a number from 1 to \(Int64.max), or -1 for no bound"
-                )
-            case .ratio: (Double(plain)?.bitPattern, "give a number from 0 to 1")
-            case .words(let words, let advice):
-                (words.firstIndex(of: hasOneValue ? plain.lowercased() : plain).map { UInt64($0) }, advice)
-            }
+        let value: UInt64?
+        var advice = "give a number from \(range.lowerBound) to \(range.upperBound)"
+        switch definition.form {
+        case .number: value = UInt64(plain)
+        case .limit:
+            // Kafka takes any negative size, and of times only -1.
+            let isUnlimited = plain == "-1" || self == .retentionBytes && Int64(plain) ?? 0 < 0
+            value = isUnlimited ? TopicSettings.unlimited : UInt64(plain).map { min($0, range.upperBound) }
+            advice += ", or -1 for no bound"
+        case .signed(let range):
+            value = Int64(plain).flatMap { range.contains($0) ? UInt64(bitPattern: $0 &- range.lowerBound) : nil }
+            advice = "give a number from \(range.lowerBound) to \(range.upperBound)"
+        case .distance: value = Int64(plain).flatMap { $0 < 0 ? nil : UInt64(Int64.max - $0) }
+        case .dropped: return nil
+        case .ratio: (value, advice) = (Double(plain)?.bitPattern, "give a number from 0 to 1")
+        case .words(let words, let own):
+            value = words.firstIndex(of: words[0] == "false" ? plain.lowercased() : plain).map { UInt64($0) }
+            advice = own
+        }
         guard let value, range.contains(value) else {
             throw .invalid(.invalidSetting, "\(name) can't be \"\(text.excerpt)\"; \(advice)")
         }

@@ -27,7 +27,14 @@ public struct TopicSettings: Hashable, Sendable {
     /// A segment that is not full is closed after a week, so that retention also works for quiet topics.
     public static let segmentMillisecondsDefault: UInt64 = 7 * 24 * 3600 * 1000
 
+    /// Other values of `segment.bytes` count as the nearest of these.
+    static let segmentBytesInForce: ClosedRange<UInt64> = 64 * 1024...1 << 30
+    /// The stored value of an empty `cleanup.policy`, with which nothing is removed.
+    private static let noCleanup: UInt64 = 4
+
     private var values: [Key: UInt64] = [:]
+    /// A node's default for `max.message.bytes`. It is not stored.
+    private var defaultBatchBytes: Int = BrokerLimits.batchBytesMax
 
     /// Creates settings with all defaults.
     public init() {}
@@ -38,25 +45,49 @@ public struct TopicSettings: Hashable, Sendable {
     /// How old the newest record of a segment may get, in milliseconds; nil: any age.
     public var retentionMilliseconds: UInt64? {
         let value = values[.retentionMilliseconds] ?? Self.retentionMillisecondsDefault
-        return value >= Self.unlimited ? nil : value
+        return value >= Self.unlimited || keepsAll ? nil : value
     }
     /// The bytes that a partition keeps at least when old segments are removed for size; nil: no limit.
-    public var retentionBytes: UInt64? { values[.retentionBytes].flatMap { $0 >= Self.unlimited ? nil : $0 } }
+    public var retentionBytes: UInt64? {
+        values[.retentionBytes].flatMap { $0 >= Self.unlimited || keepsAll ? nil : $0 }
+    }
     /// The size at which a new segment starts; nil for the default.
-    public var segmentBytes: UInt64? { values[.segmentBytes] }
+    public var segmentBytes: UInt64? { values[.segmentBytes].map(Self.segmentBytesInForce.nearest) }
     /// How old the first record of a segment may get before another segment is begun, in milliseconds; nil: any age.
     public var segmentMilliseconds: UInt64? {
         let value = values[.segmentMilliseconds] ?? Self.segmentMillisecondsDefault
         return value >= Self.unlimited ? nil : value
     }
     /// The maximum size of a record batch.
-    public var maxMessageBytes: Int { Int(values[.maxMessageBytes] ?? UInt64(BrokerLimits.batchBytesMax)) }
+    public var maxMessageBytes: Int {
+        min(values[.maxMessageBytes].map { Int(clamping: $0) } ?? defaultBatchBytes, BrokerLimits.raisedBatchBytesMax)
+    }
+
+    /// These settings on a node that has another default for `max.message.bytes`.
+    package func withDefault(batchBytes: Int) -> TopicSettings {
+        var settings = self
+        settings.defaultBatchBytes = batchBytes
+        return settings
+    }
+
+    /// The times that a producer may give a record now; nil for any.
+    func allowedTimes(at now: () -> Int64) -> ClosedRange<Int64>? {
+        func distance(_ key: Key) -> Int64 {
+            Int64.max - Int64(clamping: values[key] ?? values[.timestampDifferenceMax] ?? 0)
+        }
+        guard !values.isEmpty, !usesAppendTime else { return nil }
+        let (before, after) = (distance(.timestampBeforeMax), distance(.timestampAfterMax))
+        guard min(before, after) < .max else { return nil }
+        let now = max(now(), 0)
+        return now - before...now + min(after, .max - now)
+    }
 
     /// When records reach the disks.
     public var flush: FlushPolicy { values[.flush].flatMap(FlushPolicy.init(rawValue:)) ?? .sync }
 
     /// Whether each key keeps only its newest record.
-    package var compacts: Bool { values[.cleanupPolicy] ?? 0 != 0 }
+    package var compacts: Bool { values[.cleanupPolicy] ?? 0 != 0 && !keepsAll }
+    private var keepsAll: Bool { values[.cleanupPolicy] == Self.noCleanup }
     /// Whether `retention.ms`, `retention.bytes` and requests remove old records.
     package var deletes: Bool { values[.cleanupPolicy] != 1 }
     /// The text of `cleanup.policy`.
@@ -83,6 +114,7 @@ public struct TopicSettings: Hashable, Sendable {
     /// The value in force of one setting, for a topic whose partitions have this many replicas.
     package func text(of key: Key, replicas: Int) -> String {
         if let value = values[key] { return key.text(value) }
+        if key == .maxMessageBytes { return "\(defaultBatchBytes)" }
         return key == .minInSyncReplicas ? "\(replicas / 2 + 1)" : key.definition.fallback
     }
 
@@ -137,27 +169,38 @@ public struct TopicSettings: Hashable, Sendable {
             if !text.isEmpty { value = try key.value(of: text) }
         }
 
-        private static func unknown(_ name: String) -> RequestError {
-            let names = Key.allCases.filter { !$0.hasOneValue }.map(\.name).joined(separator: ", ")
+        /// Parses a value that a Kafka client has given. An empty one is a list without items.
+        package init(_ key: Key, text: String) throws(RequestError) { self.init(key, try key.value(of: text)) }
+
+        package static func unknown(_ name: String) -> RequestError {
+            let names = Key.allCases.filter(\.hasEffect).map(\.name).joined(separator: ", ")
             return .invalid(
                 .invalidSetting, "there is no setting \"\(name.excerpt)\"; the settings of a topic are \(names)")
         }
 
         /// The feature level from which all members can read the change.
         var requiredLevel: UInt32 {
+            guard let older = key.olderRange, value.map(older.contains) ?? true else {
+                return FeatureLevel.kafkaSettings
+            }
             if key.rawValue > Key.flush.rawValue || value ?? 0 > TopicSettings.unlimited {
                 return FeatureLevel.compaction
             }
             return key == .flush ? FeatureLevel.topicFlush : FeatureLevel.topicPlacement
         }
 
-        /// Changes with the same effect that members below `FeatureLevel.compaction` can read; nil if there are none.
-        static func olderForm(of changes: [Change]) -> [Change]? {
+        /// Changes with the same effect that members of an older feature level can read; nil if there are none.
+        static func olderForm(of changes: [Change], level: UInt32) -> [Change]? {
             var older: [Change] = []
-            for change in changes {
-                if change.key.rawValue <= Key.flush.rawValue {
-                    older.append(Change(change.key, change.value.map { min($0, TopicSettings.unlimited) }))
-                } else if let value = change.value, change.key.text(value) != change.key.definition.fallback {
+            for var change in changes {
+                let key = change.key
+                if key == .segmentBytes { change.value = change.value.map(TopicSettings.segmentBytesInForce.nearest) }
+                if level < FeatureLevel.compaction, key.rawValue <= Key.flush.rawValue {
+                    change.value = change.value.map { min($0, TopicSettings.unlimited) }
+                }
+                if change.requiredLevel <= level {
+                    older.append(change)
+                } else if let value = change.value, key.text(value) != key.definition.fallback {
                     return nil
                 }
             }
@@ -189,4 +232,8 @@ public struct TopicSettings: Hashable, Sendable {
             values[key] = value
         }
     }
+}
+
+extension ClosedRange<UInt64> {
+    fileprivate func nearest(to value: UInt64) -> UInt64 { Swift.min(Swift.max(value, lowerBound), upperBound) }
 }

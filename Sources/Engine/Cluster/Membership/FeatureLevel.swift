@@ -7,7 +7,7 @@ import Base
 /// The feature levels that newer kinds of commands require.
 public enum FeatureLevel {
     /// The highest level that this version supports.
-    public static let supported: UInt32 = 7
+    public static let supported: UInt32 = 8
     /// Deletions that answer how many of their keys existed (kind 4 of the key-value group).
     public static let countingDelete: UInt32 = 1
     /// Changes of a member's address (tag 5 of the controller's commands).
@@ -51,6 +51,9 @@ public enum FeatureLevel {
 
     /// Passwords with credentials for SCRAM.
     package static let scram: UInt32 = 7
+
+    /// All settings of Kafka's topics with their whole ranges (keys from 28 on), and batches of more than 8 MiB.
+    package static let kafkaSettings: UInt32 = 8
 
     /// The first byte of the controller's command that raises the level.
     public static let commandTag: UInt8 = 16

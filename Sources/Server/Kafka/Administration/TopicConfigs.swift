@@ -16,9 +16,6 @@ enum TopicConfigs {
     /// What a request does with a setting, with Kafka's numbers.
     private enum Operation: Int8 { case set, reset, append, remove }
 
-    /// Sizes of segments that Kafka 3 takes, and that test suites use. They become our smallest.
-    private static let smallSegments: Range<Int> = 14..<65_536
-
     /// All settings of a topic whose partitions have this many replicas, with the defaults.
     static func described(_ settings: TopicSettings, replicas: Int) -> [Config] {
         TopicSettings.Key.allCases.map { key in
@@ -29,11 +26,15 @@ enum TopicConfigs {
 
     private static func type(of key: TopicSettings.Key) -> ValueType {
         switch key {
-        case .cleanupPolicy: .list
-        case .flush, .timestampType, .compressionType: .string
-        case .uncleanLeaderElection, .preallocate, .remoteStorage, .downConversion: .boolean
+        case .cleanupPolicy, .leaderThrottledReplicas, .followerThrottledReplicas: .list
+        case .flush, .timestampType, .compressionType, .messageFormatVersion: .string
+        case .uncleanLeaderElection, .preallocate, .remoteStorage, .downConversion, .remoteCopyDisabled,
+            .remoteDeleteOnDisable:
+            .boolean
         case .minCleanableDirtyRatio: .double
-        case .minInSyncReplicas: .int
+        case .minInSyncReplicas, .segmentBytes, .maxMessageBytes, .segmentIndexBytes, .indexIntervalBytes, .gzipLevel,
+            .lz4Level, .zstdLevel:
+            .int
         default: .long
         }
     }
@@ -58,7 +59,7 @@ enum TopicConfigs {
         do throws(RequestError) {
             var changes: [TopicSettings.Change] = []
             for config in configs {
-                changes.append(try change(config, to: settings))
+                if let change = try change(config, to: settings) { changes.append(change) }
             }
             return .success(changes)
         } catch {
@@ -66,34 +67,30 @@ enum TopicConfigs {
         }
     }
 
+    /// Nil if the operation changes nothing.
     private static func change(
         _ config: IncrementalAlterConfigsRequest.Config, to settings: TopicSettings
-    ) throws(RequestError) -> TopicSettings.Change {
-        let (name, value): (String, String) = (config.name, config.value ?? "")
+    ) throws(RequestError) -> TopicSettings.Change? {
         guard let operation = Operation(rawValue: config.operation) else {
             throw .invalid(.invalidSetting, "there is no operation \(config.operation) on settings")
         }
-        if isRelative(config) {
-            guard name == TopicSettings.Key.cleanupPolicy.name else {
-                throw .invalid(.invalidSetting, "\(name.excerpt) is not a list; set it or delete it")
-            }
-            let (present, given) = (
-                settings.cleanupPolicy.split(separator: ","), value.split { $0 == "," || $0 == " " }
-            )
-            let items =
-                operation == .append
-                ? present + given.filter { !present.contains($0) } : present.filter { !given.contains($0) }
-            guard !items.isEmpty else { throw .invalid(.invalidSetting, "\(name) needs delete, compact or both") }
-            return try TopicSettings.Change(name: name, value: items.joined(separator: ","))
+        let known = TopicSettings.Key.allCases.first { $0.name == config.name }
+        // As in Kafka, any name can be deleted. MirrorMaker deletes all that its source describes and has not set.
+        if operation == .reset { return known.map { TopicSettings.Change($0, nil) } }
+        guard let key = known else { throw TopicSettings.Change.unknown(config.name) }
+        guard let value = config.value, !value.isEmpty || type(of: key) == .list else {
+            throw .invalid(.invalidSetting, "\(key.name) needs a value")
         }
-        if operation == .set, name == TopicSettings.Key.segmentBytes.name,
-            Int(value).map(smallSegments.contains) == true
-        {
-            return try TopicSettings.Change(name: name, value: "\(smallSegments.upperBound)")
+        guard isRelative(config) else { return try TopicSettings.Change(key, text: value) }
+        guard type(of: key) == .list else {
+            throw .invalid(.invalidSetting, "\(key.name) is not a list; set it or delete it")
         }
-        let change = try TopicSettings.Change(name: name, value: operation == .set ? value : "")
-        if operation == .set, value.isEmpty { throw .invalid(.invalidSetting, "\(name) needs a value") }
-        return change
+        let present = settings.text(of: key, replicas: 1).split(separator: ",")
+        let given = value.split { $0 == "," || $0 == " " }
+        let items =
+            operation == .append
+            ? present + given.filter { !present.contains($0) } : present.filter { !given.contains($0) }
+        return try TopicSettings.Change(key, text: items.joined(separator: ","))
     }
 
     /// Settings for the audit log. Only known ones show their values: a client may send Kafka's secret ones.

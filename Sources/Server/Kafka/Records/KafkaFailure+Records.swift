@@ -58,6 +58,7 @@ extension KafkaFailure {
         case .staleProducerEpoch: .invalidProducerEpoch
         case .outsideTransaction: .invalidTxnState
         case .tooManyTransactions: .policyViolation
+        case .invalidTimestamp: .invalidTimestamp
         default: .invalidRecord
         }
     }

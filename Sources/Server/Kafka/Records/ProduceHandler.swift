@@ -131,6 +131,13 @@ struct ProduceAnswer {
             self[place].logAppendTimeMs = receipt.appendTime ?? -1
             missing -= 1
         case .failure(let error):
+            if let refused = RefusedRecords(error) {
+                self[place].recordErrors = refused.places.map { index in
+                    var blamed = ProduceResponse.RecordError()
+                    (blamed.batchIndex, blamed.message) = (Int32(clamping: index), refused.reason)
+                    return blamed
+                }
+            }
             let failure = KafkaFailure(producing: error, isLeader: leadership != nil, version: version)
             refuse(id.map { KafkaFailure(failure.code, "\(failure.message) (request \($0))") } ?? failure, at: place)
         }
