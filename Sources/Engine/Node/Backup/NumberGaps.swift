@@ -11,6 +11,9 @@ struct NumberGaps {
     private static let spanMilliseconds: Int64 = 64 * 365 * 86_400_000
     /// More than a cluster gives out, on average since its last jump.
     private static let numbersPerMillisecond: UInt64 = 4096
+    /// Lua writes a number with 14 digits, and its clients send revisions back. This pace keeps them exact until 2056.
+    private static let revisionsPerMillisecond: UInt64 = 100
+    private static let exactInLua: Range<UInt64> = 0..<100_000_000_000_000
 
     /// Milliseconds since the origin; 0 if the clock is outside the span.
     private let elapsed: UInt64
@@ -29,8 +32,16 @@ struct NumberGaps {
 
     /// Where a counter of 64 bits goes on. The jump has no minimum, because that would put the counter ahead of the
     /// clock, and so ahead of the next restore.
-    func number(after last: UInt64) -> UInt64 {
-        let reading = elapsed * Self.numbersPerMillisecond
-        return reading > last ? reading : last + min(fallback, .max - last)
+    func number(after last: UInt64) -> UInt64 { jump(from: last, to: elapsed * Self.numbersPerMillisecond) }
+
+    /// Where a counter of the keys goes on. One that has 15 digits already, as after a restore by 0.17, stays with the
+    /// faster clock, because only that orders it.
+    func revision(after last: UInt64) -> UInt64 {
+        let reading = elapsed * Self.revisionsPerMillisecond
+        return Self.exactInLua.contains(max(last, reading)) ? jump(from: last, to: reading) : number(after: last)
+    }
+
+    private func jump(from last: UInt64, to reading: UInt64) -> UInt64 {
+        reading > last ? reading : last + min(fallback, .max - last)
     }
 }

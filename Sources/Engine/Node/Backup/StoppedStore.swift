@@ -55,7 +55,7 @@ struct StoppedStore {
         let front = lostFront
         if let front { _ = try store.apply(jump(gaps), at: front) }
         try applyLog(to: KeyValueMachine(store: store, clock: { 0 }))
-        let end = LogPosition(index: gaps.number(after: nextPosition.index), term: nextPosition.term)
+        let end = LogPosition(index: gaps.revision(after: nextPosition.index), term: nextPosition.term)
         _ = try store.apply(front == nil ? jump(gaps) : WriteBatch(), at: end)
         try cutLog()
     }
@@ -65,7 +65,7 @@ struct StoppedStore {
     private func jump(_ gaps: NumberGaps) throws -> WriteBatch {
         guard let store = store as? any SequenceSkipping else { preconditionFailure("both engines can skip sequences") }
         var state = try KeyspaceState.read(from: store)
-        let last = gaps.number(after: max(store.lastSequence, state?.revision ?? 0))
+        let last = gaps.revision(after: max(store.lastSequence, state?.revision ?? 0))
         try store.skipSequences(through: last)
         var batch = WriteBatch()
         state?.skipRevisions(through: last)
