@@ -16,13 +16,21 @@ public enum GroupResult: Hashable, Sendable {
 /// index. Every replica must have the same ``GroupLimits``.
 public struct GroupCoordinator: Sendable {
     /// The bounds that commands are checked against.
-    public let limits: GroupLimits
+    public private(set) var limits: GroupLimits
+    /// The limits of a command without settings.
+    package let fixedLimits: GroupLimits
+    private var settings: CoordinatorSettings?
     private(set) var groups: [String: ConsumerGroup] = [:]
     private(set) var held: HeldOffsets = HeldOffsets()
     private var changes: [GroupChange] = []
 
     /// A coordinator without groups.
-    public init(limits: GroupLimits) { self.limits = limits }
+    public init(limits: GroupLimits) { (self.limits, fixedLimits) = (limits, limits) }
+
+    /// Judges what follows by a leader's settings. Call it before each command, with those of that command.
+    package mutating func adopt(_ new: CoordinatorSettings?) {
+        if new != settings { (settings, limits) = (new, new.map(fixedLimits.applying) ?? fixedLimits) }
+    }
 
     /// Loads the stored records, in any order.
     ///
@@ -80,7 +88,7 @@ public struct GroupCoordinator: Sendable {
                 if held.holds(group: name) { throw .groupNotEmpty(group: name, members: 1) }
                 removeGroup(name)
             case .deleteOffsets(let name, let partitions):
-                try existingGroup(name).requireNoMembers()
+                if readsAny(of: partitions, in: name) { try existingGroup(name).requireNoMembers() }
                 removeOffsets(partitions, of: name)
                 overtakeHeldOffsets(partitions, of: name)
             case .classicJoin(let join): try apply(join)
@@ -214,6 +222,15 @@ public struct GroupCoordinator: Sendable {
         changes.append(GroupChange(key: key.bytes, value: writer.bytes))
     }
 
+    /// False only if the group exists, and no member subscribes to the topic of one of these offsets (KIP-496).
+    private func readsAny(of partitions: [TopicPartition], in name: String) -> Bool {
+        guard settings != nil, let offsets = groups[name]?.offsets.entries, let described = group(name),
+            described.protocolType == ConsumerProtocol.type
+        else { return true }
+        let subscribed = Set(described.members.flatMap(\.subscribedTopics))
+        return partitions.contains { offsets[$0].map { subscribed.contains($0.value.topicName) } ?? false }
+    }
+
     private mutating func overtakeHeldOffsets(_ partitions: [TopicPartition], of group: String) {
         held.drop(before: Dictionary(partitions.map { ($0, .max) }) { $1 }, of: group)
     }
@@ -318,7 +335,22 @@ public struct GroupCoordinator: Sendable {
     }
 
     private func checkCapacityForGroup() throws(GroupError) {
-        guard groups.count < limits.groupsMax else { throw .limitExceeded("consumer groups", max: limits.groupsMax) }
+        guard groups.count < limits.groupsMax || settings != nil && groups.values.contains(where: isIdle) else {
+            throw .limitExceeded("consumer groups", max: limits.groupsMax)
+        }
+    }
+
+    private func isIdle(_ group: ConsumerGroup) -> Bool { group.memberCount == 0 && !held.holds(group: group.name) }
+
+    /// Removes the idle groups that would expire first: those without offsets, if there are any. It takes a hundredth
+    /// of the limit, so that few new groups pay for the search.
+    private mutating func evictIdleGroups() {
+        let idle = groups.values.filter(isIdle)
+        let bare = idle.filter(\.offsets.entries.isEmpty)
+        let oldest = (bare.isEmpty ? idle : bare).map { ($0.deadline(limits: limits) ?? 0, $0.name) }.sorted(by: <)
+            .prefix(max(limits.groupsMax / 100, 1))
+        for (_, name) in oldest { removeGroup(name) }
+        Eviction.consumerGroup.count(oldest.count)
     }
 
     /// Changes a copy of the group and keeps it when nothing was refused. Without a time the group must exist.
@@ -337,6 +369,7 @@ public struct GroupCoordinator: Sendable {
 
     private mutating func store(_ group: ConsumerGroup) {
         guard groups[group.name] != group else { return }
+        if settings != nil, groups.count >= limits.groupsMax, groups[group.name] == nil { evictIdleGroups() }
         groups[group.name] = group
         changes.append(GroupChange(key: GroupKey.group(group.name).bytes, value: group.record))
     }

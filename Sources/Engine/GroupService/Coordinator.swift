@@ -67,7 +67,7 @@ public final class Coordinator: Sendable {
         try state.withLock { (state) throws(StorageError) -> Value in
             let installs = installCount.load(ordering: .acquiring)
             if installs != loadedInstalls.load(ordering: .acquiring) {
-                let (groups, transactions, time) = try GroupStore.load(store, limits: state.groups.limits)
+                let (groups, transactions, time) = try GroupStore.load(store, limits: state.groups.fixedLimits)
                 state.groups = groups
                 state.time = time
                 state.clock.saw(time)
@@ -89,7 +89,7 @@ public final class Coordinator: Sendable {
             var answers: [@Sendable () -> Void] = []
             for command in commands {
                 results.append(command.map { apply($0, to: &state.groups, index: position.index) })
-                if !state.waiters.isEmpty, case .groups(let command) = command,
+                if !state.waiters.isEmpty, case .groups(let command) = command?.body,
                     let group = command.answersClassicMembers
                 {
                     answers += state.waiters.answered(in: state.groups, group: group)
@@ -113,14 +113,16 @@ public final class Coordinator: Sendable {
     private func apply(
         _ command: CoordinatorCommand, to groups: inout GroupCoordinator, index: UInt64
     ) -> Result<UInt64, RequestError> {
-        switch command {
+        let settings = command.settings
+        groups.adopt(settings)
+        switch command.body {
         case .groups(let command): return groups.apply(command).map { _ in index }.mapError { RequestError($0) }
         case .transactions(.holdOffsets(let commit, let transaction, let epoch)):
             return groups.hold(commit, in: transaction, epoch: epoch).result
         case .transactions(.mark(let transaction, let commits)):
             groups.mark(transaction, commits: commits)
             return .success(index)
-        case .transactions(let command): return desk.withLock { $0.apply(command) }.result
+        case .transactions(let command): return desk.withLock { $0.apply(command, under: settings) }.result
         }
     }
 
@@ -177,12 +179,15 @@ public final class Coordinator: Sendable {
 
     /// Runs `body` as the leader of a term; nil until an entry of that term is applied. The first call in a term gives
     /// every member a full session time-out.
+    /// - Parameter settings: those that the leader gives its commands.
     func lead<Value: Sendable>(
-        term current: UInt64, _ body: (GroupCoordinator, inout Leadership) -> Value
+        term current: UInt64, under settings: CoordinatorSettings? = nil,
+        _ body: (GroupCoordinator, inout Leadership) -> Value
     ) throws(StorageError) -> Value? {
         guard term.load(ordering: .acquiring) == current else { return nil }
         return try locked { state in
             let now = clock() / 1_000_000
+            state.groups.adopt(settings)
             if state.leadership?.term != current {
                 state.leadership = Leadership(term: current, groups: state.groups, now: now)
             }
@@ -303,21 +308,28 @@ struct Leadership: Sendable {
 }
 
 /// One command of a coordinator's log.
-enum CoordinatorCommand {
-    case groups(GroupCommand)
-    case transactions(TransactionCommand)
+struct CoordinatorCommand {
+    enum Body {
+        case groups(GroupCommand)
+        case transactions(TransactionCommand)
+    }
+
+    let settings: CoordinatorSettings?
+    let body: Body
 
     /// Nil if the bytes are malformed, or of an unknown kind.
     init?(_ bytes: ArraySlice<UInt8>) {
-        let command =
+        var bytes = bytes
+        settings = CoordinatorSettings(removingFrom: &bytes)
+        let body =
             TransactionCommand.isTag(bytes.first)
-            ? TransactionCommand(bytes).map(Self.transactions) : GroupCommand(bytes).map(Self.groups)
-        guard let command else { return nil }
-        self = command
+            ? TransactionCommand(bytes).map(Body.transactions) : GroupCommand(bytes).map(Body.groups)
+        guard let body else { return nil }
+        self.body = body
     }
 
     fileprivate var time: UInt64? {
-        switch self {
+        switch body {
         case .groups(let command): command.time
         case .transactions(let command): command.time
         }

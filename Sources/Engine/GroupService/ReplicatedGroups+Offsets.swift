@@ -53,7 +53,7 @@ extension ReplicatedGroups {
                 fenced[commit.place] = leadership.refusal(of: commit.commit, in: groups)
             }
             return .success((leadership.time, fenced))
-        } then: { [inbox] decision, coordinator, _ in
+        } then: { [self] decision, coordinator, _ in
             let (time, fenced) = decision
             for (place, refusal) in fenced { answers.set(place, .failure(refusal)) }
             guard fenced.count < commits.count else { return }
@@ -62,7 +62,7 @@ extension ReplicatedGroups {
                     OffsetCommit(
                         group: group, memberID: placed.commit.member, epoch: placed.commit.epoch,
                         offsets: placed.offsets, time: time, retentionMs: placed.commit.retentionMs))
-                return Self.proposal(command) { answers.set(placed.place, $0.map { _ in }) }
+                return proposal(command) { answers.set(placed.place, $0.map { _ in }) }
             }
             inbox.post(proposals, to: coordinator.group)
         }

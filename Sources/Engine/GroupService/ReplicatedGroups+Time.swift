@@ -33,7 +33,7 @@ extension ReplicatedGroups {
         let directory = directory
         let waiting = coordinator.waitingMembers
         // A store that can't be read takes the group out of service when the next entry is applied.
-        let due = try? coordinator.lead(term: term) { groups, leadership in
+        let due = try? coordinator.lead(term: term, under: settings) { groups, leadership in
             for name in waiting {
                 groups.sessionTimeoutMs(of: name).map { leadership.noteContact(name, sessionTimeoutMs: $0) }
             }

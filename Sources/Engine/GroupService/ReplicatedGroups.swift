@@ -24,6 +24,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
     let isPolling = Atomic<Bool>(false)
     let lagging = Mutex<(groups: [GroupLag], nextLook: UInt64)>(([], 0))
     let clock: @Sendable () -> UInt64
+    private let ownSettings: CoordinatorSettings
 
     /// Creates the service. It accesses coordinators on `blocking`; `clock` returns monotonic nanoseconds.
     public convenience init(
@@ -36,9 +37,10 @@ public final class ReplicatedGroups: ConsumerGroupService {
 
     package init(
         inbox: HostInbox, statuses: StatusTable, directory: any TopicDirectory,
-        participants: (any TransactionParticipants)?, blocking: any BlockingExecutor,
-        clock: @escaping @Sendable () -> UInt64
+        participants: (any TransactionParticipants)?, settings: CoordinatorSettings = CoordinatorSettings(),
+        blocking: any BlockingExecutor, clock: @escaping @Sendable () -> UInt64
     ) {
+        ownSettings = settings
         self.participants = participants
         self.clock = clock
         self.inbox = inbox
@@ -80,6 +82,11 @@ public final class ReplicatedGroups: ConsumerGroupService {
         guard let status = statuses.status(of: group), status.role == .leader else { return nil }
         return status.term
     }
+
+    /// What this node gives its commands; nil while some member could not read that.
+    var settings: CoordinatorSettings? { inbox.allows(FeatureLevel.coordinatorSettings) ? ownSettings : nil }
+
+    func payload(of command: [UInt8]) -> [UInt8] { settings?.encoded(before: command) ?? command }
 
     // MARK: requests to the leader
 
@@ -127,7 +134,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
         whenLeading(group, completion) { [self] coordinator, term, postpone in
             let isTaken = blocking.offer { [self] in
                 do throws(StorageError) {
-                    let decision = try coordinator.lead(term: term) { groups, leadership in
+                    let decision = try coordinator.lead(term: term, under: settings) { groups, leadership in
                         leadership.refusal(ofName: group, in: groups).map { .failure($0) }
                             ?? refusal(ofAdding: [], to: group, in: groups).map { .failure($0) }
                             ?? decide(groups, &leadership)
@@ -159,14 +166,14 @@ public final class ReplicatedGroups: ConsumerGroupService {
         _ command: GroupCommand, to coordinator: Coordinator,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
-        inbox.post(.propose(coordinator.group, Self.proposal(command, completion: completion)))
+        inbox.post(.propose(coordinator.group, proposal(command, completion: completion)))
     }
 
-    static func proposal(
+    func proposal(
         _ command: GroupCommand, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) -> Proposal {
         // Never forward: the command depends on this leader's time and sessions.
-        var proposal = Proposal(payload: command.encoded, mayForward: false, completion: completion)
+        var proposal = Proposal(payload: payload(of: command.encoded), mayForward: false, completion: completion)
         proposal.isChecked = true
         return proposal
     }

@@ -97,6 +97,7 @@ struct SessionTable {
             slots.append(nil)
             return slots.count - 1
         }
+        Eviction.session.count()
         var oldest = 0
         for slot in slots.indices.dropFirst() {
             if let here = slots[slot], let there = slots[oldest], here.lastIndex < there.lastIndex { oldest = slot }

@@ -4,6 +4,7 @@
 import Base
 public import Broker
 public import Cluster
+package import ConsumerGroups
 public import FileIO
 public import GroupService
 public import KeyValue
@@ -57,6 +58,9 @@ public final class Node {
         package var journaling: (any BlockingExecutor)?
         /// Where and how fast compacted partitions are cleaned.
         package var cleaning: LogCleaner.Options = LogCleaner.Options()
+        /// `max.message.bytes` of the topics that don't set it.
+        package var batchBytes: Int = BrokerLimits.batchBytesMax
+        package var coordinators: CoordinatorSettings = CoordinatorSettings()
         /// The disk's reserve when the node started.
         var reserveBytes: UInt64 = DiskSpace.reserveBytesMax
         /// Creates the default options for a data folder.
@@ -125,8 +129,8 @@ public final class Node {
                 node: member.id, inbox: inbox, topics: topics, statuses: statuses, members: host.members),
             wallClock: options.wallClock)
         let consumerGroups = ReplicatedGroups(
-            inbox: inbox, statuses: statuses, directory: routes.directory, participants: routes, blocking: blocking,
-            clock: clock)
+            inbox: inbox, statuses: statuses, directory: routes.directory, participants: routes,
+            settings: options.coordinators, blocking: blocking, clock: clock)
         self.consumerGroups = consumerGroups
         let keeper = PartitionKeeper(
             node: member.id, opener: opener, topics: topics, statuses: statuses, inbox: inbox, blocking: opening,
@@ -159,8 +163,8 @@ public final class Node {
             {
                 (keyValue.store?.memory.unwrittenBytes ?? 0) + consumerGroups.unwrittenBytes
             },
-            blocking: blocking, cleaning: options.cleaning, coordinators: routes, wallClock: options.wallClock,
-            clock: clock)
+            blocking: blocking, cleaning: options.cleaning, coordinators: routes, defaultBatchBytes: options.batchBytes,
+            wallClock: options.wallClock, clock: clock)
         administration = ReplicatedAdministration(
             inbox: inbox, statuses: statuses, members: host.members, clusterID: cluster.id)
     }

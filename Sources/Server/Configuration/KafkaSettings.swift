@@ -1,4 +1,5 @@
-// The settings of Kafka's wire protocol, which shares the gRPC port.
+// The settings of Kafka's wire protocol, which shares the gRPC port, and the limits that Kafka's operators raise. Those
+// hold for every protocol.
 import ArgumentParser
 
 /// How a node serves Kafka's clients.
@@ -8,6 +9,10 @@ package struct KafkaSettings: Hashable, Sendable {
     package var createsTopics: Bool = true
     /// The partitions of a topic that a client creates without a number.
     package var defaultPartitions: UInt32 = 1
+    package var batchBytes: Int = 8 << 20
+    package var transactionTimeoutMsMax: Int32 = 900_000
+    package var sessionTimeoutMsMax: UInt32 = 1_800_000
+    package var offsetRetentionMs: UInt64 = 604_800_000
 
     package init() {}
 
@@ -16,6 +21,10 @@ package struct KafkaSettings: Hashable, Sendable {
         isEnabled = try text(.kafkaProtocol) != "off"
         createsTopics = try text(.kafkaCreateTopics) != "false"
         defaultPartitions = try text(.kafkaPartitions).flatMap { UInt32($0) } ?? 1
+        batchBytes = try text(.topicBatchBytes).flatMap { Int($0) } ?? batchBytes
+        transactionTimeoutMsMax = try text(.transactionTimeoutMax).flatMap { Int32($0) } ?? transactionTimeoutMsMax
+        sessionTimeoutMsMax = try text(.groupSessionMax).flatMap { UInt32($0) } ?? sessionTimeoutMsMax
+        offsetRetentionMs = try text(.groupRetention).flatMap { UInt64($0) } ?? offsetRetentionMs
     }
 }
 
@@ -29,8 +38,23 @@ extension Setting {
     static let kafkaPartitions: Setting = Setting(
         "kafka", "partitions", kind: .number(1...10_000, unit: "partitions"), standard: "1",
         help: "Partitions of a topic that a Kafka client creates by using it, or without a number.")
+    static let topicBatchBytes: Setting = Setting(
+        "topic", "batch", "bytes", kind: .number(1024...32 << 20, unit: "bytes"), standard: "8388608",
+        help: "The largest batch of a topic that does not set max.message.bytes; the same on all nodes.")
+    static let transactionTimeoutMax: Setting = Setting(
+        "transaction", "timeout", "max", kind: .number(1000...UInt64(Int32.max), unit: "milliseconds"),
+        standard: "900000", help: "The longest timeout that a transactional producer may ask for; the same on all nodes.")
+    static let groupSessionMax: Setting = Setting(
+        "group", "session", "max", kind: .number(1000...UInt64(Int32.max), unit: "milliseconds"), standard: "1800000",
+        help: "The longest session that a member of a consumer group may ask for; the same on all nodes.")
+    static let groupRetention: Setting = Setting(
+        "group", "retention", kind: .number(60_000...3_153_600_000_000, unit: "milliseconds"), standard: "604800000",
+        help: "How long a consumer group without members keeps its offsets; the same on all nodes.")
 
-    static let ofKafka: [Setting] = [kafkaProtocol, kafkaCreateTopics, kafkaPartitions]
+    static let ofKafka: [Setting] = [
+        kafkaProtocol, kafkaCreateTopics, kafkaPartitions, topicBatchBytes, transactionTimeoutMax, groupSessionMax,
+        groupRetention,
+    ]
 }
 
 /// The flags of ``Setting/ofKafka``.
@@ -38,8 +62,17 @@ struct KafkaOptions: ParsableArguments {
     @Option(help: Setting.kafkaProtocol.flagHelp) var kafkaProtocol: String?
     @Option(help: Setting.kafkaCreateTopics.flagHelp) var kafkaCreateTopics: String?
     @Option(help: Setting.kafkaPartitions.flagHelp) var kafkaPartitions: String?
+    @Option(help: Setting.topicBatchBytes.flagHelp) var topicBatchBytes: String?
+    @Option(help: Setting.transactionTimeoutMax.flagHelp) var transactionTimeoutMax: String?
+    @Option(help: Setting.groupSessionMax.flagHelp) var groupSessionMax: String?
+    @Option(help: Setting.groupRetention.flagHelp) var groupRetention: String?
 
     var given: [(Setting, String?)] {
-        [(.kafkaProtocol, kafkaProtocol), (.kafkaCreateTopics, kafkaCreateTopics), (.kafkaPartitions, kafkaPartitions)]
+        [
+            (.kafkaProtocol, kafkaProtocol), (.kafkaCreateTopics, kafkaCreateTopics),
+            (.kafkaPartitions, kafkaPartitions), (.topicBatchBytes, topicBatchBytes),
+            (.transactionTimeoutMax, transactionTimeoutMax), (.groupSessionMax, groupSessionMax),
+            (.groupRetention, groupRetention),
+        ]
     }
 }

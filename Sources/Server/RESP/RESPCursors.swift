@@ -1,5 +1,6 @@
 // The cursors of SCAN. Clients read a cursor as a number, so it can't hold a key; this table maps numbers to keys. All
 // connections of a listener share it, because a pool may send each call of a scan over another connection.
+import Base
 import Synchronization
 
 /// A bounded table from cursors to the keys at which their scans go on.
@@ -10,12 +11,17 @@ final class RESPCursors: Sendable {
         private var older: [UInt64: [UInt8]] = [:]
         private var newerBytes: Int = 0
 
-        mutating func insert(_ key: [UInt8], for cursor: UInt64) {
+        /// Returns how many cursors it has forgotten.
+        @discardableResult
+        mutating func insert(_ key: [UInt8], for cursor: UInt64) -> Int {
+            var forgotten = 0
             if newer.count >= RESPLimits.cursorsMax || newerBytes >= RESPLimits.cursorBytesMax {
+                forgotten = older.count
                 (older, newer, newerBytes) = (newer, [:], 0)
             }
             newer[cursor] = key
             newerBytes += key.count
+            return forgotten
         }
 
         mutating func remove(_ cursor: UInt64) -> [UInt8]? {
@@ -37,7 +43,7 @@ final class RESPCursors: Sendable {
     /// below 2^53, so that JavaScript's numbers hold it.
     func cursor(at key: [UInt8]) -> UInt64 {
         let cursor = UInt64.random(in: (1 << 32)..<(1 << 53))
-        state.withLock { $0.unused.insert(key, for: cursor) }
+        Eviction.cursor.count(state.withLock { $0.unused.insert(key, for: cursor) })
         return cursor
     }
 

@@ -1,5 +1,6 @@
 // A node's metrics. Instruments are created once, each with a help text. The states of groups are read from the status
 // table on each scrape.
+import Base
 import Broker
 package import Cluster
 package import FrontEndKit
@@ -77,6 +78,10 @@ package final class NodeMetrics: Sendable {
         ProcessMetrics.write(to: &text)
         host.write(to: &text)
         diagnostics.write(to: &text)
+        text.family("strata_evictions_total", .counter, "Idle things that this node has dropped at their bound.")
+        for kind in Eviction.allCases {
+            text.sample("strata_evictions_total", [("kind", kind.rawValue)], Double(kind.total))
+        }
         if let snapshots = gate.snapshots { write(snapshots, to: &text) }
         write(gate.consumerLags, to: &text)
         if let services = gate.current {

@@ -2,6 +2,7 @@
 // order. Owns the data folder's lock for as long as anything may write there.
 import Base
 import Cluster
+import ConsumerGroups
 package import FileIO
 package import Logging
 package import PeerNetworking
@@ -90,6 +91,10 @@ package struct NodeService: Service {
             options.engine = runtimeOptions.engine
             options.history = configuration.keepsHistory
             options.rack = configuration.rack
+            options.batchBytes = configuration.kafka.batchBytes
+            options.coordinators.transactionTimeoutMsMax = configuration.kafka.transactionTimeoutMsMax
+            options.coordinators.sessionTimeoutMsMax = configuration.kafka.sessionTimeoutMsMax
+            options.coordinators.retentionMs = configuration.kafka.offsetRetentionMs
             options.expectsRegistry = folder.identity.keepsRegistry == true
             options.settings.raft.leaseReads = runtimeOptions.leases == .on
             configuration.timing.apply(to: &options.settings)

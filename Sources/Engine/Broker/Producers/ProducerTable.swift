@@ -1,5 +1,6 @@
 // The last batches of each idempotent producer of one partition, used to detect resent batches. The table depends only
 // on the log, so replicas that applied the same entries have equal tables. It must never hold uncommitted batches.
+import Base
 public import Records
 
 /// The recent batches of a partition's producers. A full table evicts the producer that wrote least recently,
@@ -97,6 +98,7 @@ public struct ProducerTable: Sendable {
             slots.append(Slot(id: id, history: history, older: -1, newer: -1))
         } else {
             place = evictable
+            Eviction.producer.count()
             unlink(place)
             slotByID[slots[place].id] = nil
             slots[place].id = id

@@ -55,6 +55,9 @@ public enum FeatureLevel {
     /// All settings of Kafka's topics with their whole ranges (keys from 28 on), and batches of more than 8 MiB.
     package static let kafkaSettings: UInt32 = 8
 
+    /// Commands of coordinators with their leader's settings in front (tag 12). These evict idle groups and ids.
+    package static let coordinatorSettings: UInt32 = 8
+
     /// The first byte of the controller's command that raises the level.
     public static let commandTag: UInt8 = 16
 

@@ -102,27 +102,38 @@ package struct TransactionCoordinator: Sendable {
         .invalidState, "the backup's cut has lapsed, or a newer one came first; begin the backup again")
 
     /// Why an instance can't have this id and timeout; nil if it can.
-    package static func refusal(ofID id: String, timeoutMs: Int32) -> TransactionRefusal? {
+    package static func refusal(
+        ofID id: String, timeoutMs: Int32, under settings: CoordinatorSettings? = nil
+    ) -> TransactionRefusal? {
         guard (1...TransactionLimits.idBytesMax).contains(id.utf8.count) else {
             return TransactionRefusal(
                 .invalidRequest, "a transactional id has 1 to \(TransactionLimits.idBytesMax) bytes")
         }
-        guard !(1...TransactionLimits.timeoutMsMax).contains(timeoutMs) else { return nil }
+        let most = settings?.transactionTimeoutMsMax ?? TransactionLimits.timeoutMsMax
+        guard timeoutMs < 1 || timeoutMs > most else { return nil }
         return TransactionRefusal(
             .invalidTimeout,
-            "a transaction timeout of \(timeoutMs) ms is refused; use 1 to \(TransactionLimits.timeoutMsMax) ms")
+            "a transaction timeout of \(timeoutMs) ms is refused; use 1 to \(most) ms, or raise the nodes' "
+                + "--transaction-timeout-max")
     }
 
     // MARK: Commands
 
     /// Applies a committed command. Those about offsets belong to ``GroupCoordinator``.
-    package mutating func apply(_ command: TransactionCommand) -> TransactionAnswer {
+    package mutating func apply(
+        _ command: TransactionCommand, under settings: CoordinatorSettings? = nil
+    ) -> TransactionAnswer {
         switch command {
         case .initProducer(let caller, let timeoutMs, let spareID, let time):
-            return initialize(caller, timeoutMs: timeoutMs, spareID: spareID, time: time)
+            if let refusal = Self.refusal(ofID: caller.id, timeoutMs: timeoutMs, under: settings) {
+                return .refused(refusal)
+            }
+            return initialize(caller, timeoutMs: timeoutMs, spareID: spareID, evicts: settings != nil, time: time)
         case .add(let participants, let producer, let marked, let time):
-            let hasRoom = unfinishedNames.count < TransactionLimits.openMax
-            return change(producer) { Self.add(participants, to: &$0, marked: marked, hasRoom: hasRoom, time: time) }
+            let full = refusalOfTransaction
+            return change(producer) { id in
+                (id.isUnfinished ? nil : full) ?? Self.add(participants, to: &id, marked: marked, time: time)
+            }
         case .end(let producer, let number, let commits, _):
             let cuts = cuts
             return change(producer) { Self.end(&$0, number: number, commits: commits, cuts: cuts) }
@@ -135,23 +146,41 @@ package struct TransactionCoordinator: Sendable {
     }
 
     private mutating func initialize(
-        _ caller: TransactionalProducer, timeoutMs: Int32, spareID: Int64, time: UInt64
+        _ caller: TransactionalProducer, timeoutMs: Int32, spareID: Int64, evicts: Bool, time: UInt64
     ) -> TransactionAnswer {
-        if let refusal = Self.refusal(ofID: caller.id, timeoutMs: timeoutMs) { return .refused(refusal) }
         if var id = self[caller.id] {
             let answer = id.initialize(by: caller, timeoutMs: timeoutMs, spareID: spareID, time: time)
             store(id)
             return answer
         }
-        guard ids.count < TransactionLimits.idsMax else {
+        guard ids.count < TransactionLimits.idsMax || evicts else {
             return .refused(
                 .policyViolation,
-                "this coordinator has \(TransactionLimits.idsMax) transactional ids; reuse ids, or wait a week"
+                "this coordinator has \(TransactionLimits.idsMax) transactional ids; reuse ids, or upgrade all nodes"
             )
         }
         guard spareID >= 0 else { return .refused(.concurrent, "the transactional id has just expired; try again") }
+        if ids.count >= TransactionLimits.idsMax { evictIdleIDs() }
         store(TransactionalID(caller, producerID: spareID, timeoutMs: timeoutMs, time: time))
         return .number(0)
+    }
+
+    /// Forgets the ids that were unused for longest. There are some, because far fewer transactions may be unfinished.
+    private mutating func evictIdleIDs() {
+        let oldest = ids.lazy.filter { !$0.value.isUnfinished }
+            .map { (usedAt: $0.value.usedAt, producerID: $0.value.producer.producerID, name: $0.key) }
+            .sorted { ($0.usedAt, $0.producerID) < ($1.usedAt, $1.producerID) }.prefix(TransactionLimits.evictedIDs)
+        for id in oldest { remove(id.name) }
+        Eviction.transactionalID.count(oldest.count)
+    }
+
+    /// Why no further transaction may begin; nil if one may. Producers retry only while some are about to end.
+    private var refusalOfTransaction: TransactionAnswer? {
+        guard unfinishedNames.count >= TransactionLimits.openMax else { return nil }
+        let isPassing = unfinishedNames.contains { ids[$0]?.isOpen == false }
+        return .refused(
+            isPassing ? .concurrent : .policyViolation,
+            "this coordinator has \(TransactionLimits.openMax) open transactions; end some, or use fewer producers")
     }
 
     /// Changes a copy of a producer's id, and keeps it unless the change is refused.
@@ -165,13 +194,8 @@ package struct TransactionCoordinator: Sendable {
     }
 
     private static func add(
-        _ participants: [TopicPartition], to id: inout TransactionalID, marked: UInt64, hasRoom: Bool, time: UInt64
+        _ participants: [TopicPartition], to id: inout TransactionalID, marked: UInt64, time: UInt64
     ) -> TransactionAnswer {
-        guard hasRoom || id.isUnfinished else {
-            return .refused(
-                .policyViolation,
-                "this coordinator has \(TransactionLimits.openMax) open transactions; end some, or use fewer producers")
-        }
         if let decision = id.decision {
             guard decision.transaction.number == marked else {
                 return .refused(.concurrent, "the producer's last transaction is still ending; try again")

@@ -18,10 +18,13 @@ package enum TransactionLimits {
     package static let idBytesMax: Int = 512
     /// Transactional ids of one coordinator.
     package static let idsMax: Int = 10_000
+    /// The idle ids that go when a new one finds no place. Few new ids then pay for the search.
+    package static let evictedIDs: Int = 250
     /// Transactions of one coordinator that are open, or whose markers are under way.
     package static let openMax: Int = 1024
     /// Partitions and coordinators of groups in one transaction.
     package static let participantsMax: Int = 4096
+    /// The default of ``CoordinatorSettings/transactionTimeoutMsMax``.
     package static let timeoutMsMax: Int32 = 900_000
     /// An id that is not used for so long is forgotten.
     package static let idRetentionMs: UInt64 = 7 * 24 * 3_600_000

@@ -28,7 +28,7 @@ extension ReplicatedGroups: TransactionService {
         _ id: String, timeoutMs: Int32, former: TransactionalProducer?,
         completion: @escaping @Sendable (Result<TransactionalProducer, RequestError>) -> Void
     ) {
-        if let refusal = TransactionCoordinator.refusal(ofID: id, timeoutMs: timeoutMs) {
+        if let refusal = TransactionCoordinator.refusal(ofID: id, timeoutMs: timeoutMs, under: settings) {
             return completion(.failure(RequestError(refusal)))
         }
         let caller = TransactionalProducer(id: id, producerID: former?.producerID ?? -1, epoch: former?.epoch ?? -1)
@@ -238,7 +238,7 @@ extension ReplicatedGroups: TransactionService {
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
         var proposal = Proposal(
-            payload: command.encoded, mayForward: false, requiredLevel: FeatureLevel.transactions,
+            payload: payload(of: command.encoded), mayForward: false, requiredLevel: FeatureLevel.transactions,
             completion: completion)
         (proposal.isChecked, proposal.waitsForLevel) = (true, false)
         inbox.post(.propose(coordinator.group, proposal))

@@ -47,14 +47,14 @@ struct TransactionDesk: Sendable {
 
     // MARK: On every replica
 
-    mutating func apply(_ command: TransactionCommand) -> TransactionAnswer {
-        guard term != 0 else { return transactions.apply(command) }
+    mutating func apply(_ command: TransactionCommand, under settings: CoordinatorSettings? = nil) -> TransactionAnswer {
+        guard term != 0 else { return transactions.apply(command, under: settings) }
         let timeouts = transactions.timeoutCount
         var ending: (id: String, commits: Bool)?
         if case .end(let producer, _, let commits, _) = command { ending = (producer.id, commits) }
         if case .initProducer(let caller, _, _, _) = command { ending = (caller.id, false) }
         let wasOpen = ending.flatMap { transactions[$0.id]?.isOpen } ?? false
-        let answer = transactions.apply(command)
+        let answer = transactions.apply(command, under: settings)
         if let ending, wasOpen, transactions[ending.id]?.isOpen == false {
             if ending.commits { statistics.commitCount += 1 } else { statistics.abortCount += 1 }
         }

@@ -25,6 +25,7 @@ enum ConfigHandlers {
         let topics = await calls.topics(
             named: resources.filter { $0.type == topicType }.map(\.name))
         let brokers = context.brokers
+        let defaults = request.includeSynonyms ? defaults(context) : [:]
         var response = DescribeConfigsResponse()
         for resource in resources {
             let result: Result<[Config], KafkaFailure> =
@@ -40,7 +41,12 @@ enum ConfigHandlers {
             for var config in (try? result.get()) ?? [] where keys.isEmpty || keys.contains(config.name) {
                 config.isReadOnly = resource.type == brokerType
                 if request.includeSynonyms {
-                    config.synonyms = [.init(name: config.name, value: config.value, source: config.source)]
+                    // Tools show the last one as the default.
+                    let fallback = resource.type == topicType ? defaults[config.name] : nil
+                    let isOwn = fallback == nil || !config.isDefault
+                    config.synonyms = [isOwn ? config : nil, fallback].compactMap { synonym in
+                        synonym.map { .init(name: $0.name, value: $0.value, source: $0.source) }
+                    }
                 }
                 answer.configs.append(config)
             }
@@ -82,17 +88,29 @@ enum ConfigHandlers {
             Config("delete.topic.enable", "true", .boolean, from: .builtIn),
             Config("log.cleaner.enable", "true", .boolean, from: .builtIn),
             Config("num.partitions", "\(settings.defaultPartitions)", .int, from: .brokerFile),
-            Config("transaction.max.timeout.ms", "\(TransactionLimits.timeoutMsMax)", .int, from: .builtIn),
+            Config("transaction.max.timeout.ms", "\(settings.transactionTimeoutMsMax)", .int, from: .brokerFile),
+            Config("group.min.session.timeout.ms", "\(GroupLimits().sessionTimeoutMs.lowerBound)", .int, from: .builtIn),
+            Config("group.max.session.timeout.ms", "\(settings.sessionTimeoutMsMax)", .int, from: .brokerFile),
+            Config("offsets.retention.minutes", "\(settings.offsetRetentionMs / 60_000)", .int, from: .brokerFile),
             Config("transaction.partition.verification.enable", "true", .boolean, from: .builtIn),
             Config("transactional.id.expiration.ms", "\(TransactionLimits.idRetentionMs)", .int, from: .builtIn),
         ]
-        let defaults = TopicConfigs.described(TopicSettings(), replicas: factor).compactMap { (config) -> Config? in
-            guard let name = namesOfDefaults[config.name] else { return nil }
-            var renamed = config
-            renamed.name = name
-            return renamed
+        let rack = brokers[Int32(name) ?? -1].flatMap { calls.context.services.cluster.racks[$0.name] }
+        let place = rack.map { [Config("broker.rack", $0, .string, from: .brokerFile)] } ?? []
+        return .success((own + place + defaults(calls.context).values).sorted { $0.name < $1.name })
+    }
+
+    /// What a new topic gets, under the names of a broker's settings; by the name of the topic's setting.
+    private static func defaults(_ context: KafkaContext) -> [String: Config] {
+        let factor = min(Int(BrokerLimits.replicationFactorDefault), context.brokers.all.count)
+        let settings = TopicSettings().withDefault(batchBytes: context.services.settings.batchBytes)
+        var defaults: [String: Config] = [:]
+        for config in TopicConfigs.described(settings, replicas: factor) {
+            guard let name = namesOfDefaults[config.name] else { continue }
+            defaults[config.name] = config
+            defaults[config.name]?.name = name
         }
-        return .success((own + defaults).sorted { $0.name < $1.name })
+        return defaults
     }
 
     /// What Kafka's brokers call the default of each setting of topics.

@@ -277,20 +277,21 @@ enum CommitHandlers {
         var entries = Self.entries(of: group, request.topics.map { ($0.name, $0.partitions) }, calls) {
             .resetOffsets($0)
         }
+        // As in Kafka, the offsets of the other topics go (KIP-496). The coordinator checks this again.
+        let found = try? await calls.read(.describeGroup(group)) { $0.groups.describe(group, completion: $1) }.get()
+        let subscribed = Set(found?.members.flatMap(\.subscribedTopics) ?? [])
+        for place in entries.indices where entries[place].code == nil && subscribed.contains(entries[place].topic) {
+            entries[place].code = .groupSubscribedToTopic
+        }
         let resolved = await resolve(&entries, calls)
         let names = entries.filter { $0.code == nil }.map(\.topic).withoutRepeats { $0 }
-        let result = await calls.change(
-            operation, unless: resolved.refusal, detail: "delete offsets in " + names.joined(separator: ", ")
-        ) { $0.groups.deleteOffsets((try? resolved.get()) ?? [], of: group, completion: $1) }
-        var code = result.errorCode
-        if code == .nonEmptyGroup {
-            let found = await calls.read(.describeGroup(group)) {
-                $0.groups.describe(group, completion: $1)
-            }
-            let subscribed = Set((try? found.get())?.members.flatMap(\.subscribedTopics) ?? [])
-            if subscribed.isSuperset(of: names) { code = .groupSubscribedToTopic }
+        var code = KafkaErrorCode.none
+        if !names.isEmpty || subscribed.isEmpty || resolved.refusal != nil {
+            code = await calls.change(
+                operation, unless: resolved.refusal, detail: "delete offsets in " + names.joined(separator: ", ")
+            ) { $0.groups.deleteOffsets((try? resolved.get()) ?? [], of: group, completion: $1) }.errorCode
         }
-        if code == .none || code == .groupSubscribedToTopic {
+        if code == .none {
             response.topics = answers(entries, topics: request.topics.map(\.name), otherwise: code)
         } else {
             response.errorCode = code

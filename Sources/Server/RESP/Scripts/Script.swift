@@ -1,4 +1,5 @@
 // A script's text, a call of it, and the node's cache of texts.
+import Base
 import Crypto
 import KeyValue
 import Synchronization
@@ -94,6 +95,7 @@ final class ScriptCache: Sendable {
 
         mutating func insert(_ script: Script) {
             if newer.count >= ScriptLimits.cachedMax || newerBytes >= ScriptLimits.cachedBytesMax {
+                Eviction.script.count(older.count)
                 (older, newer, newerBytes) = (newer, [:], 0)
             }
             if newer.updateValue(script, forKey: script.digest) == nil { newerBytes += script.text.count }

@@ -1,0 +1,44 @@
+// The limits of coordinators that an operator may change. Nodes may differ in them, and replicas must not. So from
+// feature level 8 on, the leader puts its own in front of each command; see Docs/Formats/consumer-groups.md. A command
+// without them is judged by the fixed limits of the levels before.
+import Base
+
+/// One node's settings for groups and transactions.
+package struct CoordinatorSettings: Hashable, Sendable {
+    private static let tag: UInt8 = 12
+
+    package var sessionTimeoutMsMax: UInt32 = 1_800_000
+    package var transactionTimeoutMsMax: Int32 = TransactionLimits.timeoutMsMax
+    /// How long a group without members keeps its offsets.
+    package var retentionMs: UInt64 = GroupLimits().retentionMs
+
+    package init() {}
+
+    /// The bytes of a command that is to be judged by these settings.
+    package func encoded(before command: [UInt8]) -> [UInt8] {
+        var writer = ByteWriter()
+        writer.put(Self.tag, sessionTimeoutMsMax, transactionTimeoutMsMax, retentionMs)
+        return writer.bytes + command
+    }
+
+    /// Takes the settings from the front of a command's bytes; nil if there are none.
+    package init?(removingFrom bytes: inout ArraySlice<UInt8>) {
+        var reader = ByteReader(bytes)
+        guard reader.read(UInt8.self) == Self.tag, let fields = reader.take(UInt32.self, Int32.self, UInt64.self) else {
+            return nil
+        }
+        (sessionTimeoutMsMax, transactionTimeoutMsMax, retentionMs) = fields
+        bytes = reader.rest
+    }
+}
+
+extension GroupLimits {
+    /// As in Kafka, a rebalance then waits as long as its members ask for.
+    func applying(_ settings: CoordinatorSettings) -> GroupLimits {
+        var limits = self
+        let least = sessionTimeoutMs.lowerBound
+        limits.sessionTimeoutMs = least...max(settings.sessionTimeoutMsMax, least)
+        (limits.rebalanceTimeoutMsMax, limits.retentionMs) = (.max, settings.retentionMs)
+        return limits
+    }
+}
