@@ -54,12 +54,16 @@ public final class NodeStatusReader: NodeStatusService {
                 outages: outages)
         }
         let leader = members.address(of: group.leader)
-        let trouble = failure ?? stall ?? (leader == nil ? "no leader is known" : nil)
+        let trouble = failure ?? stall ?? (leader == nil ? "no leader is known" : controllerProblem)
         return NodeStatus(
             nodeID: member.name, clusterID: clusterID, state: failure == nil ? Self.name(of: group.role) : "failed",
             term: group.term,
             commitIndex: group.commitIndex, logLength: group.lastIndex + 1 - group.firstIndex, leader: leader,
             isLeader: group.role == .leader, isHealthy: trouble == nil, problem: trouble, outages: outages)
+    }
+
+    private var controllerProblem: String? {
+        inbox.counters.lacksController.load(ordering: .relaxed) ? "the controller's leader can't be reached" : nil
     }
 
     /// The problem to report while the store's maintenance is stalled.

@@ -191,6 +191,7 @@ public final class Node {
             inbox.post(.propose(.controller, Proposal(command)))
         }
         host.observeLosses { statuses.noteLoss(of: $0) }
+        host.lookUpLeaders { statuses.leader(of: $0) }
     }
 
     /// The controller's machine, which tells host and keeper what changes.

@@ -1,5 +1,5 @@
 // Carries the messages of transactions between groups: questions from partitions to coordinators, and markers back.
-// Each goes once to the node that is believed to lead, which need not share a replica with this one.
+// Each goes once to the node that is believed to lead, which need not share a replica or a link with this one.
 import Broker
 import Cluster
 import ConsumerGroups
@@ -26,11 +26,9 @@ final class TransactionRoutes: Sendable {
         guard inbox.allows(FeatureLevel.transactions) else {
             return completion(.failure(.unavailable("the cluster has no transactions until all nodes are upgraded")))
         }
-        guard let group, let leader = statuses.leader(of: group) else {
-            return completion(.failure(.notLeader(leader: nil)))
-        }
+        guard let group else { return completion(.failure(.notLeader(leader: nil))) }
         var proposal = Proposal(payload: payload, mayForward: false, completion: completion)
-        proposal.addressee = leader
+        proposal.findsLeader = true
         inbox.post(.propose(group, proposal))
     }
 }

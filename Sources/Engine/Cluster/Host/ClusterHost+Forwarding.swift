@@ -9,6 +9,7 @@ extension ClusterHost {
 
     /// A proposal of this node or of its clients.
     func accept(_ proposal: Proposal, for id: GroupID) {
+        if proposal.findsLeader { return findLeader(for: proposal, of: id) }
         guard let leader = proposal.addressee else {
             return enqueue(proposal.accepted(at: now, timeout: settings.requestTimeout), for: id)
         }
@@ -20,6 +21,26 @@ extension ClusterHost {
         } else {
             proposal.answer(.failure(.unavailable("the leader of \(id) can't be reached; try again")))
         }
+    }
+
+    /// Two nodes whose link has failed may both keep their majorities, so the failure can last.
+    private func findLeader(for proposal: Proposal, of id: GroupID) {
+        var proposal = proposal
+        (proposal.findsLeader, proposal.addressee) = (false, leaderOf(id))
+        let isDirect = proposal.addressee.map { $0 == member.id || isLinked(to: $0) } ?? false
+        let others = isDirect ? [] : peers.alive.filter { $0 != proposal.addressee && isLinked(to: $0) }
+        guard !others.isEmpty, inbox.allows(FeatureLevel.relays) else {
+            guard proposal.addressee != nil else { return proposal.answer(.failure(.notLeader(leader: nil))) }
+            return accept(proposal, for: id)
+        }
+        let relay = others[peers.nextRelay() % others.count]
+        proposal.addressee = relay
+        let timeout = min(settings.requestTimeout, Proposal.addressedTimeout)
+        send(proposal.accepted(at: now, timeout: timeout), of: id, to: relay, isRelayed: true)
+    }
+
+    private func isLinked(to peer: NodeID) -> Bool {
+        environment.canReach(peer) && peers.lastContact(of: peer) != nil && !peers.isPassedOver(peer, now: now)
     }
 
     private func enqueue(_ proposal: Proposal, for id: GroupID) {
@@ -70,12 +91,12 @@ extension ClusterHost {
         return true
     }
 
-    private func send(_ proposal: Proposal, of id: GroupID, to leader: NodeID) {
+    private func send(_ proposal: Proposal, of id: GroupID, to leader: NodeID, isRelayed: Bool = false) {
         let request = forwarded.add(proposal, of: id, to: leader)
         outbox.add(
             ForwardedProposal(
                 request: request, group: id, operations: proposal.operations, payload: proposal.payload,
-                wantsEach: proposal.eachCompletion != nil),
+                wantsEach: proposal.eachCompletion != nil, isRelayed: isRelayed),
             to: leader)
     }
 
@@ -113,7 +134,10 @@ extension ClusterHost {
             }
         }
         proposal.isUnordered = true
-        guard group(forward.group) != nil else { return proposal.answer(.failure(.notLeader(leader: nil))) }
+        if forward.isRelayed, let leader = leaderOf(id), leader != peer { proposal.addressee = leader }
+        guard group(id) != nil || proposal.addressee ?? member.id != member.id else {
+            return proposal.answer(.failure(.notLeader(leader: nil)))
+        }
         guard let admitted = proposal.admitted(by: context.counters) else {
             return proposal.answer(.failure(.unavailable("too many writes are waiting on the leader; slow down")))
         }
@@ -195,7 +219,10 @@ extension ClusterHost {
         guard !forwarded.isEmpty else { return }
         let replaced = forwarded.drainReplaced(now: now, isOverdue: isOverdue) { group($0)?.core.leader }
         giveUp(replaced, because: "the leader was replaced before it answered")
-        giveUp(forwarded.drain { $0.proposal.deadline <= now }, because: "the leader did not answer in time")
+        let late = forwarded.drain { $0.proposal.deadline <= now }
+        // A link that has failed in one direction shows only here.
+        for sent in late where sent.proposal.addressee != nil { peers.passOver(sent.leader, now: now) }
+        giveUp(late, because: "the leader did not answer in time")
     }
 
     /// Requeues returned proposals once the previous leader has no unanswered ones left.

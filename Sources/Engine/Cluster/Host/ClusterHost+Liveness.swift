@@ -57,7 +57,9 @@ extension ClusterHost {
     }
 
     func sendEcho(to peer: NodeID, isFarewell: Bool = false) {
-        let echo = Echo(time: now, isAnswer: false, lacksRoom: context.isDiskLow, isFarewell: isFarewell)
+        let echo = Echo(
+            time: now, isAnswer: false, lacksRoom: context.isDiskLow, isFarewell: isFarewell,
+            lacksController: lacksController)
         outbox.add(echo, from: member.id, to: peer)
     }
 
@@ -76,6 +78,7 @@ extension ClusterHost {
             repeatLeaderships()
             outbox.addHeartbeats(to: others)
             watchQuorum()
+            watchController()
         }
         // Use 1.5 times the loss time, to let the timers of awake groups decide first.
         for peer in peers.drainSilent(now: now, limit: lossTime * 3 / 2) {
@@ -83,6 +86,20 @@ extension ClusterHost {
             lose(peer)
         }
         return isHeartbeatDue
+    }
+
+    /// Nanoseconds without the controller's leader that no election explains.
+    static let controllerLossTime: UInt64 = 3_000_000_000
+
+    /// Whether this node can't confirm users and topics. It is then not ready, and others should lead. That happens when
+    /// only its link to the controller's leader has failed.
+    var lacksController: Bool { inbox.counters.lacksController.load(ordering: .relaxed) }
+
+    private func watchController() {
+        let isMissing = group(.controller).map { $0.core.leader == nil } ?? false
+        controllerMissingSince = isMissing ? controllerMissingSince ?? now : nil
+        let lacks = controllerMissingSince.map { now - $0 >= max(Self.controllerLossTime, 4 * lossTime) } ?? false
+        inbox.counters.lacksController.store(lacks, ordering: .relaxed)
     }
 
     /// Reports the loss and the return of a majority of the cluster's voters.
@@ -121,6 +138,7 @@ extension ClusterHost {
 
     func receive(_ echo: Echo, from peer: NodeID) {
         peers.note(lacksRoom: echo.lacksRoom, peer)
+        peers.note(lacksController: echo.lacksController, peer)
         if echo.isAnswer {
             roundTrips.note(answerTo: echo.time, from: peer, now: now)
             if peers.endDoubt(of: peer, askedAt: echo.time) { retryParked() }
@@ -128,7 +146,7 @@ extension ClusterHost {
         } else {
             let answer = Echo(
                 time: echo.time, isAnswer: true, lacksRoom: context.isDiskLow,
-                isFarewell: echo.isFarewell && !needs(peer))
+                isFarewell: echo.isFarewell && !needs(peer), lacksController: lacksController)
             outbox.add(answer, from: member.id, to: peer)
         }
     }

@@ -81,9 +81,24 @@ extension ClusterHost {
             }
             guard handover == nil, yields < MembershipReconciler.yieldsMax else { continue }
             let delay = MembershipReconciler.preferredLeaderDelay
-            if yieldForDiskSpace(group) || group.yieldToPreferredLeader(after: delay, isAlive: canLead) { yields += 1 }
+            if yieldForDiskSpace(group) || yieldForController(group)
+                || group.yieldToPreferredLeader(after: delay, isAlive: canLead)
+            {
+                yields += 1
+            }
         }
         return areSettled && yields == 0 && !context.isDiskLow
+    }
+
+    /// Hands a group to a voter that has the controller's leader, if this node lacks it. Returns whether it did.
+    private func yieldForController(_ group: Group) -> Bool {
+        guard lacksController, !group.isTransferring, now >= group.ledSince + Self.controllerLossTime,
+            let successor = successor(of: group), canLead(successor),
+            GroupMembers.isCaughtUp(match: group.core.matchIndex(of: successor), lastIndex: group.core.lastIndex)
+        else { return false }
+        group.noteLeading()
+        group.step(.transferLeadership(to: successor))
+        return true
     }
 
     /// Tells the controller which groups no longer need their old replicas.

@@ -139,8 +139,10 @@ extension ClusterHost {
         return true
     }
 
-    /// Whether a peer is alive and has disk space for new data.
-    func canLead(_ peer: NodeID) -> Bool { peers.lastContact(of: peer) != nil && !peers.lackingRoom.contains(peer) }
+    /// Whether a peer is alive, has disk space for new data, and can confirm users and topics.
+    func canLead(_ peer: NodeID) -> Bool {
+        peers.lastContact(of: peer) != nil && !peers.lackingRoom.contains(peer) && !peers.lacksController(peer)
+    }
 
     /// Refuses queued commands that store data if no majority of live voters is left without the peers whose disks are
     /// nearly full. Called right before proposing, when the leader is certain.

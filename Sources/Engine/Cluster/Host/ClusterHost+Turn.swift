@@ -223,6 +223,9 @@ extension ClusterHost {
     /// Calls `observer` with each peer that is lost from now on.
     package func observeLosses(_ observer: @escaping (NodeID) -> Void) { lossObserver = observer }
 
+    /// Sets where the host finds the leader of any group, also of one without a replica here.
+    package func lookUpLeaders(by lookup: @escaping (GroupID) -> NodeID?) { leaderOf = lookup }
+
     /// Handles the loss of a peer or of the connection to it.
     func lose(_ peer: NodeID) {
         lossObserver(peer)

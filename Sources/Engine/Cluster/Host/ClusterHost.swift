@@ -50,6 +50,9 @@ public final class ClusterHost {
     public var membershipObserver: (ClusterMembership) -> Void = { _ in }
     /// Called on the host's thread when a peer falls silent or its connection ends.
     var lossObserver: (NodeID) -> Void = { _ in }
+    var leaderOf: (GroupID) -> NodeID? = { _ in nil }
+    /// Since when this node knows no leader of the controller.
+    var controllerMissingSince: UInt64?
     // See ``connect(nameOfGroup:reopen:outageObserver:leaderObserver:targetsReached:)``.
     var outageObserver: (GroupID, GroupOutage?) -> Void = { _, _ in }
     var reopen: (GroupID, _ damage: String?) -> (@Sendable () -> Void)? = { _, _ in nil }

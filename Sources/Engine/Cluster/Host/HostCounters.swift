@@ -16,6 +16,8 @@ public final class HostCounters: Sendable {
     public let lossMilliseconds = Atomic<UInt64>(0)
     /// 1 while the store's background work makes no progress although writers wait for it.
     public let maintenanceStalled = Atomic<UInt64>(0)
+    /// True while the controller's leader has been missing for longer than an election takes.
+    package let lacksController: Atomic<Bool> = Atomic(false)
     /// The number of commands that this node, as leader, acknowledged as committed.
     public let committedCommands = Atomic<UInt64>(0)
     /// The number of reads submitted for confirmation by quorum or lease.

@@ -9,6 +9,9 @@ struct PeerWatch {
         var lastContact: UInt64
         /// The groups have been told that it is gone.
         var isLost = false
+        /// Until then, messages between groups go to it by a third node.
+        var passedOverUntil: UInt64 = 0
+        var lacksController: Bool = false
     }
     private var peers: [Peer] = []
     /// Nodes that said last that their disk is nearly full.
@@ -17,6 +20,7 @@ struct PeerWatch {
     /// The peers that have answered no echo since the last long pause of this process, and how long that matters.
     private var doubted: [NodeID] = []
     private var doubt: Range<UInt64> = 0..<0
+    private var relayCount: Int = 0
 
     private enum Quorum {
         /// No majority was reachable in the `looks` checks since startup.
@@ -26,6 +30,29 @@ struct PeerWatch {
 
     /// Checks without a majority before a starting node reports it. Its peers may be starting too.
     static let awaitedLooksMax = 40
+
+    /// Nanoseconds for which a peer that has not answered is passed over.
+    static let passOverTime: UInt64 = 10_000_000_000
+
+    mutating func passOver(_ id: NodeID, now: UInt64) {
+        if let position = peers.firstIndex(where: { $0.id == id }) {
+            peers[position].passedOverUntil = now + Self.passOverTime
+        }
+    }
+
+    func isPassedOver(_ id: NodeID, now: UInt64) -> Bool { peers.contains { $0.id == id && now < $0.passedOverUntil } }
+
+    /// A number that makes the relays take turns, as one of them may not reach the leader either.
+    mutating func nextRelay() -> Int {
+        relayCount = (relayCount + 1) % 5040
+        return relayCount
+    }
+
+    mutating func note(lacksController: Bool, _ id: NodeID) {
+        if let position = peers.firstIndex(where: { $0.id == id }) { peers[position].lacksController = lacksController }
+    }
+
+    func lacksController(_ id: NodeID) -> Bool { peers.contains { $0.id == id && $0.lacksController } }
 
     /// Anything from a peer shows that its node is alive.
     mutating func hear(_ id: NodeID, now: UInt64) {

@@ -58,6 +58,9 @@ public enum FeatureLevel {
     /// Commands of coordinators with their leader's settings in front (tag 12). These evict idle groups and ids.
     package static let coordinatorSettings: UInt32 = 8
 
+    /// Proposals that a third node passes on to their leader (tag 12 of the peers' messages).
+    static let relays: UInt32 = 8
+
     /// The first byte of the controller's command that raises the level.
     public static let commandTag: UInt8 = 16
 

@@ -28,6 +28,8 @@ struct Echo: Hashable {
     var lacksRoom: Bool
     /// In a request: the sender is about to stop. In a response: the sender no longer needs the node that asked.
     var isFarewell = false
+    /// The sender has been without the controller's leader for a while.
+    var lacksController: Bool = false
 }
 
 /// A group that the sender of a message leads, and in which term.
@@ -49,6 +51,8 @@ struct ForwardedProposal {
     var payload: [UInt8]
     /// Whether the sender needs the answer of each command, with its bytes.
     var wantsEach: Bool = false
+    /// The sender can't reach the leader, and asks the receiver to pass the proposal on once.
+    var isRelayed: Bool = false
 }
 
 /// Asks the receiver to transfer its leadership of a group to `target`.
@@ -88,7 +92,7 @@ extension ForwardedResult {
 enum PeerCodec {
     private enum Tag: UInt8 {
         case raft = 1, forward = 2, forwardResult = 3, heartbeat = 4, transfer = 5, leads = 6, snapshot = 8
-        case forwardForEach = 9, forwardAnswers = 10, forwardApplied = 11
+        case forwardForEach = 9, forwardAnswers = 10, forwardApplied = 11, relay = 12
     }
 
     static func encode(
@@ -119,7 +123,7 @@ enum PeerCodec {
 
     static func encode(_ forward: ForwardedProposal, into writer: inout ByteWriter) {
         let start = writer.reserveLength()
-        writer.write((forward.wantsEach ? Tag.forwardForEach : Tag.forward).rawValue)
+        writer.write((forward.isRelayed ? Tag.relay : forward.wantsEach ? .forwardForEach : .forward).rawValue)
         writer.write(forward.request)
         writer.write(forward.group.rawValue)
         writer.write(forward.operations)
@@ -190,6 +194,7 @@ enum PeerCodec {
         message.context = echo.time
         message.reject = echo.lacksRoom
         message.force = echo.isFarewell
+        message.commit = echo.lacksController ? 1 : 0
         encode(message, group: .echo, frames: FrameBatch(), into: &writer)
     }
 
@@ -246,7 +251,7 @@ enum PeerCodec {
         switch tag {
         case .raft:
             return decodeRaft(&reader)
-        case .forward, .forwardForEach:
+        case .forward, .forwardForEach, .relay:
             guard let request = reader.read(UInt64.self), let group = reader.read(UInt64.self),
                 let operations = reader.read(UInt32.self),
                 body.endIndex - reader.position <= PeerCodecLimits.proposalBytesMax
@@ -254,7 +259,8 @@ enum PeerCodec {
             return .forward(
                 ForwardedProposal(
                     request: request, group: GroupID(rawValue: group), operations: operations,
-                    payload: Array(body[reader.position...]), wantsEach: tag == .forwardForEach))
+                    payload: Array(body[reader.position...]), wantsEach: tag == .forwardForEach,
+                    isRelayed: tag == .relay))
         case .forwardResult:
             guard let request = reader.read(UInt64.self), let answer = decodeAnswer(reader.rest) else { return nil }
             return .forwardResult(ForwardedResult(request: request, result: answer.result))
@@ -335,7 +341,10 @@ enum PeerCodec {
         message.context = context
         if group == GroupID.echo.rawValue {
             let isAnswer = kind == .heartbeatResponse
-            return .echo(Echo(time: context, isAnswer: isAnswer, lacksRoom: message.reject, isFarewell: message.force))
+            return .echo(
+                Echo(
+                    time: context, isAnswer: isAnswer, lacksRoom: message.reject, isFarewell: message.force,
+                    lacksController: message.commit == 1))
         }
         guard !reader.isAtEnd else { return .raft(GroupID(rawValue: group), message, FrameBatch()) }
         // No overflow: the index is at most `positionMax`.

@@ -38,6 +38,8 @@ public struct Proposal: Sendable {
     /// The node that is believed to lead the group, for a request between groups. This node needs no replica. Such a
     /// proposal is sent once, keeps no order with others, and times out after ``addressedTimeout``.
     package var addressee: NodeID?
+    /// Whether it goes to the group's leader as with ``addressee``, and by a third node if the direct link has failed.
+    package var findsLeader: Bool = false
     /// The ``FeatureLevel`` that the cluster must reach before the command is proposed.
     public var requiredLevel: UInt32
     /// Whether the proposal waits for the required level. If false, it fails with ``RequestError/Invalid/unsupported``
