@@ -11,6 +11,15 @@ static inline void strata_nghttp2_lift_reset_limit(nghttp2_option *option) {
     if (set) set(option, UINT32_MAX, UINT32_MAX);
 }
 
+// From version 1.67 on, the library ends a connection after 1,000 "glitches", and counts the DATA of refused calls.
+__attribute__((weak)) void nghttp2_option_set_glitch_rate_limit(nghttp2_option *, uint64_t, uint64_t);
+
+// Lifts that limit. A client may have a whole window of DATA under way for each refused call.
+static inline void strata_nghttp2_lift_glitch_limit(nghttp2_option *option) {
+    void (*volatile set)(nghttp2_option *, uint64_t, uint64_t) = nghttp2_option_set_glitch_rate_limit;
+    if (set) set(option, UINT32_MAX, UINT32_MAX);
+}
+
 // From version 1.65 on, the oldest stream with data keeps its turn, unless it is "incremental" (RFC 9218).
 static inline int strata_nghttp2_needs_incremental_streams(void) { return nghttp2_version(0x014100) != NULL; }
 

@@ -318,6 +318,7 @@ extension HTTP2Session {
         // Its rules for HTTP refuse the `:authority` that some of etcd's clients send, and calls without one.
         nghttp2_option_set_no_http_messaging(options, 1)
         strata_nghttp2_lift_reset_limit(options)
+        strata_nghttp2_lift_glitch_limit(options)
         return options
     }
 
