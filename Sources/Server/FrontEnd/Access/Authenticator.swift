@@ -56,6 +56,7 @@ package final class Authenticator: Sendable {
         self.limits = limits
         passwords = PasswordChecks(hasher: hasher, now: clock.now)
         isActive = settings.mode != .off || limits.hasRates || audit != nil
+        connections.observeHandshakes { [weak self] in self?.admitByCertificate($0) }
     }
 
     package var mode: AuthMode { settings.mode }
@@ -150,10 +151,10 @@ package final class Authenticator: Sendable {
     }
 
     /// Lifts the limits of an unauthenticated caller if the connection's certificate names a user, before any request.
-    /// A gRPC client connects to every node ahead of its calls, and connects again whenever it is closed.
-    package func admitByCertificate(_ connection: AcceptedConnection) {
-        guard mode != .off, case .user(let name)? = connection.certificate, table()?.user(named: name) != nil,
-            limits.admit(connection, of: name)
+    /// Clients and their pools connect ahead of their calls, and connect again whenever they are closed.
+    private func admitByCertificate(_ connection: AcceptedConnection) {
+        guard mode != .off, connection.listener != .peers, case .user(let name)? = connection.certificate,
+            table()?.user(named: name) != nil, limits.admit(connection, of: name)
         else { return }
         connection.markAuthenticated()
     }

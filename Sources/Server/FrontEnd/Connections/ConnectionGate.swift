@@ -26,6 +26,7 @@ package final class ConnectionGate: Sendable {
     private let table: Mutex<ConnectionTable>
     private let drops = Mutex<[ConnectionDrop: Int]>([:])
     private let audit = Mutex<AuditLog?>(nil)
+    private let handshakeObserver: Mutex<(@Sendable (AcceptedConnection) -> Void)?> = Mutex(nil)
 
     package init(
         certificates: NodeCertificates? = nil, isSecured: Bool = false, limits: ConnectionLimits = ConnectionLimits()
@@ -91,6 +92,13 @@ package final class ConnectionGate: Sendable {
 
     /// From now on, certificates that a handshake refuses are recorded in this log.
     package func reportRefusals(to log: AuditLog?) { audit.withLock { $0 = log } }
+
+    /// From now on, `observer` is called with each admitted connection whose handshake is done.
+    func observeHandshakes(_ observer: @escaping @Sendable (AcceptedConnection) -> Void) {
+        handshakeObserver.withLock { $0 = observer }
+    }
+
+    func noteHandshake(of connection: AcceptedConnection) { handshakeObserver.withLock { $0 }?(connection) }
 
     /// Nil when the connection is closed.
     package func connection(of channel: any Channel) -> AcceptedConnection? {

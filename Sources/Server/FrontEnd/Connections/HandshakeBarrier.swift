@@ -123,7 +123,9 @@ final class HandshakeBarrier: ChannelDuplexHandler {
             return context.close(promise: nil)
         }
         connection.completeHandshake(certificate: certificate.flatMap { CertificateIdentity($0) })
-        if gate.admit(connection) { open() } else { refuse(context) }
+        guard gate.admit(connection) else { return refuse(context) }
+        gate.noteHandshake(of: connection)
+        open()
     }
 
     /// Ends a connection that is over a limit, with a reason where its protocol has words for that.

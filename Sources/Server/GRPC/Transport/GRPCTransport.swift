@@ -59,7 +59,6 @@ final class GRPCTransport: ServerTransport {
                             accepted, gate: gate, keys: keys, etcd: etcd, produce: produce, on: channel.eventLoop
                         ) { calls.continuation.yield($0) }
                         try pipeline.addHandler(connection)
-                        keys.authenticator.admitByCertificate(accepted)
                     }
                     try channel.pipeline.syncOperations.addHandler(firstByte)
                     open.add(channel)
