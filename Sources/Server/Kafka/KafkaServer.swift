@@ -92,6 +92,7 @@ package final class KafkaServer: SharedPortProtocol {
     private let budgetBytes: Int
     /// The Fetch requests that run or wait.
     let fetches: Atomic<Int> = Atomic(0)
+    let wokenProducers: WokenProducers = WokenProducers()
 
     package convenience init(services: KafkaServices, authenticator: Authenticator, logger: Logger) {
         self.init(

@@ -183,7 +183,12 @@ extension KafkaConnection {
     }
 
     private func checkOffsets() {
-        guard offsetsWatch.check(isAnyMemberAway: server.services.isAnyMemberAway) else { return watchOffsets() }
+        let (producer, now) = (offsetsWatch.hasSeenEnd ? nil : session.librdkafkaProducer, MonotonicClock.now())
+        let isNew = producer.map { !server.wokenProducers.contains($0, now: now) } ?? false
+        guard offsetsWatch.check(mayHaveLostCoordinator: isNew || server.services.isAnyMemberAway) else {
+            return watchOffsets()
+        }
+        if let producer { server.wokenProducers.insert(producer, now: now) }
         finish(because: "its producer may be waiting for a group's lost coordinator")
         flow.proceed()
     }

@@ -42,6 +42,7 @@ final class KafkaSession: Sendable {
     let produceQueue: NIOLoopBound<ProduceQueue>
     private let origin: RequestOrigin
     private let state: Mutex<State> = Mutex(State())
+    private let isLibrdkafka: Atomic<Bool> = Atomic(false)
     private let proofs: Mutex<TransactionProofs> = Mutex(TransactionProofs(connectedAt: MonotonicClock.now()))
 
     init(_ server: KafkaServer, _ connection: AcceptedConnection, localAddress: SocketAddress?, on loop: any EventLoop)
@@ -59,6 +60,16 @@ final class KafkaSession: Sendable {
 
     /// Notes that this connection has added to a producer's transaction with this number.
     func remember(_ number: UInt64, of producerID: Int64) { proofs.withLock { $0.remember(number, of: producerID) } }
+
+    /// Notes what the client calls its library. Confluent's clients are built on librdkafka.
+    func note(software name: String) {
+        isLibrdkafka.store(name.hasPrefix("confluent") || name.hasSuffix("rdkafka") || name.hasPrefix("rdkafka"), ordering: .relaxed)
+    }
+
+    /// The producer that has last added to a transaction, if the client is librdkafka.
+    var librdkafkaProducer: Int64? {
+        isLibrdkafka.load(ordering: .relaxed) ? proofs.withLock { $0.lastProducerID } : nil
+    }
 
     func proof(for producerID: Int64) -> TransactionProof { proofs.withLock { $0.proof(for: producerID) } }
 

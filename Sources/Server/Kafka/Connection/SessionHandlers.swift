@@ -12,8 +12,9 @@ extension KafkaAPI {
 }
 
 enum SessionHandlers {
-    static func apiVersions(_: ApiVersionsRequest, _ context: KafkaContext) async -> ApiVersionsResponse {
-        versions(of: context.session.server)
+    static func apiVersions(_ request: ApiVersionsRequest, _ context: KafkaContext) async -> ApiVersionsResponse {
+        context.session.note(software: request.softwareName)
+        return versions(of: context.session.server)
     }
 
     /// Answers a version of ApiVersions that is not known in version 0, which every client reads (KIP-511).

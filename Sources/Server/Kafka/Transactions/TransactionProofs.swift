@@ -21,6 +21,8 @@ struct TransactionProofs {
         numbers.append((producerID, number))
     }
 
+    var lastProducerID: Int64? { numbers.last?.producerID }
+
     func proof(for producerID: Int64) -> TransactionProof {
         TransactionProof(number: numbers.last { $0.producerID == producerID }?.number, connectedAt: connectedAt)
     }
