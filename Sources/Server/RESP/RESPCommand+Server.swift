@@ -103,7 +103,7 @@ extension RESPCommand {
             case CommandName.category: entries.removeAll { !$0.categories.contains(parser.text(4).lowercased()) }
             case CommandName.pattern:
                 guard parser.argument(4).count <= RESPLimits.patternBytesMax else { return longPattern }
-                let glob = RESPGlob(anyCase: parser.argument(4))
+                let glob = KeyPattern(anyCase: parser.argument(4))
                 entries.removeAll { !glob.matches($0.row.name.utf8) }
             default: return .syntaxError
             }
@@ -151,9 +151,14 @@ extension RESPCommand {
         guard parser.argumentCount - 2 <= RESPLimits.namesMax else { return tooManyNames("CONFIG GET") }
         let patterns = parser.arguments(from: 2)
         guard patterns.allSatisfy({ $0.count <= RESPLimits.patternBytesMax }) else { return longPattern }
-        let globs = patterns.map { RESPGlob(anyCase: $0) }
+        let globs = patterns.map { KeyPattern(anyCase: $0) }
         // A name that matches several patterns is returned once.
         let found = settings.filter { setting in globs.contains { $0.matches(setting.0.utf8) } }
         return .reply(.map(found.map { ($0.0, RESPReply(text: $0.1)) }))
     }
+}
+
+extension KeyPattern {
+    /// A pattern for names in lower case, whatever the case of its own letters.
+    init(anyCase pattern: [UInt8]) { self.init(pattern.map(CommandName.lowercased)) }
 }

@@ -84,14 +84,14 @@ struct RESPScan {
 
     /// The interval that holds every key which matches.
     private static func interval(of pattern: [UInt8]) -> (from: [UInt8], to: [UInt8]?) {
-        let prefix = RESPGlob(pattern).literalPrefix
+        let prefix = KeyPattern(pattern).literalPrefix
         guard case .span(let from, let to) = KeyRange.prefix(prefix) else { return (prefix, nil) }
         return (from, to)
     }
 
     /// Nil if matching takes too many steps. It runs on the event loop.
     private static func keys(of page: RangePage, matching pattern: [UInt8]) -> [RESPReply]? {
-        let glob = RESPGlob(pattern)
+        let glob = KeyPattern(pattern)
         var steps = page.records.reduce(RESPLimits.matchStepsMin) {
             $0 + $1.key.count * RESPLimits.matchStepsPerByteMax
         }

@@ -1,5 +1,6 @@
 // The parser under seeded random input: commands survive any split into chunks, and garbage never causes a trap.
 import Base
+import KeyValue
 import NIOCore
 import SuiteTraits
 import Testing
@@ -119,7 +120,7 @@ import Testing
     }
 }
 
-@Suite(.shared) struct RESPGlobTests {
+@Suite(.shared) struct KeyPatternTests {
     @Test(arguments: [
         ("save", true), ("SAVE", true), ("*", true), ("**", true), ("s*", true), ("*e", true), ("s*v*", true),
         ("s??e", true), ("s[a-c]ve", true), ("s[^b]ve", true), ("s[c-a]ve", true), ("\\save", true), ("[s]ave", true),
@@ -127,11 +128,11 @@ import Testing
         ("s\\*", false), ("*x*", false), ("[]save", false),
     ])
     func aPattern(_ pattern: String, _ expected: Bool) {
-        #expect(RESPGlob(anyCase: Array(pattern.utf8)).matches("save".utf8) == expected)
+        #expect(KeyPattern(anyCase: Array(pattern.utf8)).matches("save".utf8) == expected)
     }
 
     @Test func manyStarsEndSoon() {
         let pattern = Array(String(repeating: "*a", count: RESPLimits.patternBytesMax / 2).utf8) + [UInt8(ascii: "b")]
-        #expect(!RESPGlob(pattern).matches(String(repeating: "a", count: 500).utf8))
+        #expect(!KeyPattern(pattern).matches(String(repeating: "a", count: 500).utf8))
     }
 }

@@ -2,7 +2,7 @@
 // every pattern.
 
 /// A parsed glob pattern.
-struct RESPGlob {
+package struct KeyPattern {
     private enum Part {
         case any
         case one
@@ -24,11 +24,8 @@ struct RESPGlob {
     /// The position of the last `*`.
     private var lastStar: Int?
 
-    /// A pattern for names in lower case, whatever the case of its own letters.
-    init(anyCase pattern: [UInt8]) { self.init(pattern.map(CommandName.lowercased)) }
-
     /// Parses a pattern. Any bytes are valid: an unclosed bracket extends to the end.
-    init(_ pattern: [UInt8]) {
+    package init(_ pattern: [UInt8]) {
         var index = 0
         while index < pattern.count {
             switch pattern[index] {
@@ -85,7 +82,7 @@ struct RESPGlob {
     }
 
     /// The bytes with which every match begins.
-    var literalPrefix: [UInt8] {
+    package var literalPrefix: [UInt8] {
         var prefix: [UInt8] = []
         for part in parts {
             guard case .byte(let byte) = part else { break }
@@ -95,14 +92,14 @@ struct RESPGlob {
     }
 
     /// Whether all of `name` matches.
-    func matches(_ name: some Collection<UInt8>) -> Bool {
+    package func matches(_ name: some Collection<UInt8>) -> Bool {
         var steps = Int.max
         return matches(Array(name), steps: &steps)
     }
 
     /// Whether all of `name` matches. It counts `steps` down, and gives up below 0.
     /// - Complexity: O(name × pattern): only the latest `*` is ever tried again, and the last one never.
-    func matches(_ name: [UInt8], steps: inout Int) -> Bool {
+    package func matches(_ name: [UInt8], steps: inout Int) -> Bool {
         var part = 0
         var position = 0
         var retry: (part: Int, position: Int)?
