@@ -75,7 +75,10 @@ extension ReplicatedKeyValue {
     package func draft(now: Int64?, unless isAbandoned: @escaping () -> Bool) -> KeyDraft? {
         guard let store, let keys = try? StoredKeyspace(rows: AbandonableRows(StoreRows(store), unless: isAbandoned))
         else { return nil }
-        return KeyDraft(on: keys, now: now ?? wallClock(), bytesMax: KeyspaceLimits.requestBytesMax) { true }
+        return KeyDraft(
+            on: keys, now: now ?? wallClock(), bytesMax: KeyspaceLimits.requestBytesMax,
+            comparesNames: inbox.allows(FeatureLevel.nameComparisons)
+        ) { true }
     }
 
     package func prepareWatch(

@@ -12,7 +12,8 @@ extension RESPCommand {
         RESPCommand("exists", -2, "readonly fast", .all, "Counts the given keys that exist.", read: countExisting),
         RESPCommand("touch", -2, "readonly fast", .all, "Counts keys, as EXISTS does.", read: countExisting),
         RESPCommand("type", 2, "readonly fast", .one, "Says whether a key holds a string or is missing.") {
-            .plan(.read($0.argument(1), .keys) { record, _ in .status(record == nil ? "none" : "string") })
+            let step = TransactionStep.range(RangeQuery(.key($0.argument(1)), content: .count))
+            return .plan(RESPPlan(step) { $0.number.map { .status($0 == 0 ? "none" : "string") } })
         },
         RESPCommand("rename", 3, "write", .two, "Moves a value and its deadline to another key.", read: rename),
         RESPCommand("renamenx", 3, "write fast", .two, "Renames a key if the new one is missing.") {

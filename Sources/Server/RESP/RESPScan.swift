@@ -45,8 +45,10 @@ struct RESPScan {
         let pattern = parser.argument(1)
         guard pattern.count <= RESPLimits.keyPatternBytesMax else { return .reply(longPattern) }
         let (from, to) = interval(of: pattern)
+        var query = RangeQuery(.span(from: from, to: to), content: .keys)
+        query.usedNames = pattern
         return .plan(
-            RESPPlan(.range(RangeQuery(.span(from: from, to: to), content: .keys))) { result in
+            RESPPlan(.range(query)) { result in
                 guard case .range(let page) = result else { return nil }
                 guard page.next == nil else {
                     return .error("ERR KEYS has too many keys to look at; use SCAN, or a pattern with a longer prefix")
@@ -65,7 +67,8 @@ struct RESPScan {
             if from.lexicographicallyPrecedes(position) { from = position }
             if let to, !from.lexicographicallyPrecedes(to) { return RESPPlan(Self.reply([], next: 0)) }
         }
-        let query = RangeQuery(.span(from: from, to: to), limit: count, content: .keys)
+        var query = RangeQuery(.span(from: from, to: to), limit: count, content: .keys)
+        query.usedNames = pattern
         return RESPPlan(.range(query)) { [pattern] result in
             guard case .range(let page) = result else { return nil }
             guard let keys = Self.keys(of: page, matching: pattern) else { return Self.costlyPattern }

@@ -61,6 +61,9 @@ public enum FeatureLevel {
     /// Proposals that a third node passes on to their leader (tag 12 of the peers' messages).
     static let relays: UInt32 = 8
 
+    /// Comparisons of the names in a range of keys (target 7).
+    package static let nameComparisons: UInt32 = 8
+
     /// The first byte of the controller's command that raises the level.
     public static let commandTag: UInt8 = 16
 

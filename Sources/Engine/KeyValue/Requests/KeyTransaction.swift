@@ -39,6 +39,8 @@ package struct KeyComparison: Hashable, Sendable {
         /// The revision of the last change, which for a missing key is at least that of its deletion. It may be too
         /// high for a missing key, because keys share counters. Only for one key.
         case lastChange(UInt64)
+        /// The ``NameDigest`` of a span's keys that match a ``KeyPattern``. It is compared once, not for each key.
+        case names(matching: [UInt8], digest: UInt64)
     }
 
     package var range: KeyRange
@@ -136,6 +138,9 @@ package struct RangeQuery: Hashable, Sendable {
     /// Asks for a part of the first record's value, in place of the page. A transaction that goes through the log below
     /// feature level 7 gives the page anyway.
     package var part: ValuePart?
+    /// The caller uses only the names of the keys that match this ``KeyPattern``. It is not encoded, and changes no
+    /// answer: a ``KeyDraft`` learns from it what was read.
+    package var usedNames: [UInt8]?
 
     package init(_ range: KeyRange, limit: Int = 0, content: Content = .records) {
         self.range = range

@@ -40,7 +40,9 @@ enum StepKind: UInt8 {
     case transaction, part, inDatabase, copyToDatabase, deleteEveryDatabase
 }
 
-private enum TargetKind: UInt8 { case value, modRevision, createRevision, version, lease, lastChange, database }
+private enum TargetKind: UInt8 {
+    case value, modRevision, createRevision, version, lease, lastChange, database, names
+}
 
 enum ExpiryKind: UInt8 { case never, unchanged, after, at }
 
@@ -117,6 +119,10 @@ extension KeyspaceFieldWriter {
         case .lastChange(let revision):
             choice(TargetKind.lastChange)
             number(revision)
+        case .names(let pattern, let digest):
+            choice(TargetKind.names)
+            string(pattern)
+            number(digest)
         }
     }
 
@@ -298,6 +304,7 @@ extension KeyspaceFieldReader {
         case .version: try .version(number())
         case .lease: try .lease(signed())
         case .lastChange: try .lastChange(number())
+        case .names: try .names(matching: string(), digest: number())
         }
     }
 

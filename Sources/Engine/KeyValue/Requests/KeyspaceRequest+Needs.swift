@@ -141,7 +141,7 @@ extension KeyComparison {
     var needsHistory: Bool {
         switch target {
         case .createRevision, .version: true
-        case .value, .modRevision, .lease, .lastChange: false
+        case .value, .modRevision, .lease, .lastChange, .names: false
         }
     }
 }

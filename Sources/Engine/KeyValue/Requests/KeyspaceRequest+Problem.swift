@@ -54,6 +54,9 @@ extension KeyComparison {
         if case .lastChange = target, range.isSpan {
             return .invalid("the last change can be compared for one key, not for a range")
         }
+        if case .names(let pattern, _) = target, !range.isSpan || pattern.count > KeyValueLimits.keyBytesMax {
+            return .invalid("names are compared for a range, with a pattern that is no longer than a key")
+        }
         return range.problem
     }
 }

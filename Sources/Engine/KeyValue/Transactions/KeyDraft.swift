@@ -7,15 +7,24 @@ package final class KeyDraft {
     /// The Unix time in milliseconds by which deadlines are judged. It stands still.
     package let now: Int64
 
+    /// Whether a step has compared a given time with ``now``. Only the leader's clock may decide that.
+    package private(set) var hasJudgedTime: Bool = false
+
     private let rows: DraftRows
+    private let comparesNames: Bool
     private let isUnchanged: () -> Bool
     /// The deadlines that came from a time to live. The leader's clock must count those.
     private var relativeDeadlines: Set<Int64> = []
 
     /// - Parameters:
     ///   - bytesMax: of the keys and values that the draft holds.
+    ///   - comparesNames: whether the cluster has ``FeatureLevel/nameComparisons``.
     ///   - isUnchanged: whether `keys` still show the moment at which the draft was made.
-    init(on keys: any KeyspaceReader, now: Int64, bytesMax: Int, isUnchanged: @escaping () -> Bool) {
+    init(
+        on keys: any KeyspaceReader, now: Int64, bytesMax: Int, comparesNames: Bool = true,
+        isUnchanged: @escaping () -> Bool
+    ) {
+        self.comparesNames = comparesNames
         rows = DraftRows(base: keys, now: now, bytesMax: bytesMax)
         (self.now, self.isUnchanged) = (now, isUnchanged)
     }
@@ -25,11 +34,37 @@ package final class KeyDraft {
         for step in transaction.success {
             switch step.bare {
             case .put(let put): note(put.expiry)
-            case .expire(_, let expiry, _): note(expiry)
+            case .expire(_, let expiry, let conditions):
+                note(expiry)
+                if case .after = expiry, !conditions.isDisjoint(with: [.becomesLater, .becomesEarlier]) {
+                    hasJudgedTime = true
+                }
             default: break
             }
         }
-        return try transaction.apply(to: rows, now: now, countsNet: true)
+        rows.reading = reading(of: transaction)
+        let outcome = try transaction.apply(toDraft: rows, now: now)
+        if rows.reading == .nothing, case .transaction(_, let results) = outcome {
+            try noteChoice(results[0], of: transaction.success[0])
+        }
+        return outcome
+    }
+
+    /// What all steps use of the keys that they meet.
+    private func reading(of transaction: KeyTransaction) -> DraftReading {
+        guard transaction.comparisons.isEmpty, let first = transaction.success.first?.reading,
+            transaction.success.allSatisfy({ $0.reading == first })
+        else { return .records }
+        if case .names = first, !comparesNames { return .records }
+        return first == .nothing && transaction.success.count > 1 ? .records : first
+    }
+
+    /// Any key could have been chosen, so it only has to exist. Without one, the database has to be empty.
+    private func noteChoice(_ result: StepResult, of step: TransactionStep) throws(KeyspaceError) {
+        guard case .bytes(let key) = result else { return }
+        let look = TransactionStep.range(RangeQuery(key.map(KeyRange.key) ?? .all, content: .count))
+        let database = if case .inDatabase(let named, _) = step { named } else { KeyDatabase.zero }
+        _ = try run(KeyTransaction(then: [look.inside(database)]))
     }
 
     package var hasWrites: Bool { !rows.changes.isEmpty || !rows.cleared.isEmpty }
@@ -52,27 +87,24 @@ package final class KeyDraft {
             let put = record.map { KeyPut(key: key, value: $0.value, expiry: expiry(of: $0), lease: $0.lease) }
             steps.append((put.map(TransactionStep.put) ?? .delete(.key(key))).inside(KeyDatabase(ofRow: row)))
         }
-        return KeyTransaction(if: rows.revisions.map(Self.comparison) + rows.conditions, then: steps)
+        return KeyTransaction(if: rows.comparisons + rows.conditions, then: steps)
     }
 
     /// Holds if the keys that the draft took for expired are gone, and deletes them; nil if there were none. A writer
     /// may have deleted them, so the other keys must be unchanged too, if they are few enough to tell.
     package var expiries: KeyTransaction? {
         guard !rows.expired.isEmpty else { return nil }
-        let others = rows.revisions.count <= KeyspaceLimits.expiredKeysMax ? rows.revisions.map(Self.comparison) : []
-        return KeyTransaction(if: rows.expired.map { Self.comparison(($0, 0)) } + others, then: [])
+        let others = rows.revisions.count <= KeyspaceLimits.expiredKeysMax ? rows.comparisons : []
+        let gone = rows.expired.map(DraftRows.Read(revision: 0).comparison)
+        return KeyTransaction(if: gone + others, then: [])
     }
 
     /// Whether the draft has met more expired keys than ``expiries`` names.
-    package var hasMoreExpiries: Bool { rows.expired.count >= KeyspaceLimits.expiredKeysMax }
-
-    private static func comparison(_ read: (key: [UInt8], value: UInt64)) -> KeyComparison {
-        KeyComparison(
-            .key(KeyDatabase.key(ofRow: read.key)), .equal, .modRevision(read.value), in: KeyDatabase(ofRow: read.key))
-    }
+    package var hasMoreExpiries: Bool { rows.hasMoreExpired }
 
     private func note(_ expiry: KeyExpiry) {
         if case .after(let milliseconds) = expiry, milliseconds > 0 { relativeDeadlines.insert(now &+ milliseconds) }
+        if case .at(let time) = expiry, time <= now { hasJudgedTime = true }
     }
 
     private func expiry(of record: KeyRecord) -> KeyExpiry {
@@ -82,157 +114,17 @@ package final class KeyDraft {
     }
 }
 
-/// The rows of a draft: its changes, and what it has read of the rows below them.
-private final class DraftRows: KeyspaceWriter {
-    /// Nil for a deletion.
-    private(set) var changes: [[UInt8]: KeyRecord?] = [:]
-    private(set) var cleared: [KeyDatabase] = []
-    /// Keys that the draft has written and then deleted, and has not found in the rows below.
-    private(set) var shortLived: Set<[UInt8]> = []
-    /// The revision that each key had when it was first read; 0 if it was missing.
-    private(set) var revisions: [[UInt8]: UInt64] = [:]
-    /// That no key has entered a range, or has left without being read.
-    private(set) var conditions: [KeyComparison] = []
-    private(set) var expired: [[UInt8]] = []
-    private(set) var readCount: Int = 0
-
-    private let base: any KeyspaceReader
-    private let now: Int64
-    private let bytesMax: Int
-    private var bytes: Int = 0
-
-    init(base: any KeyspaceReader, now: Int64, bytesMax: Int) {
-        (self.base, self.now, self.bytesMax) = (base, now, bytesMax)
-    }
-
-    /// Above every stored revision, so that the draft's own records look newer than anything a client has seen.
-    var revision: UInt64 { 1 << 62 }
-    var floor: UInt64 { revision }
-    var hasHistory: Bool { false }
-
-    // MARK: reading
-
-    func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord? {
-        if !changes.isEmpty, let own = changes[key] { return own }
-        guard !cleared.contains(KeyDatabase(ofRow: key)) else { return nil }
-        let record = try base.record(of: key, at: nil)
-        return try noteRead(of: key, record) ? record : nil
-    }
-
-    func forEachRecord(
-        from: [UInt8], to: [UInt8]?, at revision: UInt64?, withValues: Bool,
-        _ body: (KeyRecord) throws(KeyspaceError) -> Bool
-    ) throws(KeyspaceError) {
-        let (span, database): (KeyRange, KeyDatabase) = (.span(from: from, to: to), KeyDatabase(ofRow: from))
-        var own = changes.values.compactMap { $0 }
-            .filter { span.contains($0.key) && KeyDatabase(ofRow: $0.key) == database }
-            .sorted { $1.key.lexicographicallyPrecedes($0.key) }
-        var (continues, end): (Bool, [UInt8]?) = (true, to)
-        if !cleared.contains(database) {
-            try base.forEachRecord(from: from, to: to, at: nil, withValues: withValues) {
-                (record) throws(KeyspaceError) in
-                let isLive = try noteRead(of: record.key, record)
-                while continues, let next = own.last, !record.key.lexicographicallyPrecedes(next.key) {
-                    continues = try body(own.removeLast())
-                }
-                if continues, isLive, changes[record.key] == nil { continues = try body(record) }
-                if !continues { end = record.key }
-                return continues
-            }
-            // The end of another database's rows is no key.
-            let last = end.flatMap { KeyDatabase(ofRow: $0) == database ? KeyDatabase.key(ofRow: $0) : nil }
-            let walked: KeyRange = .span(from: KeyDatabase.key(ofRow: from), to: last)
-            try note(KeyComparison(walked, .less, .modRevision(base.revision + 1), in: database), bytes: from.count)
+extension TransactionStep {
+    fileprivate var reading: DraftReading {
+        switch bare {
+        case .range(let query) where query.range.isSpan:
+            (query.content == .count ? [UInt8(ascii: "*")] : query.usedNames).map(DraftReading.names) ?? .records
+        case .range(let query): query.content == .count && query.part == nil ? .existence : .records
+        case .delete(.key, nil, false): .existence
+        case .put(let put) where put.value != nil && put.lease != nil && put.expiry != .unchanged:
+            !put.returnsPrevious && [.always, .absent, .present].contains(put.condition) ? .existence : .records
+        case .anyKey: .nothing
+        default: .records
         }
-        while continues, let next = own.popLast() { continues = try body(next) }
-    }
-
-    func count(from: [UInt8], to: [UInt8]?, at revision: UInt64?, limit: Int) throws(KeyspaceError) -> Int {
-        var count = 0
-        try forEachRecord(from: from, to: to, at: nil, withValues: false) { (_) throws(KeyspaceError) in
-            count += 1
-            return count < limit
-        }
-        return min(count, limit)
-    }
-
-    func lastDeletion(of key: [UInt8]) throws(KeyspaceError) -> UInt64 {
-        let database = KeyDatabase(ofRow: key)
-        // A key that the draft takes for expired has yet to be deleted.
-        guard changes[key] == nil, !cleared.contains(database), !expired.contains(key) else { return revision + 1 }
-        let last = try base.lastDeletion(of: key)
-        let range: KeyRange = .key(KeyDatabase.key(ofRow: key))
-        try note(KeyComparison(range, .less, .lastChange(last + 1), in: database), bytes: key.count)
-        return last
-    }
-
-    /// Returns whether the record is live. Reads that no transaction could hold are not noted; a draft without writes
-    /// does not need them, and the effects of another are refused.
-    private func noteRead(of key: [UInt8], _ record: KeyRecord?) throws(KeyspaceError) -> Bool {
-        readCount += 1
-        let isExpired = record?.isExpired(at: now) == true
-        if isExpired, expired.count < KeyspaceLimits.expiredKeysMax { expired.append(key) }
-        let found = isExpired ? 0 : record?.modRevision ?? 0
-        if let earlier = revisions[key] {
-            // A key that is missing again at the end would pass the condition.
-            guard earlier == found else { throw .refused(.tooLarge("a key has changed between two reads")) }
-        } else if revisions.count <= KeyspaceLimits.stepsMax {
-            revisions[key] = found
-            try add(bytes: key.count)
-        }
-        return record != nil && !isExpired
-    }
-
-    private func note(_ condition: KeyComparison, bytes: Int) throws(KeyspaceError) {
-        readCount += 1
-        guard conditions.count <= KeyspaceLimits.stepsMax, condition != conditions.last else { return }
-        conditions.append(condition)
-        try add(bytes: bytes)
-    }
-
-    // MARK: writing
-
-    func put(key: [UInt8], value: [UInt8], lease: Int64, deadline: Int64?) throws(KeyspaceError) {
-        try change(
-            key, to: KeyRecord(key: key, value: value, modRevision: revision + 1, lease: lease, deadline: deadline))
-    }
-
-    func delete(_ record: KeyRecord) throws(KeyspaceError) {
-        if changes[record.key] != nil, revisions[record.key, default: 0] == 0 { shortLived.insert(record.key) }
-        try change(record.key, to: nil)
-    }
-
-    func deleteAll(in database: KeyDatabase, countsNet: Bool) throws(KeyspaceError) {
-        changes = changes.filter { KeyDatabase(ofRow: $0.key) != database }
-        if !cleared.contains(database) { cleared.append(database) }
-    }
-
-    func pendingBytes(of key: [UInt8]) -> Int? { changes[key]?.map { key.count + $0.value.count } }
-
-    func releaseValue(of key: [UInt8]) -> Int {
-        guard case let record?? = changes[key] else { return 0 }
-        changes[key] = KeyRecord(key: key)
-        bytes -= record.value.count
-        return record.value.count
-    }
-
-    func charge(rows: Int, bytes: Int) throws(KeyspaceError) {
-        if bytes > bytesMax { throw tooLarge }
-    }
-
-    private func change(_ key: [UInt8], to record: KeyRecord?) throws(KeyspaceError) {
-        let former = changes.updateValue(record, forKey: key)
-        try add(bytes: (record?.value.count ?? 0) - (former??.value.count ?? 0) + (former == nil ? key.count : 0))
-        guard changes.count > KeyspaceLimits.stepsMax else { return }
-        throw .refused(.tooLarge("one call can change at most \(KeyspaceLimits.stepsMax) keys; send several"))
-    }
-
-    private func add(bytes count: Int) throws(KeyspaceError) {
-        bytes += count
-        if bytes > bytesMax { throw tooLarge }
-    }
-
-    private var tooLarge: KeyspaceError {
-        .refused(.tooLarge("the keys and the new values of one call have at most \(bytesMax) bytes; send several"))
     }
 }

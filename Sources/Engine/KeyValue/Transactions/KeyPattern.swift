@@ -1,5 +1,6 @@
 // Redis's patterns: `*`, `?`, `[abc]`, `[^a-z]`, and `\` to escape a byte. Matching must stay O(name × pattern) for
 // every pattern.
+import Cluster
 
 /// A parsed glob pattern.
 package struct KeyPattern {
@@ -127,5 +128,30 @@ package struct KeyPattern {
         }
         if part < parts.count, case .any = parts[part] { part += 1 }
         return part == parts.count
+    }
+}
+
+/// A hash of the names that match a pattern, in their order. It is the same on every replica and in every version.
+struct NameDigest {
+    /// For matching all names.
+    static let stepsMax: Int = 32 << 20
+
+    private let pattern: KeyPattern
+    private var hash: UInt64 = fnv1a([])
+    private var stepsLeft: Int = NameDigest.stepsMax
+
+    init(matching pattern: [UInt8]) { self.pattern = KeyPattern(pattern) }
+
+    /// Nil if matching has taken too many steps.
+    var value: UInt64? { stepsLeft >= 0 ? hash : nil }
+    var steps: Int { Self.stepsMax - stepsLeft }
+
+    /// Returns whether further names can be added.
+    @discardableResult
+    mutating func add(_ name: [UInt8]) -> Bool {
+        if stepsLeft >= 0, pattern.matches(name, steps: &stepsLeft) {
+            hash = fnv1a(name, seed: (hash ^ (hash >> 32) ^ UInt64(name.count)) &* 0x9e37_79b9_7f4a_7c15)
+        }
+        return stepsLeft >= 0
     }
 }

@@ -12,6 +12,12 @@ extension LiveKeys {
             guard case .lastChange = comparison.target else { return comparison.holdsForMissingKey }
             return comparison.holds(for: KeyRecord(key: key, modRevision: try lastDeletion(of: key)))
         case .span(let from, let to):
+            if case .names(let pattern, let expected) = comparison.target {
+                var digest = NameDigest(matching: pattern)
+                try walk(from: from, to: to, withValues: false) { digest.add($0.key) }
+                try writer?.charge(rows: 0, bytes: digest.steps)
+                return digest.value.map { ($0 == expected) == (comparison.relation == .equal) } ?? false
+            }
             var isEmpty = true
             let failed = try walk(from: from, to: to, withValues: comparison.comparesValue) { record in
                 isEmpty = false
@@ -42,6 +48,7 @@ extension KeyComparison {
             case .createRevision(let revision): .between(record.createRevision, revision)
             case .version(let version): .between(record.version, version)
             case .lease(let id): .between(record.lease, id)
+            case .names: .notEqual
             }
         return relation == .notEqual ? found != .equal : found == relation
     }

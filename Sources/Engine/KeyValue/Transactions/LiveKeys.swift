@@ -5,6 +5,9 @@
 // or copied. Without it every step counts whole values, as entries below feature level 7 must.
 
 struct LiveKeys<Keys: KeyspaceReader> {
+    /// Where a transaction runs, if that changes its limits.
+    enum Place { case usual, draft, longRead }
+
     let stored: Keys
     /// The Unix time in milliseconds by which deadlines are judged.
     let now: Int64
@@ -12,21 +15,31 @@ struct LiveKeys<Keys: KeyspaceReader> {
     let writer: (any KeyspaceWriter)?
     /// The expired keys that a read has met.
     private(set) var expired: [[UInt8]] = []
-    private var walkedKeysLeft: Int
+    private var walkedKeysLeft: Int = 0
     private var readBytesLeft: Int = KeyspaceLimits.readBytesMax
     private var deletedKeysLeft: Int = KeyspaceLimits.keysDeletedMax
     private var writtenBytesLeft: Int = KeyspaceLimits.writtenBytesMax
     private let countsNet: Bool
+    private let place: Place
     private var cache: RecordCache = RecordCache()
     /// Where the keys lie that this type takes and gives. Only it turns them into rows.
     private(set) var database: KeyDatabase = .zero
 
-    init(_ stored: Keys, writer: (any KeyspaceWriter)?, now: Int64, countsNet: Bool) {
-        self.countsNet = countsNet
+    init(_ stored: Keys, writer: (any KeyspaceWriter)?, now: Int64, countsNet: Bool, place: Place = .usual) {
+        (self.countsNet, self.place) = (countsNet, place)
         self.stored = stored
         self.writer = writer
         self.now = now
-        walkedKeysLeft = writer == nil ? KeyspaceLimits.keysWalkedByReadMax : KeyspaceLimits.keysWalkedMax
+        walkedKeysLeft = walkedKeysMax
+    }
+
+    private var walkedKeysMax: Int {
+        writer == nil || place == .draft ? KeyspaceLimits.keysWalkedByReadMax : KeyspaceLimits.keysWalkedMax
+    }
+
+    /// The expired keys that a page with a limit meets, and that a read reports.
+    private var expiredKeysMax: Int {
+        place == .longRead ? KeyspaceLimits.keysDeletedMax : KeyspaceLimits.expiredKeysMax
     }
 
     /// For the commands that are older than transactions, and that no limit refuses.
@@ -93,7 +106,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
         if let to, !from.lexicographicallyPrecedes(to) { return nil }
         let isPage = limit != nil
         let keysMax = isPage ? min(walkedKeysLeft, KeyspaceLimits.keysWalkedMax) : walkedKeysLeft
-        let expiredMax: Int = (limit ?? 0) > 0 ? KeyspaceLimits.expiredKeysMax : KeyspaceLimits.keysDeletedMax
+        let expiredMax: Int = (limit ?? 0) > 0 ? expiredKeysMax : KeyspaceLimits.keysDeletedMax
         let now = self.now
         var bytesLeft = readBytesLeft
         var walked = 0
@@ -189,7 +202,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
     private mutating func dispose(ofExpired record: KeyRecord) throws(KeyspaceError) {
         if writer != nil {
             try delete(row: record)
-        } else if expired.count < KeyspaceLimits.expiredKeysMax {
+        } else if expired.count < expiredKeysMax {
             expired.append(record.key)
         }
     }
@@ -200,8 +213,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
     }
 
     private var walksTooFar: KeyspaceError {
-        let limit = writer == nil ? KeyspaceLimits.keysWalkedByReadMax : KeyspaceLimits.keysWalkedMax
-        return .refused(.tooLarge("the transaction would visit more than \(limit) keys; use narrower ranges"))
+        .refused(.tooLarge("the transaction would visit more than \(walkedKeysMax) keys; use narrower ranges"))
     }
 
     private static var readsTooMuch: KeyspaceError {

@@ -18,9 +18,19 @@ extension KeyTransaction {
         return try run.outcome(of: self)
     }
 
+    /// Runs the transaction on a draft. That is outside the log, so it may walk as far as a read.
+    func apply(toDraft rows: DraftRows, now: Int64) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
+        var run: TransactionRun = TransactionRun(LiveKeys(rows, writer: rows, now: now, countsNet: true, place: .draft))
+        return try run.outcome(of: self)
+    }
+
     /// Runs a transaction that can't write.
-    func read(from keys: some KeyspaceReader, now: Int64) throws(KeyspaceError) -> LocalRead {
-        var run: TransactionRun = TransactionRun(LiveKeys(keys, writer: nil, now: now, countsNet: true))
+    /// - Parameter gathersExpired: whether to go on among expired keys, and report as many as an entry can delete.
+    func read(
+        from keys: some KeyspaceReader, now: Int64, gathersExpired: Bool = false
+    ) throws(KeyspaceError) -> LocalRead {
+        let live = LiveKeys(keys, writer: nil, now: now, countsNet: true, place: gathersExpired ? .longRead : .usual)
+        var run: TransactionRun = TransactionRun(live)
         do {
             let outcome = try run.outcome(of: self)
             if run.keys.expired.isEmpty { return .answered(outcome) }

@@ -88,6 +88,7 @@ final class ScriptBatch {
             // A long script that turns out to only read must not run twice.
             if next == .long, !isConfirmed { confirm() } else { self.attempt() }
         case .drafted(let draft):
+            if draft.hasJudgedTime, now == nil, scheduler.requests.store?.allowsChains == true { return learnTime() }
             guard isConfirmed || draft.hasWrites || !draft.hasReads else { return confirm() }
             guard let transaction = draft.transaction else { return finish(draft) }
             propose(transaction, of: draft)
@@ -148,9 +149,18 @@ final class ScriptBatch {
     /// The answer comes once this node has applied all earlier writes, and the leader proposes no later one.
     private func reserve() {
         let number = UInt64.random(in: 0...UInt64.max)
-        var begin = KeyTransaction(then: [])
-        (begin.reservation, reservation) = (.begin(number), number)
-        ask(begin) { [self] answer in
+        reservation = number
+        attempt(after: .begin(number))
+    }
+
+    /// The end of a reservation that nobody has goes through the log and changes nothing.
+    private func learnTime() { attempt(after: .end(UInt64.random(in: 0...UInt64.max))) }
+
+    /// Attempts again with the leader's time.
+    private func attempt(after step: Reservation) {
+        var transaction = KeyTransaction(then: [])
+        transaction.reservation = step
+        ask(transaction) { [self] answer in
             switch answer {
             case .keyspace(let found):
                 now = found.now

@@ -26,6 +26,8 @@ enum ScriptAttempt: Sendable {
         let transaction: KeyTransaction?
         let hasWrites: Bool
         let hasReads: Bool
+        /// Whether it holds only if `now` was the leader's time.
+        let hasJudgedTime: Bool
         /// If false, the transaction only makes way for another attempt.
         let isComplete: Bool
     }
@@ -81,11 +83,14 @@ final class ScriptRun {
         }
         let hasWrites = draft?.hasWrites ?? false
         guard hasWrites || draft?.isOfOneMoment ?? true else { return .exceeded("the keys have changed meanwhile") }
+        // One entry could not delete that many expired keys beside the effects.
+        let isComplete = draft?.hasMoreExpiries != true
         return .drafted(
             ScriptAttempt.Draft(
-                outcomes: outcomes, now: draft?.now ?? 0, transaction: hasWrites ? draft?.effects : draft?.expiries,
-                hasWrites: hasWrites, hasReads: draft?.hasReads ?? false,
-                isComplete: hasWrites || draft?.hasMoreExpiries != true))
+                outcomes: outcomes, now: draft?.now ?? 0,
+                transaction: hasWrites && isComplete ? draft?.effects : draft?.expiries,
+                hasWrites: hasWrites && isComplete, hasReads: draft?.hasReads ?? false,
+                hasJudgedTime: draft?.hasJudgedTime ?? false, isComplete: isComplete))
     }
 
     /// Nil if the attempt has ended.
