@@ -1,5 +1,6 @@
 // Requests about keys with revisions. Those that can write go through the log. The others are read from this node's
 // store, unless they meet a key past its deadline: only an entry may decide that a key is gone, so they are proposed.
+// A long read would meet the log's lower limits there, so it proposes only the deletions, and reads again.
 package import Cluster
 import Storage
 
@@ -10,6 +11,8 @@ extension ReplicatedKeyValue {
     static let shortPageRecordsMax: Int = 1000
     /// How often a request is proposed again after entries have deferred it.
     static let deferralsMax: Int = 256
+    /// The names of the expired keys that a long read has deleted at a time.
+    static let expiredBytesMax: Int = 8 << 20
     private static let abandoned: RequestError = .unavailable("the read did not end in time; try again, or read less")
 
     /// Performs one request by the steps of the request layer. `consistency` is for reads, `session` for writes.
@@ -47,7 +50,8 @@ extension ReplicatedKeyValue {
         // The rows are read one by one. They are of one moment if no entry was applied meanwhile.
         let sequence = store.lastSequence
         guard let keys = try? StoredKeyspace(rows: RowsInMemory(store: store)),
-            let answer = try? evaluate(request, on: keys), store.lastSequence == sequence
+            case .answered(let answer)? = try? evaluate(request, on: keys, now: wallClock()),
+            store.lastSequence == sequence
         else { return nil }
         return answer
     }
@@ -128,11 +132,14 @@ extension ReplicatedKeyValue {
         inbox.post(.propose(.keyValue, proposal))
     }
 
+    /// - Parameter earlier: the time of the last attempt, so that no further keys expire; and the number of attempts.
     private func read(
-        _ request: KeyspaceRequest, from store: any KeyValueStore, unless isAbandoned: @escaping @Sendable () -> Bool,
+        _ request: KeyspaceRequest, from store: any KeyValueStore, after earlier: (now: Int64, count: Int)? = nil,
+        unless isAbandoned: @escaping @Sendable () -> Bool,
         completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
     ) {
-        let isAccepted: Bool = (Self.mayTakeLong(request) ? scanning : blocking).offer { [self] in
+        let (isLong, attempts) = (Self.mayTakeLong(request), (earlier?.count ?? 0) + 1)
+        let isAccepted: Bool = (isLong ? scanning : blocking).offer { [self] in
             guard !isAbandoned() else { return completion(.failure(Self.abandoned)) }
             store.prefetch(request.accesses.read.compactMap { if case .key(let key) = $0 { key } else { nil } })
             let rows = AbandonableRows(StoreRows(store), unless: isAbandoned)
@@ -141,13 +148,45 @@ extension ReplicatedKeyValue {
                     return completion(.failure(.unavailable("this node's store is being replaced; try again")))
                 }
                 keys.counts = counts
-                if let answer = try evaluate(request, on: keys) { return completion(.success(answer)) }
-                propose(requests: [request]) { completion($0[0].mapError(\.ofRead)) }
+                let now = earlier?.now ?? wallClock()
+                let gathers = isLong && request.needsOrder && attempts <= Self.deferralsMax
+                switch try evaluate(request, on: keys, now: now, gathersExpired: gathers) {
+                case .answered(let answer): completion(.success(answer))
+                case .metExpired(let rows) where gathers:
+                    delete(expired: rows, orFail: completion) { [self] time in
+                        read(
+                            request, from: store, after: (min(now, time), attempts), unless: isAbandoned,
+                            completion: completion)
+                    }
+                case .metExpired: propose(requests: [request]) { completion($0[0].mapError(\.ofRead)) }
+                }
             } catch {
                 completion(.failure(rows.wasAbandoned ? Self.abandoned : .storage(error.reason)))
             }
         }
         if !isAccepted { completion(.failure(.tooManyReads)) }
+    }
+
+    /// Has an entry look at some keys, which deletes those that have expired by the leader's clock. Calls `body` with
+    /// that time, once this node has applied the entry.
+    private func delete<Value>(
+        expired rows: [[UInt8]], orFail fail: @escaping @Sendable (Result<Value, RequestError>) -> Void,
+        _ body: @escaping @Sendable (Int64) -> Void
+    ) {
+        var bytes = 0
+        let steps = rows.prefix { row in
+            bytes += row.count
+            return bytes <= Self.expiredBytesMax
+        }.map { row in
+            TransactionStep.range(RangeQuery(.key(KeyDatabase.key(ofRow: row)), content: .count))
+                .inside(KeyDatabase(ofRow: row))
+        }
+        propose(requests: [.transaction(KeyTransaction(then: steps))]) { [self] results in
+            switch results[0] {
+            case .success(let answer): afterConfirming(.linearizable, orFail: fail) { body(answer.now) }
+            case .failure(let error): fail(.failure(error.ofRead))
+            }
+        }
     }
 
     /// Whether a read may walk so many rows that point reads should not wait behind it.
@@ -162,28 +201,34 @@ extension ReplicatedKeyValue {
             || !(1...shortPageRecordsMax).contains(page.limit)
     }
 
-    /// Answers a request that can't write; nil if it meets a key past its deadline.
+    private enum Evaluation {
+        case answered(KeyspaceAnswer)
+        case metExpired(rows: [[UInt8]])
+    }
+
+    /// Answers a request that can't write.
     /// - Throws: only if the rows can't be read.
     private func evaluate(
-        _ request: KeyspaceRequest, on keys: StoredKeyspace<some RowSource>
-    ) throws(KeyspaceError) -> KeyspaceAnswer? {
-        let now = wallClock()
+        _ request: KeyspaceRequest, on keys: StoredKeyspace<some RowSource>, now: Int64, gathersExpired: Bool = false
+    ) throws(KeyspaceError) -> Evaluation {
         let outcome: KeyspaceAnswer.Outcome
         do throws(KeyspaceError) {
             switch request {
             case .transaction(let transaction):
-                guard case .answered(let found) = try transaction.read(from: keys, now: now) else { return nil }
-                outcome = found
+                switch try transaction.read(from: keys, now: now, gathersExpired: gathersExpired) {
+                case .answered(let found): outcome = found
+                case .metExpired(let rows): return .metExpired(rows: rows)
+                }
             case .describeLease(let id, let withKeys):
                 outcome = try keys.describeLease(id, withKeys: withKeys, at: status.clusterTime)
             case .listLeases: outcome = try keys.listLeases()
-            case .grantLease, .renewLease, .revokeLease, .compact, .setHistory: return nil
+            case .grantLease, .renewLease, .revokeLease, .compact, .setHistory: return .metExpired(rows: [])
             }
         } catch {
             guard case .refused(let refusal) = error else { throw error }
-            return KeyspaceAnswer(revision: keys.revision, now: now, outcome: .refused(refusal))
+            return .answered(KeyspaceAnswer(revision: keys.revision, now: now, outcome: .refused(refusal)))
         }
-        return KeyspaceAnswer(revision: keys.revision, now: now, outcome: outcome)
+        return .answered(KeyspaceAnswer(revision: keys.revision, now: now, outcome: outcome))
     }
 }
 
