@@ -22,8 +22,10 @@ enum ScriptStage: Sendable {
 enum ScriptLimits {
     /// The threads of each stage but the first.
     static let threads: Int = 2
-    /// The scripts that run together, because they name the same first key.
+    /// The scripts that run together, because they share a key.
     static let batchMax: Int = 64
+    /// The keys of one connection's scripts that are compared with those of others.
+    static let keysMax: Int = 64
     /// After this many conflicts in a row, the next attempt reserves the log.
     static let conflictsBeforeReservation: Int = 2
     /// A node remembers at least this many scripts, or this many bytes of their texts.

@@ -1,4 +1,4 @@
-// Decides which scripts of one event loop run together. Scripts on the same key would only make each other start again,
+// Decides which scripts of one event loop run together. Scripts that share a key would make each other start again,
 // so they wait in a queue, and all that have waited then share one draft and one write.
 import Base
 import FrontEndKit
@@ -21,13 +21,19 @@ struct ScriptGroup {
 
     var caller: Caller { members[0].job.caller }
 
-    /// The hash of the first key that it names. A transaction shares no draft, because others would seem to change its
+    /// The hashes of the keys that it names. A transaction shares no draft, because others would seem to change its
     /// watched keys.
-    fileprivate var queue: Int? {
-        guard members.allSatisfy({ $0.job.comparisons.isEmpty }), let call = members[0].job.scripts.first?.call,
-            call.keyCount > 0
-        else { return nil }
-        return call.arguments[0].hashValue &+ Int(call.database.rawValue)
+    fileprivate var keys: [Int] {
+        guard members.allSatisfy({ $0.job.comparisons.isEmpty }) else { return [] }
+        var keys: [Int] = []
+        for member in members {
+            for script in member.job.scripts {
+                for key in script.call.arguments.prefix(min(script.call.keyCount, ScriptLimits.keysMax - keys.count)) {
+                    keys.append(key.hashValue &+ Int(script.call.database.rawValue))
+                }
+            }
+        }
+        return keys
     }
 }
 
@@ -37,8 +43,10 @@ final class ScriptScheduler {
     let requests: KeyDispatcher
     let metrics: OperationMetrics
     private let loop: any EventLoop
-    /// Has an entry while a batch of that queue is under way.
-    private var queues: [Int: [ScriptGroup]] = [:]
+    /// Has an entry while a batch of that queue is under way: the batch's keys, and the scripts that wait for it.
+    private var queues: [Int: (keys: [Int], waiting: [ScriptGroup])] = [:]
+    private var queueOfKey: [Int: Int] = [:]
+    private var newestQueue: Int = 0
     private var due: [ScriptBatch] = []
 
     init(_ engine: ScriptEngine, on loop: any EventLoop, requests: KeyDispatcher, metrics: OperationMetrics) {
@@ -47,15 +55,27 @@ final class ScriptScheduler {
 
     /// Each member gets one answer, never inside this call.
     func submit(_ group: ScriptGroup) {
-        let queue = group.queue
-        if let queue, let place = queues.index(forKey: queue) { return queues.values[place].append(group) }
-        if let queue { queues[queue] = [] }
-        start(ScriptBatch([group], queue: queue, of: self))
+        let keys = group.keys
+        guard !keys.isEmpty else { return start(ScriptBatch([group], queue: nil, of: self)) }
+        for key in keys {
+            guard let queue = queueOfKey[key], let place = queues.index(forKey: queue) else { continue }
+            return queues.values[place].waiting.append(group)
+        }
+        start([group], on: keys, before: [])
+    }
+
+    private func start(_ groups: [ScriptGroup], on keys: [Int], before waiting: [ScriptGroup]) {
+        newestQueue &+= 1
+        for key in keys where queueOfKey[key] == nil { queueOfKey[key] = newestQueue }
+        queues[newestQueue] = (keys, waiting)
+        start(ScriptBatch(groups, queue: newestQueue, of: self))
     }
 
     /// Lets the next batch of a queue begin. It holds the groups of one user, who proposes their writes.
     func release(_ queue: Int) {
-        guard var waiting = queues.removeValue(forKey: queue), !waiting.isEmpty else { return }
+        guard var (keys, waiting) = queues.removeValue(forKey: queue) else { return }
+        for key in keys where queueOfKey[key] == queue { queueOfKey[key] = nil }
+        guard !waiting.isEmpty else { return }
         let now = MonotonicClock.now()
         let late = Array(waiting.prefix { $0.begun + ScriptBatch.timeout <= now })
         waiting.removeFirst(late.count)
@@ -70,8 +90,8 @@ final class ScriptScheduler {
                 rest.append(group)
             }
         }
-        queues[queue] = rest
-        start(ScriptBatch(groups, queue: queue, of: self))
+        keys = groups.flatMap(\.keys)
+        start(groups, on: keys, before: rest)
     }
 
     /// Lets a batch go on once the loop has read its sockets.
