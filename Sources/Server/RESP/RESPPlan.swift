@@ -23,6 +23,8 @@ struct RESPPlan {
     private(set) var steps: [TransactionStep]
     /// Each gives its encoded reply as `.bytes`, among the results of the steps.
     var scripts: [PlacedScript] = []
+    /// Stands for the plan in an EXEC that has scripts, so that it acts in its place among them.
+    var amongScripts: ScriptCall?
     var comparisons: [KeyComparison] = []
     var session: WriteSequence?
     /// `reply` changes the connection's state, so later commands wait for it.

@@ -113,6 +113,9 @@ final class RESPTransaction {
             return RESPPlan(.error("EXECABORT Transaction discarded because of previous errors."))
         }
         guard !watches.isIncomplete else { return RESPPlan(.nullArray) }
+        if queue.plans.contains(where: { !$0.scripts.isEmpty }) {
+            queue.plans = queue.plans.map { plan in plan.amongScripts.map { RESPPlan($0, in: .zero) } ?? plan }
+        }
         let parts: [(count: Int, reply: (RESPPlan.Outcome) -> RESPReply)] = queue.plans.map {
             ($0.steps.count + $0.scripts.count, $0.reply)
         }

@@ -2,26 +2,33 @@
 import KeyValue
 
 /// What SCRIPT asks of the node's cache and threads.
-enum ScriptControl {
+enum ScriptControl: Sendable {
     case exists(digests: [[UInt8]])
     case show(digest: [UInt8])
     case flush, kill
 
-    /// Carries it out when the plan is answered: at once, or at the end of EXEC.
+    /// Carries it out when the plan is answered: at once, or at the end of an EXEC without scripts.
     func plan(_ engine: ScriptEngine) -> RESPPlan {
         var plan = RESPPlan(steps: []) { _ in
-            switch self {
-            case .exists(let digests):
-                return .array(digests.map { .integer(engine.cache.script(of: $0) == nil ? 0 : 1) })
-            case .show(let digest): return engine.cache.script(of: digest).map { .bulk($0.text) } ?? .noScript
-            case .kill: return engine.kill() ? .ok : .error("NOTBUSY No scripts in execution right now.")
-            case .flush:
-                engine.cache.removeAll()
-                return .ok
-            }
+            var scripts = ScriptCacheDraft(of: engine.cache)
+            defer { scripts.commit() }
+            return perform(on: &scripts) ?? (engine.kill() ? .ok : .error("NOTBUSY No scripts in execution right now."))
         }
         plan.isBarrier = true
+        if case .kill = self {} else { plan.amongScripts = ScriptCall(source: .control(self), mode: .onlyLoads) }
         return plan
+    }
+
+    /// Nil for KILL, which is not about the cache.
+    func perform(on scripts: inout ScriptCacheDraft) -> RESPReply? {
+        switch self {
+        case .exists(let digests): return .array(digests.map { .integer(scripts.script(of: $0) == nil ? 0 : 1) })
+        case .show(let digest): return scripts.script(of: digest).map { .bulk($0.text) } ?? .noScript
+        case .kill: return nil
+        case .flush:
+            scripts.removeAll()
+            return .ok
+        }
     }
 }
 

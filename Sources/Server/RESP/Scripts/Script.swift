@@ -60,6 +60,8 @@ struct ScriptCall: Sendable {
     enum Source: Sendable {
         case text([UInt8])
         case digest([UInt8])
+        /// SCRIPT, between the scripts of an EXEC.
+        case control(ScriptControl)
     }
 
     enum Mode: Sendable { case writes, onlyReads, onlyLoads }
@@ -75,6 +77,29 @@ struct ScriptCall: Sendable {
     var byteCount: Int {
         let textBytes = if case .text(let text) = source { text.count } else { 0 }
         return arguments.reduce(textBytes) { $0 + $1.count + 48 }
+    }
+}
+
+/// A node's scripts as one attempt sees them. An attempt may be dropped, so its changes wait for its answer.
+struct ScriptCacheDraft: Sendable {
+    private let cache: ScriptCache
+    private var isFlushed: Bool = false
+    private var added: [[UInt8]: Script] = [:]
+
+    init(of cache: ScriptCache) { self.cache = cache }
+
+    func script(of digest: [UInt8]) -> Script? {
+        if !added.isEmpty, let own = added[digest] { return own }
+        return isFlushed ? nil : cache.script(of: digest)
+    }
+
+    mutating func insert(_ script: Script) { added[script.digest] = script }
+
+    mutating func removeAll() { (isFlushed, added) = (true, [:]) }
+
+    func commit() {
+        if isFlushed { cache.removeAll() }
+        for script in added.values { cache.insert(script) }
     }
 }
 

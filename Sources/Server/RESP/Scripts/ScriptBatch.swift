@@ -184,6 +184,7 @@ final class ScriptBatch {
     // MARK: Answers
 
     private func finish(_ draft: ScriptAttempt.Draft) {
+        draft.scripts.commit()
         finish { place in
             switch draft.outcomes[place] {
             case .success(let outcome): .keyspace(KeyspaceAnswer(revision: 0, now: draft.now, outcome: outcome))

@@ -22,6 +22,7 @@ enum ScriptAttempt: Sendable {
         /// One for each job. A script's result is its encoded reply as `.bytes`.
         let outcomes: [Result<KeyspaceAnswer.Outcome, AccessRefusal>]
         let now: Int64
+        let scripts: ScriptCacheDraft
         /// What must hold and be written; nil if the reads stand by themselves.
         let transaction: KeyTransaction?
         let hasWrites: Bool
@@ -50,6 +51,7 @@ final class ScriptRun {
     private let now: Int64?
     /// Made for the first command that needs keys.
     private var draft: KeyDraft?
+    private var scripts: ScriptCacheDraft
     private var replyBytes: Int = 0
     /// Why a command has ended the attempt.
     private var end: ScriptAttempt?
@@ -64,7 +66,7 @@ final class ScriptRun {
     /// - Parameter kills: ``ScriptEngine/kills`` when the attempt was wanted.
     init(_ engine: ScriptEngine, store: any KeyValueBatchService, stage: ScriptStage, now: Int64?, kills: UInt64) {
         (self.engine, self.store, self.stage, self.now, self.kills) = (engine, store, stage, now, kills)
-        deadline = MonotonicClock.now() + stage.nanoseconds
+        (scripts, deadline) = (ScriptCacheDraft(of: engine.cache), MonotonicClock.now() + stage.nanoseconds)
     }
 
     /// Call it once.
@@ -87,7 +89,7 @@ final class ScriptRun {
         let isComplete = draft?.hasMoreExpiries != true
         return .drafted(
             ScriptAttempt.Draft(
-                outcomes: outcomes, now: draft?.now ?? 0,
+                outcomes: outcomes, now: draft?.now ?? 0, scripts: scripts,
                 transaction: hasWrites && isComplete ? draft?.effects : draft?.expiries,
                 hasWrites: hasWrites && isComplete, hasReads: draft?.hasReads ?? false,
                 hasJudgedTime: draft?.hasJudgedTime ?? false, isComplete: isComplete))
@@ -165,13 +167,14 @@ final class ScriptRun {
         guard count(stage == .inline ? call.byteCount : 0) else { return nil }
         let (script, isKnown): (Script, Bool)
         switch call.source {
+        case .control(let control): return (control.perform(on: &scripts) ?? .mismatch).bytes
         case .digest(let digest):
-            guard let known = engine.cache.script(of: digest) else { return RESPReply.noScript.bytes }
+            guard let known = scripts.script(of: digest) else { return RESPReply.noScript.bytes }
             (script, isKnown) = (known, true)
         case .text(let text):
             let digest = Script.digest(of: text)
             do throws(Script.Malformed) {
-                let known = engine.cache.script(of: digest)
+                let known = scripts.script(of: digest)
                 script = if let known { known } else { try Script(text, digest: digest) }
                 isKnown = known != nil
             } catch {
@@ -189,7 +192,7 @@ final class ScriptRun {
         switch ended ?? .outOfMemory {
         case .malformed(let reply): return reply
         case .replied(let reply):
-            if !isKnown { engine.cache.insert(script) }
+            if !isKnown { scripts.insert(script) }
             return call.mode == .onlyLoads ? RESPReply.bulk(script.digest).bytes : reply
         case .outOfMemory: end = outOfMemory
         case .outOfTime, .byHost: break
