@@ -15,7 +15,7 @@ enum {
     kept_bytes_max = 4 << 20,
     text_bytes_per_check = 1024,
     /// For calls that pass through C. One more library function may need as much again, and a thread has 1 MiB.
-    stack_bytes_max = 256 << 10,
+    stack_bytes_max = 384 << 10,
 };
 
 /// Their addresses are keys of the registry.
@@ -65,6 +65,18 @@ void require_memory(lua_State *L, double bytes) {
     if (lua->used + bytes > lua->used_max) cut_off(lua, strata_lua_end_memory);
 }
 
+static void hook(lua_State *, lua_Debug *);
+
+static void set_hook(lua_State *L, int instructions) {
+    lua_sethook(L, hook, LUA_MASKCOUNT | LUA_MASKCALL | LUA_MASKRET, instructions);
+}
+
+/// The next collection comes when half of the free memory is used. A script that keeps nearly all has few of them.
+static void plan_collection(strata_lua *lua) {
+    size_t half = lua->used < lua->used_max ? (lua->used_max - lua->used) / 2 : 0, least = lua->script->memory_max / 32;
+    lua->used_before_collection = lua->used + (half > least ? half : least);
+}
+
 /// It also runs before each call, because some of Lua's loops in C call functions but execute no instruction.
 static void hook(lua_State *L, lua_Debug *event) {
     strata_lua *lua = interpreter_of(L);
@@ -73,6 +85,11 @@ static void hook(lua_State *L, lua_Debug *event) {
     if (event->event == LUA_HOOKRET || event->event == LUA_HOOKTAILRET) return;
     bool is_deep = lua->script && lua->stack_start - (uintptr_t)__builtin_frame_address(0) > stack_bytes_max;
     if (is_deep) cut_off(lua, strata_lua_end_memory);
+    if (lua->script && lua->used > lua->used_before_collection) {
+        lua_gc(L, LUA_GCCOLLECT, 0);
+        plan_collection(lua);
+    }
+    if (lua_gethookcount(L) != instructions_per_check) set_hook(L, instructions_per_check);
     check_limits(lua);
 }
 
@@ -93,6 +110,8 @@ static void *allocate(void *context, void *block, size_t old, size_t new) {
     }
     void *moved = realloc(block, new);
     if (moved) lua->used = lua->used - old + new;
+    // A few more instructions of this size could use up the rest.
+    if (new >= large_bytes && lua->script && lua->used > lua->used_before_collection) set_hook(lua->state, 1);
     return moved;
 }
 
@@ -216,6 +235,7 @@ strata_lua_end strata_lua_run(strata_lua *lua, const strata_lua_script *script, 
     lua->script = script;
     lua->end = strata_lua_end_replied;
     lua->used_max = lua->used + script->memory_max;
+    plan_collection(lua);
     lua->stack_start = (uintptr_t)__builtin_frame_address(0);
     lua->script_version = 2;
     lua->reply.count = 0;
@@ -256,7 +276,7 @@ strata_lua *strata_lua_open(void) {
         return NULL;
     }
     // Coroutines inherit it.
-    lua_sethook(lua->state, hook, LUA_MASKCOUNT | LUA_MASKCALL | LUA_MASKRET, instructions_per_check);
+    set_hook(lua->state, instructions_per_check);
     return lua;
 }
 

@@ -16,6 +16,8 @@ struct strata_lua {
     /// `replied` until something ends the run.
     strata_lua_end end;
     size_t used, used_max;
+    /// Beyond this, the hook collects all garbage. Lua's own collector lags far behind large allocations.
+    size_t used_before_collection;
     /// Where the run began on the thread's stack.
     uintptr_t stack_start;
     uint64_t next_question;

@@ -10,8 +10,11 @@ enum {
     setting_max = 1000,
     /// More than a number, its key and the punctuation take as text.
     value_bytes = 32,
-    /// More than Lua needs for one element of a decoded table, while that grows.
-    element_bytes = 160,
+    /// What Lua needs at most for the parts of a decoded text, while tables grow.
+    element_bytes = 48,
+    field_bytes = 120,
+    table_bytes = 64,
+    string_bytes = 48,
 };
 
 /// Calls the wrapped function in this frame, so that errors name the script's line. It needs its own first upvalue,
@@ -60,20 +63,25 @@ static int encode(lua_State *L) {
 }
 
 static int decode(lua_State *L) {
-    size_t count = 0, elements = 1;
+    size_t count = 0, bytes = 0;
     const char *text = lua_gettop(L) == 1 ? lua_tolstring(L, 1, &count) : NULL;
     bool is_quoted = false;
     for (size_t place = 0; place < count; place++) {
         char byte = text[place];
         if (byte == '\\') place++;
-        else if (byte == '"') is_quoted = !is_quoted;
-        else if (!is_quoted) elements += byte == ',' || byte == '[' || byte == '{';
+        else if (byte == '"') bytes += (is_quoted = !is_quoted) ? string_bytes : 0;
+        else if (is_quoted) bytes++;
+        else if (byte == ',') bytes += element_bytes;
+        else if (byte == ':') bytes += field_bytes - element_bytes;
+        else if (byte == '[' || byte == '{') bytes += table_bytes + element_bytes;
     }
-    require_memory(L, count + (double)elements * element_bytes);
+    // Most texts need a third of that. So the call may pass the bound for a moment, and what it has kept decides.
+    require_memory(L, bytes / 3.0);
     strata_lua *lua = interpreter_of(L);
     lua->must_allocate = true;
     int results = call_library(L);
     lua->must_allocate = false;
+    require_memory(L, 0);
     return results;
 }
 

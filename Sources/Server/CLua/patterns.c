@@ -290,30 +290,41 @@ static void add_replacement(Search *search, luaL_Buffer *result, Place from, Pla
     luaL_addvalue(result);
 }
 
-static int substitute(lua_State *L) {
+static int substitute_into(lua_State *L, luaL_Buffer *result) {
     Search search;
     begin(&search, L, 1, 2);
     lua_Integer most = luaL_optinteger(L, 4, search.end - search.start + 1), count = 0;
     luaL_argcheck(L, lua_isstring(L, 3) || lua_istable(L, 3) || lua_isfunction(L, 3), 3,
                   "string/function/table expected");
     bool is_anchored = drop_anchor(&search);
-    luaL_Buffer result;
-    luaL_buffinit(L, &result);
+    luaL_buffinit(L, result);
     Place rest = search.start;
     for (bool goes_on = true; goes_on && count < most; goes_on = goes_on && !is_anchored) {
         Place to = match_at(&search, rest);
         if (to) {
             count++;
-            add_replacement(&search, &result, rest, to);
+            add_replacement(&search, result, rest, to);
         }
         if (to && to > rest) rest = to;
-        else if (rest < search.end) luaL_addchar(&result, *rest++);
+        else if (rest < search.end) luaL_addchar(result, *rest++);
         else goes_on = false;
     }
-    luaL_addlstring(&result, (const char *)rest, search.end - rest);
-    luaL_pushresult(&result);
+    luaL_addlstring(result, (const char *)rest, search.end - rest);
+    luaL_pushresult(result);
     lua_pushinteger(L, count);
     return 2;
+}
+
+__attribute__((noinline)) static int substitute_on_stack(lua_State *L) {
+    luaL_Buffer result;
+    return substitute_into(L, &result);
+}
+
+/// A buffer has 8 KiB. It must not lie on the stack while a callback runs, which may call `gsub` again.
+static int substitute(lua_State *L) {
+    if (!lua_isfunction(L, 3) && !lua_istable(L, 3)) return substitute_on_stack(L);
+    lua_settop(L, 4);
+    return substitute_into(L, lua_newuserdata(L, sizeof(luaL_Buffer)));
 }
 
 void replace_patterns(lua_State *L) {
