@@ -42,6 +42,7 @@ struct KeyValueCommand {
         case .openOwnedSession: FeatureLevel.accessControl
         case .request(.transaction(let transaction)) where transaction.namesDatabases: FeatureLevel.databases
         case .request where isReserving: FeatureLevel.reservations
+        case .maintenance(.dropDeadlines): FeatureLevel.droppedDeadlines
         case .request, .conditionalPut, .maintenance, .expiringWrite: FeatureLevel.keyspace
         }
     }
@@ -66,7 +67,7 @@ struct KeyValueCommand {
         case .write(let batch), .expiringWrite(let batch, _): return KeyValueLimits.check(batch)
         case .increment(let key, _): return KeyValueLimits.check(key: key)
         case .deleteCounting(let keys): return KeyValueLimits.check(deleting: keys)
-        case .maintenance(.expire(let keys)):
+        case .maintenance(.expire(let keys)), .maintenance(.dropDeadlines(let keys)):
             return keys.lazy.compactMap { KeyValueLimits.check(key: KeyDatabase.key(ofRow: $0.key)) }.first
         // An invalid request is refused when it is applied, so that it does not fail the others of its proposal.
         case .openSession, .openOwnedSession, .closeSession, .request, .conditionalPut, .maintenance: return nil

@@ -64,6 +64,9 @@ public enum FeatureLevel {
     /// Comparisons of the names in a range of keys (target 7).
     package static let nameComparisons: UInt32 = 8
 
+    /// Maintenance that deletes the rows of deadlines which no key has any more (its kind 4).
+    package static let droppedDeadlines: UInt32 = 8
+
     /// The first byte of the controller's command that raises the level.
     public static let commandTag: UInt8 = 16
 

@@ -23,3 +23,10 @@ extension DuePosition {
     /// A multiple of the step, if the place is rounded.
     private var shifted: Int64 { deadline &- Int64(bitPattern: hash) }
 }
+
+extension DueKey {
+    /// Whether the key's record may have no other `due` row.
+    func isNeeded(by record: KeyRecord?) -> Bool {
+        record?.deadline.map { $0 == deadline || position.mayStand(for: $0) } ?? false
+    }
+}

@@ -12,11 +12,13 @@ enum KeyMaintenance: Hashable, Sendable {
     case expireLease(id: Int64, renewal: UInt64)
     /// Raises the floor of a history that is too large or too old, and deletes rows below the floor.
     case sweepHistory
+    /// Deletes those of the `due` rows that their keys no longer need.
+    case dropDeadlines([DueKey])
 
     /// The most keys in one ``expire(_:)``.
     static let keysMax: Int = 1024
 
-    private enum Kind: UInt8 { case tick, expire, expireLease, sweepHistory }
+    private enum Kind: UInt8 { case tick, expire, expireLease, sweepHistory, dropDeadlines }
 
     /// Whether an encoded command reads the store when it is applied.
     static func readsStore(encoded: ArraySlice<UInt8>) -> Bool { encoded.first != Kind.tick.rawValue }
@@ -24,8 +26,9 @@ enum KeyMaintenance: Hashable, Sendable {
     func encode(into bytes: inout [UInt8]) {
         switch self {
         case .tick: bytes.append(Kind.tick.rawValue)
-        case .expire(let keys):
-            bytes.append(Kind.expire.rawValue)
+        case .expire(let keys), .dropDeadlines(let keys):
+            let kind = if case .expire = self { Kind.expire } else { Kind.dropDeadlines }
+            bytes.append(kind.rawValue)
             for due in keys {
                 bytes.append(littleEndian: due.deadline)
                 bytes.append(littleEndian: UInt32(due.key.count))
@@ -45,14 +48,14 @@ enum KeyMaintenance: Hashable, Sendable {
         guard let kind = reader.read(UInt8.self).flatMap(Kind.init(rawValue:)) else { return nil }
         switch kind {
         case .tick: return reader.isAtEnd ? .tick : nil
-        case .expire:
+        case .expire, .dropDeadlines:
             var keys: [DueKey] = []
             while !reader.isAtEnd {
                 guard keys.count < keysMax, let deadline = reader.read(Int64.self), let key = reader.readCounted()
                 else { return nil }
                 keys.append(DueKey(key: Array(key), deadline: deadline))
             }
-            return .expire(keys)
+            return kind == .expire ? .expire(keys) : .dropDeadlines(keys)
         case .expireLease:
             guard let id = reader.read(Int64.self), let renewal = reader.read(UInt64.self), reader.isAtEnd else {
                 return nil

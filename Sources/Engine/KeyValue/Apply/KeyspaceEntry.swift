@@ -203,6 +203,11 @@ struct KeyspaceEntry {
             if let change = try leases.expire(id, renewal: renewal) { note(change) }
             commit()
         case .sweepHistory: try history.sweep(state: &state)
+        case .dropDeadlines(let keys):
+            for due in keys where !writer.hasFilledStep {
+                guard KeyValueLimits.check(key: KeyDatabase.key(ofRow: due.key)) == nil else { throw Self.forbidden }
+                if !due.isNeeded(by: try writer.record(of: due.key, at: nil)) { rows.batch.deleteRow(key: due.row) }
+            }
         }
         return UInt64(bitPattern: now)
     }

@@ -27,6 +27,7 @@ package final class KeyspaceKeeper: Sendable {
         /// The keeper's own commands that were committed.
         var commands: UInt64 = 0
         var pace: ExpiryPace = ExpiryPace()
+        var sweep: DeadlineSweep = DeadlineSweep()
     }
 
     private let service: ReplicatedKeyValue
@@ -62,6 +63,7 @@ package final class KeyspaceKeeper: Sendable {
         let (due, isLast) = dueKeys(in: keyspace, now: now)
         var round = service.status.leaseMaintenance(at: time, limit: Self.leasesMax)
         if let sweep = service.status.nextSweep, sweep <= time { round.append(.sweepHistory) }
+        if let stale = staleDeadlines(in: keyspace, now: now) { round.append(.dropDeadlines(stale)) }
         let mayContinue = !isLast || !round.isEmpty
         if let due { round.append(.expire(due)) }
         if round.isEmpty, service.status.hasLeases, state.withLock({ $0.nextTick <= now }) { round.append(.tick) }
@@ -98,6 +100,20 @@ package final class KeyspaceKeeper: Sendable {
         let isLast = count < limit && bytes < KeyValueLimits.keyBytesMax
         state.withLock { $0.pace.noteRound(keys: count, isLast: isLast) }
         return (due, isLast)
+    }
+
+    /// The next rows of deadlines that the hash log keeps in memory for nothing; nil if there are none now.
+    private func staleDeadlines(in keyspace: KeyspaceState, now: UInt64) -> [DueKey]? {
+        guard keyspace.firstDue != nil, let store = service.store, !store.keepsOrder,
+            service.inbox.allows(FeatureLevel.droppedDeadlines)
+        else { return nil }
+        var sweep = state.withLock { $0.sweep }
+        guard sweep.isDue(at: keyspace.revision, now: now), let keys = try? StoredKeyspace(rows: StoreRows(store)) else {
+            return nil
+        }
+        let stale = try? sweep.step(in: keys, clock: clock)
+        state.withLock { [sweep] in $0.sweep = sweep }
+        return stale?.isEmpty == false ? stale : nil
     }
 
     /// - Parameter mayContinue: whether more may be due at once.
