@@ -155,6 +155,11 @@ final class ClusterCopy {
 // MARK: the cut
 
 extension ClusterCopy {
+    private struct SourceFailure: Error {
+        let address: String
+        let error: any Error
+    }
+
     /// Commits go on for so long between two attempts at a cut.
     private static let cutPause: Duration = .seconds(1)
 
@@ -168,7 +173,12 @@ extension ClusterCopy {
             do {
                 let sources = try await coordinatorSources(coordinators, round: round)
                 try await hold(at: address, else: addresses.filter { $0 != address })
-                return try await copyHeld(sources)
+                do {
+                    return try await copyHeld(sources)
+                } catch let failure as SourceFailure {
+                    hasServed[failure.address] = false
+                    throw failure.error
+                }
             } catch let error as ClientError where !error.deniesAccess {
                 await releaseCut()
                 guard error.code == .unavailable, round < Self.roundsMin || .now < deadline else {
@@ -181,18 +191,23 @@ extension ClusterCopy {
         }
     }
 
-    /// Finds a node that answers for each coordinator, so that no silent one is asked while commits wait. With each
-    /// round another of its holders comes first.
+    /// Finds a node for each coordinator, so that none that is silent or cut off is asked while commits wait. Its leader
+    /// comes first, and then the nodes that have served. With each round, another of those that have failed does.
     private func coordinatorSources(
         _ coordinators: [BackupPlan.Part], round: Int
     ) async throws -> [(part: BackupPlan.Part, address: String)] {
         var answers: [String: Bool] = [:]
         var found: [(part: BackupPlan.Part, address: String)] = []
+        let led = round > 1 ? nil : try? await client.topics([TopicRecord.consumerGroups]).first?.partitions
         for part in coordinators {
             let holders = plan.holders(of: part.group).filter { plan.members != [$0] }.map(\.address)
+            let leader = led?.first { part.name.hasSuffix("-\($0.partition)") }?.leader
             let first = (round - 1) % max(holders.count, 1)
+            let ranked = (holders[first...] + holders[..<first]).sorted { one, other in
+                rank(of: one, leader: leader) < rank(of: other, leader: leader)
+            }
             // An endpoint may be the only way to a member.
-            for address in holders[first...] + holders[..<first] + client.endpoints {
+            for address in ranked + client.endpoints {
                 if answers[address] == nil { answers[address] = try await isAnswering(address) }
                 guard answers[address] == true else { continue }
                 found.append((part, address))
@@ -201,6 +216,10 @@ extension ClusterCopy {
             guard found.last?.part == part else { throw ClientError(.unavailable, "no node with \(part.name) answers") }
         }
         return found
+    }
+
+    private func rank(of address: String, leader: String?) -> Int {
+        hasServed[address] == false ? 3 : address == leader ? 0 : hasServed[address] == true ? 1 : 2
     }
 
     private func isAnswering(_ address: String) async throws -> Bool {
@@ -237,8 +256,9 @@ extension ClusterCopy {
                         signal.yield(part.group)
                         return (part.group, group)
                     } catch {
-                        signal.finish(throwing: error)
-                        throw error
+                        let failure = SourceFailure(address: address, error: error)
+                        signal.finish(throwing: failure)
+                        throw failure
                     }
                 }
             }
