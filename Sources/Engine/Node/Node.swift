@@ -166,7 +166,7 @@ public final class Node {
             blocking: blocking, cleaning: options.cleaning, coordinators: routes, defaultBatchBytes: options.batchBytes,
             wallClock: options.wallClock, clock: clock)
         administration = ReplicatedAdministration(
-            inbox: inbox, statuses: statuses, members: host.members, clusterID: cluster.id)
+            inbox: inbox, statuses: statuses, members: host.members, topics: topics, clusterID: cluster.id)
     }
 
     /// Passes the host's news on to the tables and the keeper.

@@ -10,9 +10,11 @@ public final class ReplicatedAdministration: ClusterAdministration {
     private let inbox: HostInbox
     private let statuses: StatusTable
     private let members: MembershipTable
+    private let topics: TopicTable
     private let clusterID: String
 
-    init(inbox: HostInbox, statuses: StatusTable, members: MembershipTable, clusterID: String) {
+    init(inbox: HostInbox, statuses: StatusTable, members: MembershipTable, topics: TopicTable, clusterID: String) {
+        self.topics = topics
         self.inbox = inbox
         self.statuses = statuses
         self.members = members
@@ -70,11 +72,17 @@ public final class ReplicatedAdministration: ClusterAdministration {
         guard target.role == .voter else {
             return completion(.failure(.invalid(.membership, "\(name) is a learner and can't lead; promote it first")))
         }
-        if let group, statuses.status(of: group) == nil {
-            return completion(.failure(.invalid(.membership, "there is no group \(group) on this node")))
-        }
         let node = target.member.id
-        ask(completion) { host in host.requestTransfer(of: group, to: node) }
+        let remote = topics.records.flatMap(\.partitions).filter {
+            statuses.status(of: $0.group) == nil && (group == nil || group == $0.group)
+        }
+        if let group, statuses.status(of: group) == nil, remote.isEmpty {
+            return completion(.failure(.invalid(.membership, "there is no group \(group) in this cluster")))
+        }
+        let elsewhere = remote.filter { $0.replicas.contains(node) }.map(\.group)
+        ask(completion) { host in
+            host.requestTransfer(of: group, to: node) + host.requestTransfers(ofRemote: elsewhere, to: node)
+        }
     }
 
     /// Asks the host on its own thread.

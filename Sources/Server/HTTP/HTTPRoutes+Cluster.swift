@@ -94,11 +94,12 @@ extension HTTPRoutes {
 
     /// Explains why no transfer has started; nil if the target already leads all that it can.
     private func whyNothingMoves(
-        of group: GroupID?, to name: String, _ cluster: any ClusterAdministration
+        of group: GroupID?, to name: String, _ cluster: any ClusterAdministration & ClusterReports
     ) async throws -> String? {
         let overview = try await pending.run(.read) { cluster.overview(completion: $0) }.get()
         guard let target = overview.membership.member(named: name)?.member.id else { return nil }
-        for found in overview.groups where group == nil || found.group == group {
+        let remote = await cluster.reports(from: []).values.flatMap(\.remoteGroups)
+        for found in overview.groups + remote where group == nil || found.group == group {
             if found.configuration.voters.contains(target) {
                 if found.leader == nil { return "\(found.group) has no leader that could hand over; try again" }
             } else if group != nil {

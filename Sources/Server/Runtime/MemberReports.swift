@@ -130,9 +130,30 @@ extension ServiceGate: ClusterReports {
     }
 
     package func reports(from members: [Member]) async -> [NodeID: MemberReport] {
+        let own = ownAnswer()
+        let placed = placedGroups(everywhere: members.map(\.id))
+        let remote = placed.filter { $0.id >= .firstPartition && own.replicas[$0.id] == nil }
         let answers = await MemberAnswer.collect(
-            from: members, own: ownAnswer(), withVoters: false, directory: directory)
-        return MemberAnswer.reports(answers, of: placedGroups(everywhere: members.map(\.id)))
+            from: members, own: own, withVoters: !remote.isEmpty, directory: directory)
+        var reports = MemberAnswer.reports(answers, of: placed)
+        // A minority does not know what the others have committed.
+        if answers.count * 2 <= directory.view.members.count {
+            for node in reports.keys { reports[node]?.entriesBehind = nil }
+        }
+        reports[directory.member.id]?.remoteGroups = remote.map { overview(of: $0, by: answers) }
+        return reports
+    }
+
+    /// Describes a group by its leader's announcement and its newest replica. If none answers, its placement stands in.
+    private func overview(of group: PlacedGroup, by answers: [NodeID: MemberAnswer]) -> GroupOverview {
+        let newest = answers.values.compactMap { $0.replicas[group.id] }.max { $0.committed < $1.committed }
+        let voters = Set(newest?.voters.isEmpty == false ? newest?.voters ?? [] : group.replicas)
+        let led = current?.statuses.isLeaderLost(of: group.id) == false ? current?.statuses.leadership(of: group.id) : nil
+        return GroupOverview(
+            group: group.id, leader: led?.leader, term: led?.term ?? 0,
+            configuration: Configuration(
+                voters: Array(voters), outgoing: [], learners: Array(Set(group.replicas).subtracting(voters)),
+                learnersNext: [], leavesAutomatically: false) ?? Configuration(voters: []))
     }
 
     /// How often the members are asked before a removal counts as harmful, and the pause between the rounds. A busy

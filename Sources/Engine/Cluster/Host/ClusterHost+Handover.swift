@@ -138,6 +138,17 @@ extension ClusterHost {
         return count
     }
 
+    /// The same for groups without a replica on this node, of which `target` has one.
+    package func requestTransfers(ofRemote ids: [GroupID], to target: NodeID) -> Int {
+        var count = 0
+        for id in ids {
+            guard let leader = leaderOf(id), leader != target, leader != member.id else { continue }
+            outbox.add(TransferRequest(group: id, target: target), to: leader)
+            count += 1
+        }
+        return count
+    }
+
     /// Handles a transfer request that another node passed on.
     func accept(_ request: TransferRequest) {
         guard let group = group(request.group), group.core.role == .leader else { return }

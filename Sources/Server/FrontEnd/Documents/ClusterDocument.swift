@@ -64,6 +64,9 @@ package struct ClusterDocument: Codable, Sendable {
             membership.member(node)?.member.name
                 ?? membership.removed.first { $0.id == node }.map { "\($0.name) (removed)" } ?? "\(node)"
         }
+        let local = Set(overview.groups.map(\.group))
+        let remote = reports.values.flatMap(\.remoteGroups).filter { !local.contains($0.group) }
+        let all = (overview.groups + remote).sorted { $0.group < $1.group }
         cluster = overview.clusterID
         version = membership.version
         featureLevel = overview.featureLevel
@@ -71,14 +74,14 @@ package struct ClusterDocument: Codable, Sendable {
             let id = member.member.id
             return MemberDocument(
                 name: member.member.name, address: member.member.address, role: member.role.description,
-                leads: overview.groups.count { $0.leader == id },
-                votesIn: overview.groups.count { $0.configuration.voters.contains(id) },
-                learnsIn: overview.groups.count { $0.configuration.learners.contains(id) },
+                leads: all.count { $0.leader == id },
+                votesIn: all.count { $0.configuration.voters.contains(id) },
+                learnsIn: all.count { $0.configuration.learners.contains(id) },
                 state: !overview.heard.contains(id) ? "silent" : reports[id] == nil ? "unresponsive" : "up",
                 version: reports[id]?.version, behind: reports[id]?.entriesBehind,
                 featureLevel: overview.supportedLevels[id], lacksRoom: overview.lackingRoom.contains(id))
         }
-        groups = overview.groups.map { group in
+        groups = all.map { group in
             GroupDocument(
                 group: group.group.description, leader: group.leader.map(name), term: group.term,
                 voters: group.configuration.voters.map(name).sorted(),

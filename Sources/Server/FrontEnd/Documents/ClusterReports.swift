@@ -9,6 +9,8 @@ package struct MemberReport: Hashable, Sendable {
     package var entriesBehind: UInt64?
     /// Nil for this node, and for a member whose version does not tell it.
     package var traffic: NodeTraffic?
+    /// In this node's own report: the cluster's groups of which it has no replica.
+    package var remoteGroups: [GroupOverview] = []
 
     package init(version: String, entriesBehind: UInt64?, traffic: NodeTraffic? = nil) {
         self.version = version
