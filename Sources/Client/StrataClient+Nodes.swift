@@ -64,11 +64,17 @@ extension StrataClient {
 
     /// Asks one node for the id of its cluster, once.
     package func clusterID(at address: String, within timeout: Duration) async throws -> String {
+        try await cluster(at: address, within: timeout).id
+    }
+
+    /// The same, with the addresses that the members advertise.
+    package func cluster(at address: String, within timeout: Duration) async throws -> (id: String, members: [String]) {
         let client = try broker(address)
         do {
-            return try await clock.throwingCall(within: timeout, streamOptions) {
-                try await client.fetchMetadata(.init(), options: $0).clusterID
+            let response = try await clock.throwingCall(within: timeout, streamOptions) {
+                try await client.fetchMetadata(.init(), options: $0)
             }
+            return (response.clusterID, response.nodes.map { Self.address(of: $0, from: address) })
         } catch let error as RPCError {
             throw ClientError.refusal(error) ?? ClientError(.unavailable, "\(address): \(error.message)")
         }

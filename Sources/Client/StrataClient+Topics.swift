@@ -227,7 +227,8 @@ extension StrataClient {
                 guard let credentials = options.credentials else { return true }
                 return (try? credentials.checkSending(to: host, isEncrypted: options.tls != nil)) != nil
             })
-        if !response.hasController { servers.avoid(asked, afterAttemptSince: begun) }
+        let lacksLeader = response.nodes.count > 1 && response.topics.contains { $0.partitions.contains { !$0.hasLeader } }
+        if !response.hasController || lacksLeader { servers.avoid(asked, afterAttemptSince: begun) }
     }
 
     /// The retry that leads to the controller's leader; nil if the response is that leader's, or an only node's.

@@ -1,6 +1,7 @@
 // Creates, changes and deletes topics through controller commands. Any node forwards them to the controller's leader.
 public import Cluster
 import Raft
+import Synchronization
 
 extension ReplicatedBroker {
     /// Validates a new topic and asks the controller to create it.
@@ -63,6 +64,10 @@ extension ReplicatedBroker {
         _ command: ControllerCommand, olderForm: [UInt8]? = nil,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
+        // It would wait here until the client has no time left for another node.
+        guard !inbox.counters.lacksController.load(ordering: .relaxed) else {
+            return completion(.failure(.unavailable("this node can't reach the controller's leader; ask another")))
+        }
         var proposal = Proposal(payload: command.encoded) { completion($0.map { _ in }) }
         proposal.requiredLevel = command.requiredLevel
         proposal.olderForm = olderForm

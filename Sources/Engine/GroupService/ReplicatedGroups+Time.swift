@@ -24,9 +24,30 @@ extension ReplicatedGroups {
                     coordinator.failWaiters(.notLeader(leader: directory.leader(of: coordinator.group)))
                 }
             }
+            noteLeaderless()
             measureLags()
             isPolling.store(false, ordering: .releasing)
         }
+    }
+
+    /// Nanoseconds without a leader that no election explains.
+    private static let electionTime: UInt64 = 3_000_000_000
+
+    private func noteLeaderless() {
+        let (now, groups) = (clock(), all.map(\.group).filter { statuses.status(of: $0)?.leader == nil })
+        leaderless.withLock { since in since = Dictionary(groups.map { ($0, since[$0] ?? now) }) { $1 } }
+    }
+
+    /// Whether a coordinator's leader is another node, whose link to this one has failed. That node lists its groups.
+    func isLedOutOfReach(_ coordinator: Coordinator) -> Bool {
+        guard statuses.status(of: coordinator.group)?.leader == nil,
+            let since = leaderless.withLock({ $0[coordinator.group] })
+        else { return false }
+        return clock() >= since + Self.electionTime && inbox.counters.hearsMajority.load(ordering: .relaxed)
+    }
+
+    func isElecting(_ coordinator: Coordinator) -> Bool {
+        statuses.leader(of: coordinator.group) == nil && !isLedOutOfReach(coordinator)
     }
 
     private func advance(_ coordinator: Coordinator, term: UInt64) {

@@ -23,6 +23,8 @@ public final class ReplicatedGroups: ConsumerGroupService {
     /// One ``poll()`` at a time.
     let isPolling = Atomic<Bool>(false)
     let lagging = Mutex<(groups: [GroupLag], nextLook: UInt64)>(([], 0))
+    /// Since when each coordinator on this node knows no leader; ``poll()`` keeps it.
+    let leaderless: Mutex<[GroupID: UInt64]> = Mutex([:])
     let clock: @Sendable () -> UInt64
     private let ownSettings: CoordinatorSettings
 
@@ -355,15 +357,13 @@ public final class ReplicatedGroups: ConsumerGroupService {
     /// Lists the groups of this node's coordinators. A coordinator that can't answer is left out.
     public func list(completion: @escaping @Sendable (Result<GroupListing, RequestError>) -> Void) {
         directory.catchUp { [self] in
-            $0.proceed(orFail: completion) { list(all, completion) }
+            $0.proceed(orFail: completion) { list(all.filter { !isLedOutOfReach($0) }, completion) }
         }
     }
 
     package func listCoordinated(completion: @escaping @Sendable (Result<[GroupDescription], RequestError>) -> Void) {
         let serving = all.filter { statuses.outage(of: $0.group) == nil }
-        guard serving.allSatisfy({ statuses.leader(of: $0.group) != nil }) else {
-            return completion(.failure(Self.electing))
-        }
+        guard !serving.contains(where: isElecting) else { return completion(.failure(Self.electing)) }
         let led = serving.filter { ledTerm(of: $0.group) != nil }
         list(led) { result in
             completion(

@@ -17,6 +17,7 @@ struct NodeListener: Sendable {
 
     /// How long a probe waits. A command goes on without its answer.
     private static let probeTime: Duration = .seconds(1)
+    private static let memberTime: Duration = .milliseconds(500)
     private static let questionTime: Duration = .seconds(5)
 
     let kind: Kind
@@ -39,7 +40,7 @@ struct NodeListener: Sendable {
         return NodeListener(kind: .http, address: address, options: options)
     }
 
-    /// Returns a gRPC address behind HTTP and RESP addresses. Returns nil if one of the addresses is a gRPC address
+    /// Returns gRPC addresses behind HTTP and RESP addresses. Returns nil if one of the addresses is a gRPC address
     /// itself, or if none is a node's.
     static func grpcAddresses(
         behind addresses: [ListenAddress], options: ClientOptions
@@ -56,12 +57,27 @@ struct NodeListener: Sendable {
         }
         guard let last = listeners.popLast() else { return nil }
         for listener in listeners {
-            if let found = try? await listener.grpcAddress() { return [found] }
+            if let found = try? await listener.grpcAddress() { return await listener.members(beside: found) }
         }
         do {
-            return [try await last.grpcAddress()]
+            return await last.members(beside: try await last.grpcAddress())
         } catch {
             throw last.failure(toFind: .grpc, error)
+        }
+    }
+
+    /// Adds the other members that answer at once, so that a long command such as `lock` outlives one node.
+    private func members(beside found: ListenAddress) async -> [ListenAddress] {
+        let told = try? await ask(found) { try await $0.cluster(at: $1, within: Self.probeTime) }
+        let others = (told?.members ?? []).compactMap { try? Self.dialable($0, toldBy: found) }.filter { $0 != found }
+        return await withTaskGroup(of: ListenAddress?.self) { tasks in
+            for other in others {
+                tasks.addTask {
+                    let id = try? await ask(other) { try await $0.clusterID(at: $1, within: Self.memberTime) }
+                    return id == told?.id ? other : nil
+                }
+            }
+            return await tasks.reduce(into: [found]) { if let other = $1 { $0.append(other) } }
         }
     }
 

@@ -141,9 +141,9 @@ final class KafkaContext: Sendable {
     /// they would repeat the request here for as long as the cut lasts.
     func closeConnectionIfCutOff() {
         let outcome = state.withLock { $0.outcome }
-        guard outcome != .ok, outcome != .rejected, ClusterView(services.cluster, self).isCutOff else {
-            return
-        }
+        guard outcome != .ok, outcome != .rejected else { return }
+        guard ClusterView(services.cluster, self).isCutOff || services.isAnyMemberAway && session.keepsMissingLeader()
+        else { return }
         closeConnection(because: "this node is cut off from the others", sendingAnswer: true)
     }
 

@@ -108,6 +108,7 @@ extension ClusterHost {
         guard voters.count > 1, let hasQuorum = peers.quorumChange(voters: voters.map(\.id), own: member.id) else {
             return
         }
+        inbox.counters.hearsMajority.store(hasQuorum, ordering: .relaxed)
         let silent = voters.filter { $0.id != member.id && peers.lastContact(of: $0.id) == nil }.map(\.name)
         let heard = "\(voters.count - silent.count) of \(voters.count) voters are heard"
         if hasQuorum {

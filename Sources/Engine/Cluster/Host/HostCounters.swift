@@ -18,6 +18,8 @@ public final class HostCounters: Sendable {
     public let maintenanceStalled = Atomic<UInt64>(0)
     /// True while the controller's leader has been missing for longer than an election takes.
     package let lacksController: Atomic<Bool> = Atomic(false)
+    /// Whether this node hears a majority of the cluster's voters, itself included.
+    package let hearsMajority: Atomic<Bool> = Atomic(true)
     /// The number of commands that this node, as leader, acknowledged as committed.
     public let committedCommands = Atomic<UInt64>(0)
     /// The number of reads submitted for confirmation by quorum or lease.

@@ -193,8 +193,7 @@ extension ReplicatedGroups: TransactionService {
         let led = serving.compactMap { coordinator in
             ledTerm(of: coordinator.group).map { Led(coordinator: coordinator, term: $0) }
         }
-        guard serving.allSatisfy({ statuses.leader(of: $0.group) != nil }),
-            led.allSatisfy({ $0.coordinator.isCurrent(in: $0.term) })
+        guard !serving.contains(where: isElecting), led.allSatisfy({ $0.coordinator.isCurrent(in: $0.term) })
         else { return completion(.failure(Self.electing)) }
         fanOut(led.count) { [self] position, done in
             confirm(led[position].coordinator, term: led[position].term) { done($0.mapError { _ in Self.electing }) }

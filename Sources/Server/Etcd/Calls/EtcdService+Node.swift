@@ -24,7 +24,10 @@ extension EtcdService {
             return completion(.failure(EtcdError.status(of: error)))
         }
         switch method {
-        case .memberList: completion(Self.encoded(memberList))
+        case .memberList:
+            // A node that is cut off has an old list.
+            let isLinearizable = (try? Etcdserverpb_MemberListRequest(serializedBytes: message))?.linearizable == true
+            completion(isLinearizable && node.etcdState().leader == 0 ? .failure(EtcdError.noLeader) : Self.encoded(memberList))
         case .alarm: listAlarms(message, completion: completion)
         default: completion(Self.encoded(nodeStatus))
         }

@@ -45,6 +45,8 @@ package final class UsersLease: UserRights {
         inbox: HostInbox, version: @escaping @Sendable () -> UInt64, hasPeers: @escaping @Sendable () -> Bool
     ) {
         self.init(clock: AccessClock(), version: version, hasPeers: hasPeers) { lease, done in
+            // The caller should have time left to ask another node.
+            guard !inbox.counters.lacksController.load(ordering: .relaxed) else { return done(false) }
             let read = ReadRequest { result in
                 guard case .success = result else { return done(false) }
                 done(true)

@@ -150,7 +150,11 @@ struct MetadataHandler {
         response.clusterID = view.clusterID
         response.controllerID = view.controllerID
         response.topics = topics
-        if view.isCutOff, topics.contains(where: { $0.partitions.contains { $0.errorCode != .none } }) {
+        let leaderless = topics.flatMap { $0.partitions.filter { $0.errorCode != .none } }
+        let mayBeLed = leaderless.contains {
+            !$0.offlineReplicas.isEmpty && $0.offlineReplicas.count * 2 < $0.replicas.count
+        }
+        if view.isCutOff ? !leaderless.isEmpty : mayBeLed && context.session.keepsMissingLeader() {
             context.closeConnection(because: "other nodes may know more leaders", sendingAnswer: true)
         }
         if request.includeClusterAuthorizedOperations {

@@ -42,6 +42,8 @@ final class KafkaSession: Sendable {
     let produceQueue: NIOLoopBound<ProduceQueue>
     private let origin: RequestOrigin
     private let state: Mutex<State> = Mutex(State())
+    /// When this connection was first and last told of a missing leader, in a row.
+    private let missedLeaders: Mutex<ClosedRange<UInt64>?> = Mutex(nil)
     private let isLibrdkafka: Atomic<Bool> = Atomic(false)
     private let proofs: Mutex<TransactionProofs> = Mutex(TransactionProofs(connectedAt: MonotonicClock.now()))
 
@@ -60,6 +62,16 @@ final class KafkaSession: Sendable {
 
     /// Notes that this connection has added to a producer's transaction with this number.
     func remember(_ number: UInt64, of producerID: Int64) { proofs.withLock { $0.remember(number, of: producerID) } }
+
+    /// Notes an answer that lacks a leader while a member is away. Returns true once that has lasted longer than an
+    /// election: the leader is then likely a member whose link to this node has failed.
+    func keepsMissingLeader(now: UInt64 = MonotonicClock.now()) -> Bool {
+        missedLeaders.withLock { missed in
+            let first = missed.flatMap { now < $0.upperBound + KafkaLimits.missedLeaderGap ? $0.lowerBound : nil } ?? now
+            missed = first...max(first, now)
+            return now >= first + KafkaLimits.missedLeaderTime
+        }
+    }
 
     /// Notes what the client calls its library. Confluent's clients are built on librdkafka.
     func note(software name: String) {
