@@ -46,6 +46,7 @@ extension EtcdSource {
 /// All records of one revision, in the order of their keys.
 ///
 /// etcd limits a page by its keys only. So pages begin short, and their length follows the size of the values.
+/// For each page it also counts the rest of the range, so each page asks for a range that ends soon after it.
 final class EtcdPages {
     static let keysMax: Int64 = 1024
     private static let wantedBytes: Int = 4 << 20
@@ -57,6 +58,7 @@ final class EtcdPages {
     private var page: ArraySlice<Mvccpb_KeyValue> = []
     private var received: Int = 0
     private var hasMore: Bool = true
+    private var reach: KeyReach = KeyReach()
 
     init(of source: any EtcdSource, at revision: UInt64) {
         self.source = source
@@ -89,16 +91,30 @@ final class EtcdPages {
             return
         }
         if received == 0 { count = Int(clamping: answer.count) }
+        let end = request.rangeEnd == Data([0]) ? nil : request.rangeEnd
         var bytes = 0
         for record in answer.kvs {
-            guard !record.key.lexicographicallyPrecedes(request.key) else { throw inconsistency }
+            guard !record.key.lexicographicallyPrecedes(request.key),
+                end.map(record.key.lexicographicallyPrecedes) ?? true
+            else { throw inconsistency }
             request.key = record.key + Data([0])
             bytes += record.key.count + record.value.count
         }
         received += answer.kvs.count
-        guard answer.more ? !answer.kvs.isEmpty && received < count : received == count else { throw inconsistency }
+        hasMore = answer.more || end != nil
+        guard answer.more ? !answer.kvs.isEmpty && received < count : hasMore || received == count else {
+            throw inconsistency
+        }
         page = answer.kvs[...]
-        hasMore = answer.more
+        if answer.more, let first = answer.kvs.first, let last = answer.kvs.last {
+            reach = KeyReach(from: Array(first.key), to: Array(last.key))
+        } else {
+            if let end { request.key = end }
+            if answer.kvs.count < request.limit / 2 + 1 { reach.widen(wasEmpty: answer.kvs.isEmpty) }
+        }
+        let isNearEnd = count - received <= 4 * request.limit
+        request.rangeEnd = Data((isNearEnd ? nil : reach.end(after: Array(request.key))) ?? [0])
+        guard !answer.kvs.isEmpty else { return }
         let fitting = Int64(answer.kvs.count * Self.wantedBytes / max(bytes, 1))
         request.limit = max(min(fitting, request.limit * 2, Self.keysMax), 1)
     }
