@@ -29,10 +29,13 @@ public enum EvidenceCheck {
         if let problem = try controllerProblem(in: "\(directory)/node/controller", fileSystem) {
             found.append("controller: \(problem)")
         }
-        let numbered = try ReplicaNames.numbered(in: directory, fileSystem: fileSystem)
+        let numbered = Dictionary(
+            try ReplicaNames.numbered(in: directory, fileSystem: fileSystem).map { ($0.stem, $0) }
+        ) { first, _ in first }
+        let logs = Dictionary(logs.map { ($0.directory, $0) }) { first, _ in first }
         for stem in names.sorted() {
-            let names = numbered.first { $0.stem == stem } ?? ReplicaNames(stem)
-            let log = logs.first { $0.directory == "\(directory)/\(names.folder)" }
+            let names = numbered[stem] ?? ReplicaNames(stem)
+            let log = logs["\(directory)/\(names.folder)"]
             let problem = problem(of: stem, raft, log, fileSystem) ?? baseProblem(of: names, raft, log, fileSystem)
             if let problem { found.append("\(names.title): \(problem)") }
         }
