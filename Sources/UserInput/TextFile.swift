@@ -44,6 +44,12 @@ package enum TextFile {
         let descriptor = open(try TypedValue.path(path), O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw unreadable(path, code: errno) }
         defer { close(descriptor) }
+        let tooLarge = InputError("\(shown(path)) has more than \(bytesMax) bytes; is it the right one?")
+        // A pipe has no size, so its bytes are counted too.
+        var status = stat()
+        if fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size > bytesMax {
+            throw tooLarge
+        }
         var stream = TextStream()
         var buffer = [UInt8](repeating: 0, count: chunkBytes)
         var bytesLeft = bytesMax
@@ -51,9 +57,7 @@ package enum TextFile {
             let count = Glibc.read(descriptor, &buffer, chunkBytes)
             if count < 0, errno == EINTR { continue }
             guard count >= 0 else { throw unreadable(path, code: errno) }
-            guard count <= bytesLeft else {
-                throw InputError("\(shown(path)) has more than \(bytesMax) bytes; is it the right one?")
-            }
+            guard count <= bytesLeft else { throw tooLarge }
             bytesLeft -= count
             let text: [UInt8]
             do throws(InputError) {
