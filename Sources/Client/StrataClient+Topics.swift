@@ -119,7 +119,8 @@ extension StrataClient {
     }
 
     func describeTopics(
-        _ names: [String], withFirstOpen: Bool = false, until deadline: ClientClock.Instant
+        _ names: [String], withFirstOpen: Bool = false, waitsForLeaders: Bool = true,
+        until deadline: ClientClock.Instant
     ) async throws(ClientError) -> [TopicInfo] {
         var described = try await topics(names, withFirstOpen: withFirstOpen, until: deadline)
         while true {
@@ -128,7 +129,7 @@ extension StrataClient {
                 let seen = try? await topics(names, first: leader, withFirstOpen: withFirstOpen, until: deadline)
                 Self.take(seen ?? [], into: &described)
             }
-            let isComplete = described.allSatisfy { $0.partitions.allSatisfy(\.isFromLeader) }
+            let isComplete = !waitsForLeaders || described.allSatisfy { $0.partitions.allSatisfy(\.isFromLeader) }
             if isComplete || clock.now + options.retryPause * 4 >= deadline { return described }
             try? await clock.sleep(for: options.retryPause * 4)
             do throws(ClientError) {
@@ -144,15 +145,12 @@ extension StrataClient {
 
     /// Merges the partitions that their leader described into `described`.
     private static func take(_ seen: [TopicInfo], into described: inout [TopicInfo]) {
+        let places = Dictionary(described.indices.map { (described[$0].name, $0) }) { first, _ in first }
         for topic in seen {
-            guard let place = described.firstIndex(where: { $0.id == topic.id && $0.name == topic.name }) else {
-                continue
-            }
+            guard let place = places[topic.name], described[place].id == topic.id else { continue }
+            let numbers = Dictionary(described[place].partitions.enumerated().map { ($1.partition, $0) }) { $1 }
             for partition in topic.partitions where partition.isFromLeader {
-                guard
-                    let number = described[place].partitions.firstIndex(where: { $0.partition == partition.partition })
-                else { continue }
-                described[place].partitions[number] = partition
+                if let number = numbers[partition.partition] { described[place].partitions[number] = partition }
             }
         }
     }

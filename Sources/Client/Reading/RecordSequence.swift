@@ -139,6 +139,23 @@ struct ReadPlan: Sendable {
     /// The bytes of memory that a record needs besides its key and value.
     private static let recordOverhead = 128
 
+    /// With this many partitions that start at their end, one description of the topic finds all those ends.
+    private static let sharedEndsMin: Int = 8
+
+    /// Each partition would otherwise fetch that description. One that has no leader now still does.
+    private func resolvingEnds(of starts: [UInt32: ConsumeStart]) async -> [UInt32: ConsumeStart] {
+        guard starts.values.count(where: { $0 == .latest }) >= Self.sharedEndsMin,
+            let described = try? await client.describeTopics(
+                [topic], withFirstOpen: !options.readsUncommitted, waitsForLeaders: false, until: client.newDeadline)
+        else { return starts }
+        var resolved = starts
+        for partition in described.first?.partitions ?? []
+        where partition.isFromLeader && starts[partition.partition] == .latest {
+            resolved[partition.partition] = .offset(partition.stableEnd)
+        }
+        return resolved
+    }
+
     /// Reads until everything is read, the feed is over, or the task is cancelled.
     func run(into feed: RecordFeed) async {
         await withDiscardingTaskGroup { group in
@@ -146,7 +163,8 @@ struct ReadPlan: Sendable {
                 // A read that follows finds missing partitions later. One that ends must know them all.
                 let mayLag = options.follows || options.allowsFollowers
                 var count = try await partitionCount(from: mayLag ? .anyNode : .controllerIfPossible)
-                for (partition, start) in starts ?? Dictionary(uniqueKeysWithValues: (0..<count).map { ($0, start) }) {
+                let wanted = starts ?? Dictionary(uniqueKeysWithValues: (0..<count).map { ($0, start) })
+                for (partition, start) in await resolvingEnds(of: wanted) {
                     group.addTask { await read(partition, from: start, into: feed) }
                 }
                 guard starts == nil, options.follows else { return }
