@@ -31,6 +31,8 @@ package final class KeyspaceStatus: Sendable {
         var leases: [Int64: LeaseRow] = [:]
         /// No lease ends before this.
         var nextLeaseEnd: UInt64?
+        /// Leases that were over at the last search, the oldest last. They spare the next rounds that search.
+        var endedLeases: [Int64] = []
         var nextSweep: UInt64?
         var deadlinesWritten: UInt64 = 0
         /// Of a snapshot that is being installed.
@@ -118,14 +120,18 @@ package final class KeyspaceStatus: Sendable {
 
     /// The commands that end the leases which are over at a cluster time, the oldest first.
     func leaseMaintenance(at time: UInt64, limit: Int) -> [KeyMaintenance] {
-        var over: [LeaseRow] = []
         shared.withLock { shared in
-            guard let next = shared.nextLeaseEnd, time >= next else { return }
-            shared.nextLeaseEnd = shared.leases.values.lazy.map(\.end).min()
-            over = shared.leases.values.filter { $0.isOver(at: time) }
+            guard let next = shared.nextLeaseEnd, time >= next else { return [] }
+            func over(_ id: Int64) -> LeaseRow? { shared.leases[id].flatMap { $0.isOver(at: time) ? $0 : nil } }
+            while let id = shared.endedLeases.last, over(id) == nil { shared.endedLeases.removeLast() }
+            if shared.endedLeases.isEmpty {
+                shared.nextLeaseEnd = shared.leases.values.lazy.map(\.end).min()
+                shared.endedLeases = shared.leases.values.filter { $0.isOver(at: time) }
+                    .sorted { ($0.end, $0.id) > ($1.end, $1.id) }.map(\.id)
+            }
+            return shared.endedLeases.suffix(limit).reversed().compactMap(over)
+                .map { .expireLease(id: $0.id, renewal: $0.renewal) }
         }
-        over.sort { ($0.end, $0.id) < ($1.end, $1.id) }
-        return over.prefix(limit).map { .expireLease(id: $0.id, renewal: $0.renewal) }
     }
 
     // MARK: for the machine

@@ -67,7 +67,13 @@ final class RangeCounts: Sendable {
     func note(_ count: Count) {
         guard count.keys >= Self.keysMin else { return }
         counts.withLock { counts in
-            counts.removeAll { $0.revision == count.revision && $0.to == count.to && $0.from == count.from }
+            // A list keeps its first page, which serves later lists, and its newest. So it pushes no other list out.
+            let own = counts.indices.filter { counts[$0].revision == count.revision && counts[$0].to == count.to }
+            let earlier = own.filter { counts[$0].from.lexicographicallyPrecedes(count.from) }
+                .sorted { counts[$0].from.lexicographicallyPrecedes(counts[$1].from) }
+            if let place = own.first(where: { counts[$0].from == count.from }) ?? earlier.dropFirst().last {
+                counts.remove(at: place)
+            }
             if counts.count == Self.countsMax { counts.removeFirst() }
             counts.append(count)
         }
