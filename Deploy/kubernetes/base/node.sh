@@ -5,6 +5,9 @@
 # A new pod may have no network for a while, so `run` does in the background what needs other nodes.
 # FOUNDERS is the number of pods that form the cluster at its very first start. It never changes after that.
 set -eu
+# As process 1, a shell without these would not stop.
+trap 'exit 130' INT
+trap 'exit 143' TERM
 
 name=$(hostname)
 domain=$(hostname --fqdn)

@@ -11,6 +11,7 @@ import UserInput
 /// The program `LoadGen`.
 package enum LoadGenProgram {
     package static func main() {
+        EarlySignals.endProcessOne()
         ProgramName.adopt(as: .loadGen)
         if let problem = RawArguments.problem {
             StandardError.write("\(ProgramName.loadGen): \(problem)\n")

@@ -26,6 +26,8 @@ package struct ServerCommand: AsyncParsableCommand {
     /// It begins on the main thread: a change of thread would open descriptors, which would take the numbers of closed
     /// standard streams.
     @MainActor package static func main() async {
+        EarlySignals.endProcessOne()
+        EarlySignals.holdHangup()
         StandardStreams.prepare()
         ProgramName.adopt(as: .server)
         do {
@@ -55,6 +57,7 @@ package struct ServerCommand: AsyncParsableCommand {
         }
         do {
             var command = try parseAsRoot(arguments)
+            if command is ServeCommand { EarlySignals.stopAtOnce() } else { EarlySignals.releaseHangup() }
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
             } else {

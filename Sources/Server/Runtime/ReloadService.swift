@@ -4,6 +4,7 @@ package import Logging
 package import ServerConfig
 import ServiceLifecycle
 import UnixSignals
+import UserInput
 
 package struct ReloadService: Service {
     package let sources: SettingSources
@@ -27,9 +28,10 @@ package struct ReloadService: Service {
 
     package func run() async throws {
         var running = started
-        for await _ in await UnixSignalsSequence(trapping: .sighup).cancelOnGracefulShutdown() {
-            running = reload(from: running)
-        }
+        let hangups = await UnixSignalsSequence(trapping: .sighup)
+        // The file may have changed after the node had read it.
+        if EarlySignals.takeHangup() { running = reload(from: running) }
+        for await _ in hangups.cancelOnGracefulShutdown() { running = reload(from: running) }
         // A service that returns ends the node.
         try? await gracefulShutdown()
     }
