@@ -225,7 +225,8 @@ extension StrataClient {
                 guard let credentials = options.credentials else { return true }
                 return (try? credentials.checkSending(to: host, isEncrypted: options.tls != nil)) != nil
             })
-        let lacksLeader = response.nodes.count > 1 && response.topics.contains { $0.partitions.contains { !$0.hasLeader } }
+        let lacksLeader =
+            response.nodes.count > 1 && response.topics.contains { $0.partitions.contains { !$0.hasLeader } }
         if !response.hasController || lacksLeader { servers.avoid(asked, afterAttemptSince: begun) }
     }
 

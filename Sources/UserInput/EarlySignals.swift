@@ -1,5 +1,5 @@
-// What signals do from a program's start, until a command takes them over. The kernel drops a signal for which process 1
-// has no handler, and a container's program is process 1. The handlers call only what is safe inside a handler.
+// What signals do from a program's start, until a command takes them over. The kernel drops a signal for which
+// process 1, such as a container's program, has no handler. The handlers call only what is safe inside a handler.
 import Glibc
 import Synchronization
 

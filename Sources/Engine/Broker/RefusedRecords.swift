@@ -1,4 +1,4 @@
-// The records for which a topic refuses a whole batch. Kafka's producers fail only those for good, and report the others
+// The records for which a topic refuses a whole batch. Kafka's producers fail only those for good, and report the rest
 // as worth a retry. A `RequestError` has only a text, so the places travel in it.
 package import Cluster
 import Records
@@ -27,8 +27,9 @@ package struct RefusedRecords: Hashable, Sendable {
         self.init(of: batch, .invalidTimestamp, reason) { $0.timestamp != -1 && !times.contains($0.timestamp) }
     }
 
-    private init?(of batch: RecordBatchView, _ kind: RequestError.Invalid, _ reason: String, _ isWrong: (Record) -> Bool)
-    {
+    private init?(
+        of batch: RecordBatchView, _ kind: RequestError.Invalid, _ reason: String, _ isWrong: (Record) -> Bool
+    ) {
         // The batch was checked, so it can be read.
         guard var reader = try? batch.readerWithoutHeaders() else { return nil }
         var (places, place): ([Int], Int) = ([], 0)
@@ -40,7 +41,9 @@ package struct RefusedRecords: Hashable, Sendable {
         (self.places, self.reason, self.kind) = (places, reason, kind)
     }
 
-    var error: RequestError { .invalid(kind, Self.lead + places.map(String.init).joined(separator: " ") + "; " + reason) }
+    var error: RequestError {
+        .invalid(kind, Self.lead + places.map(String.init).joined(separator: " ") + "; " + reason)
+    }
 
     /// Nil for any other error.
     package init?(_ error: RequestError) {

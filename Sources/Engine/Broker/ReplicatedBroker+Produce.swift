@@ -74,7 +74,8 @@ extension ReplicatedBroker {
             guard settings.compacts, let whole = try? BrokerLimits.admit(batch, bytesMax: bytesMax) else { throw error }
             throw RefusedRecords(keylessIn: whole)?.error ?? error
         }
-        if let times = settings.allowedTimes(at: wallClock), let refused = RefusedRecords(of: admitted, outside: times) {
+        if let times = settings.allowedTimes(at: wallClock), let refused = RefusedRecords(of: admitted, outside: times)
+        {
             throw refused.error
         }
         return admitted

@@ -43,7 +43,8 @@ extension Setting {
         help: "The largest batch of a topic that does not set max.message.bytes; the same on all nodes.")
     static let transactionTimeoutMax: Setting = Setting(
         "transaction", "timeout", "max", kind: .number(1000...UInt64(Int32.max), unit: "milliseconds"),
-        standard: "900000", help: "The longest timeout that a transactional producer may ask for; the same on all nodes.")
+        standard: "900000",
+        help: "The longest timeout that a transactional producer may ask for; the same on all nodes.")
     static let groupSessionMax: Setting = Setting(
         "group", "session", "max", kind: .number(1000...UInt64(Int32.max), unit: "milliseconds"), standard: "1800000",
         help: "The longest session that a member of a consumer group may ask for; the same on all nodes.")

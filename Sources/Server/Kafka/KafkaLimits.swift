@@ -32,7 +32,7 @@ enum KafkaLimits {
     static let aclBindingsMax: Int = 100_000
     /// The length of an error message.
     static let messageBytesMax: Int = 2048
-    /// Nanoseconds for which a connection is told of a missing leader before it is closed, and between two such answers.
+    /// Nanoseconds for which a connection is told of a missing leader before it is closed, and between such answers.
     static let missedLeaderTime: UInt64 = 2_000_000_000
     static let missedLeaderGap: UInt64 = 10_000_000_000
     /// The idle time is Kafka's default, which clients expect.

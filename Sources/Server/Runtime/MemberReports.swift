@@ -148,7 +148,8 @@ extension ServiceGate: ClusterReports {
     private func overview(of group: PlacedGroup, by answers: [NodeID: MemberAnswer]) -> GroupOverview {
         let newest = answers.values.compactMap { $0.replicas[group.id] }.max { $0.committed < $1.committed }
         let voters = Set(newest?.voters.isEmpty == false ? newest?.voters ?? [] : group.replicas)
-        let led = current?.statuses.isLeaderLost(of: group.id) == false ? current?.statuses.leadership(of: group.id) : nil
+        let led =
+            current?.statuses.isLeaderLost(of: group.id) == false ? current?.statuses.leadership(of: group.id) : nil
         return GroupOverview(
             group: group.id, leader: led?.leader, term: led?.term ?? 0,
             configuration: Configuration(

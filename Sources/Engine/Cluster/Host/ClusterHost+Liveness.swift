@@ -91,8 +91,8 @@ extension ClusterHost {
     /// Nanoseconds without the controller's leader that no election explains.
     static let controllerLossTime: UInt64 = 3_000_000_000
 
-    /// Whether this node can't confirm users and topics. It is then not ready, and others should lead. That happens when
-    /// only its link to the controller's leader has failed.
+    /// Whether this node can't confirm users and topics. It is then not ready, and others should lead. That happens
+    /// when only its link to the controller's leader has failed.
     var lacksController: Bool { inbox.counters.lacksController.load(ordering: .relaxed) }
 
     private func watchController() {

@@ -47,7 +47,8 @@ struct TransactionDesk: Sendable {
 
     // MARK: On every replica
 
-    mutating func apply(_ command: TransactionCommand, under settings: CoordinatorSettings? = nil) -> TransactionAnswer {
+    mutating func apply(_ command: TransactionCommand, under settings: CoordinatorSettings? = nil) -> TransactionAnswer
+    {
         guard term != 0 else { return transactions.apply(command, under: settings) }
         let timeouts = transactions.timeoutCount
         var ending: (id: String, commits: Bool)?

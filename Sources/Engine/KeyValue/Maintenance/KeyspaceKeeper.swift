@@ -108,7 +108,8 @@ package final class KeyspaceKeeper: Sendable {
             service.inbox.allows(FeatureLevel.droppedDeadlines)
         else { return nil }
         var sweep = state.withLock { $0.sweep }
-        guard sweep.isDue(at: keyspace.revision, now: now), let keys = try? StoredKeyspace(rows: StoreRows(store)) else {
+        guard sweep.isDue(at: keyspace.revision, now: now), let keys = try? StoredKeyspace(rows: StoreRows(store))
+        else {
             return nil
         }
         let stale = try? sweep.step(in: keys, clock: clock)

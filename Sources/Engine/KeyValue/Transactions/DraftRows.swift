@@ -27,7 +27,7 @@ final class DraftRows: KeyspaceWriter {
     /// The expired keys that one attempt can have deleted, and their bytes.
     private static let expiredMax: (count: Int, bytes: Int) = (KeyspaceLimits.stepsMax / 2, 8 << 20)
 
-    var reading: DraftReading = .records
+    private(set) var reading: DraftReading = .records
     /// Nil for a deletion.
     private(set) var changes: [[UInt8]: KeyRecord?] = [:]
     private(set) var cleared: [KeyDatabase] = []
@@ -59,6 +59,9 @@ final class DraftRows: KeyspaceWriter {
     var hasMoreExpired: Bool { expired.count >= Self.expiredMax.count || expiredBytes >= Self.expiredMax.bytes }
 
     // MARK: reading
+
+    /// Says what the next steps use of the keys that they meet.
+    func begin(_ next: DraftReading) { reading = next }
 
     func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord? {
         if !changes.isEmpty, let own = changes[key] { return own }

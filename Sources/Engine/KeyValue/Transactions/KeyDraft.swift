@@ -42,7 +42,7 @@ package final class KeyDraft {
             default: break
             }
         }
-        rows.reading = reading(of: transaction)
+        rows.begin(reading(of: transaction))
         let outcome = try transaction.apply(toDraft: rows, now: now)
         if rows.reading == .nothing, case .transaction(_, let results) = outcome {
             try noteChoice(results[0], of: transaction.success[0])

@@ -191,7 +191,7 @@ extension ClusterCopy {
         }
     }
 
-    /// Finds a node for each coordinator, so that none that is silent or cut off is asked while commits wait. Its leader
+    /// Finds a node for each coordinator, so that no silent or cut-off one is asked while commits wait. Its leader
     /// comes first, and then the nodes that have served. With each round, another of those that have failed does.
     private func coordinatorSources(
         _ coordinators: [BackupPlan.Part], round: Int

@@ -27,7 +27,9 @@ extension EtcdService {
         case .memberList:
             // A node that is cut off has an old list.
             let isLinearizable = (try? Etcdserverpb_MemberListRequest(serializedBytes: message))?.linearizable == true
-            completion(isLinearizable && node.etcdState().leader == 0 ? .failure(EtcdError.noLeader) : Self.encoded(memberList))
+            completion(
+                isLinearizable && node.etcdState().leader == 0 ? .failure(EtcdError.noLeader) : Self.encoded(memberList)
+            )
         case .alarm: listAlarms(message, completion: completion)
         default: completion(Self.encoded(nodeStatus))
         }

@@ -89,7 +89,8 @@ enum ConfigHandlers {
             Config("log.cleaner.enable", "true", .boolean, from: .builtIn),
             Config("num.partitions", "\(settings.defaultPartitions)", .int, from: .brokerFile),
             Config("transaction.max.timeout.ms", "\(settings.transactionTimeoutMsMax)", .int, from: .brokerFile),
-            Config("group.min.session.timeout.ms", "\(GroupLimits().sessionTimeoutMs.lowerBound)", .int, from: .builtIn),
+            Config(
+                "group.min.session.timeout.ms", "\(GroupLimits().sessionTimeoutMs.lowerBound)", .int, from: .builtIn),
             Config("group.max.session.timeout.ms", "\(settings.sessionTimeoutMsMax)", .int, from: .brokerFile),
             Config("offsets.retention.minutes", "\(settings.offsetRetentionMs / 60_000)", .int, from: .brokerFile),
             Config("transaction.partition.verification.enable", "true", .boolean, from: .builtIn),

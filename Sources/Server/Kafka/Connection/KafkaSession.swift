@@ -67,7 +67,8 @@ final class KafkaSession: Sendable {
     /// election: the leader is then likely a member whose link to this node has failed.
     func keepsMissingLeader(now: UInt64 = MonotonicClock.now()) -> Bool {
         missedLeaders.withLock { missed in
-            let first = missed.flatMap { now < $0.upperBound + KafkaLimits.missedLeaderGap ? $0.lowerBound : nil } ?? now
+            let first =
+                missed.flatMap { now < $0.upperBound + KafkaLimits.missedLeaderGap ? $0.lowerBound : nil } ?? now
             missed = first...max(first, now)
             return now >= first + KafkaLimits.missedLeaderTime
         }
@@ -75,7 +76,8 @@ final class KafkaSession: Sendable {
 
     /// Notes what the client calls its library. Confluent's clients are built on librdkafka.
     func note(software name: String) {
-        isLibrdkafka.store(name.hasPrefix("confluent") || name.hasSuffix("rdkafka") || name.hasPrefix("rdkafka"), ordering: .relaxed)
+        isLibrdkafka.store(
+            name.hasPrefix("confluent") || name.hasSuffix("rdkafka") || name.hasPrefix("rdkafka"), ordering: .relaxed)
     }
 
     /// The producer that has last added to a transaction, if the client is librdkafka.

@@ -1,8 +1,8 @@
 // librdkafka waits for ever in `send_offsets_to_transaction` if it has dropped the broker that was its group's
 // coordinator: it asks for a new one only when one of its connections changes state (its issue 5511). It drops a broker
 // that has left the metadata, and all brokers after it has lost every connection. So a connection that has added a
-// group and then does not end its transaction is closed once: while a member is away, or if the client is librdkafka and
-// this is the connection's first transaction with offsets. Every client connects again.
+// group and then does not end its transaction is closed once: while a member is away, or if the client is librdkafka
+// and this is the connection's first transaction with offsets. Every client connects again.
 import NIOCore
 import Synchronization
 
