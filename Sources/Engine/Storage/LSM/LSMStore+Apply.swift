@@ -24,6 +24,7 @@ extension LSMStore {
                 throw .exhausted("2^56 operations were applied, which is the limit: copy the data into a new store")
             }
             if writer.active.list.needsReservation { try reserve(batch, bytes: needed, &writer) }
+            if !gaps.isEmpty { gaps.notePuts(of: batch) }
             let deletes = insert(batch, into: writer.active, firstSequence: first)
             writer.counts.deletes &+= deletes
             writer.counts.entries &+= UInt64(batch.count)
@@ -99,6 +100,7 @@ extension LSMStore {
                 active: fresh, sealed: sealed.table.list.isEmpty ? view.sealed : view.sealed + [sealed],
                 version: view.version)
         }
+        gaps.removeAll()
         writer.active = fresh
         writer.counts = MemTableCounts()
         writer.memtables += 1

@@ -38,6 +38,7 @@ public final class LSMStore: KeyValueStore {
     private let visibleSequence: Atomic<UInt64>
     let cache: BlockCache
     let snapshots = SnapshotRegistry()
+    let gaps: KeyGaps = KeyGaps()
     let sealedCount = Atomic<Int>(0)
     let level0Count = Atomic<Int>(0)
     let isCompactionPutOff = Atomic(false)

@@ -1,5 +1,6 @@
 // A view of the LSM engine is a super version and a sequence. Neither changes what it shows, so the view needs no
 // snapshot, and compaction keeps no old versions for it.
+internal import Synchronization
 
 struct LSMView: StoreView {
     /// Keeps the block cache alive when the store is replaced.
@@ -22,9 +23,13 @@ struct LSMView: StoreView {
     func forEach(
         from: [UInt8], to: [UInt8]?, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Bool
     ) throws(StorageError) {
-        var rows = StoreIterator(
-            files, sequence: sequence, options: IteratorOptions(lower: from, upper: to))
+        let start = store.gaps.start(from: from, at: sequence)
+        var rows = StoreIterator(files, sequence: sequence, options: IteratorOptions(lower: start, upper: to))
         try rows.seekToFirst()
+        if rows.passedDeletes >= KeyGaps.deletesMin {
+            let end = rows.lastPassedKey + [0]
+            store.writer.withLock { store.gaps.note(from: from, end: end, at: sequence, newest: $0.sequence) }
+        }
         while rows.isValid, body(rows.key, rows.value) { try rows.next() }
     }
 }

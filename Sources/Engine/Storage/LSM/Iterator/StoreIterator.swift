@@ -24,6 +24,8 @@ public struct StoreIterator: ~Copyable {
     private var lastKey = KeyMemory()
     private var hasLast = false
     private var backValue = KeyMemory()
+    /// The deleted keys that moves forward have passed.
+    private(set) var passedDeletes: Int = 0
 
     /// A hot key has many versions in a memtable. After this many, a seek passes the rest.
     private static let versionsSkippedMax: Int = 32
@@ -49,6 +51,9 @@ public struct StoreIterator: ~Copyable {
     public var value: UnsafeRawBufferPointer {
         backward ? backValue.bytes : merge.value
     }
+
+    /// After a seek that has passed deleted keys, the last of them.
+    var lastPassedKey: [UInt8] { [UInt8](lastKey.bytes) }
 
     /// Moves to the first live key within the bounds.
     public mutating func seekToFirst() throws(StorageError) {
@@ -140,6 +145,7 @@ public struct StoreIterator: ~Copyable {
             }
             lastKey.set(key)
             hasLast = true
+            passedDeletes &+= 1
             try merge.advance()
         }
     }
