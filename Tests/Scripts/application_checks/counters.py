@@ -25,16 +25,15 @@ FAUST_READY: str = "Worker ready"
 
 
 def quix(part: Part) -> None:
-    run(part, QUIX_PACKAGES, "changelog__counter--events--default", ends_in_hole=True)
+    run(part, QUIX_PACKAGES, "changelog__counter--events--default")
 
 
 def faust(part: Part) -> None:
-    # Faust does not run with a newer aiokafka. Its recovery waits for a record at the last offset, so it needs a
-    # changelog without delete.retention.ms, whose last tombstone stays.
-    run(part, ["faust-streaming==0.15.3", "aiokafka==0.12.0"], "counter-seen-changelog", ends_in_hole=False)
+    # Faust does not run with a newer aiokafka. Its recovery waits for a record at the last offset.
+    run(part, ["faust-streaming==0.15.3", "aiokafka==0.12.0"], "counter-seen-changelog")
 
 
-def run(part: Part, wanted: list[str], changelog: str, ends_in_hole: bool) -> None:
+def run(part: Part, wanted: list[str], changelog: str) -> None:
     python = packages.install(part.name.title(), wanted) / "bin" / packages.PYTHON
     source = pathlib.Path(__file__).resolve().with_name(f"{part.name}_counter.py")
     with part.cluster(3, tls="off") as cluster:
@@ -45,9 +44,8 @@ def run(part: Part, wanted: list[str], changelog: str, ends_in_hole: bool) -> No
             counter.work("at the start")
             hasten(stage, changelog)
             disturb(stage, changelog, counter.work, counter.resume)
-            if ends_in_hole:
-                counter.send("at last", KEYS[:1], forget=True)
-                counter.resume("from a changelog that ends in an expired tombstone", ends_in_hole=True)
+            counter.send("at last", KEYS[:1], forget=True)
+            counter.resume("from a changelog that ends in an expired tombstone", ends_in_tombstone=True)
             part.notes.append(f"{counter.holes} holes in the changelog")
 
 
@@ -80,16 +78,17 @@ class Counter:
         for keys in (KEYS * 10, KEYS[::2] * 10):
             self.send(when, keys)
 
-    def resume(self, when: str, ends_in_hole: bool = False) -> None:
+    def resume(self, when: str, ends_in_tombstone: bool = False) -> None:
         self.program.stop()
         shutil.rmtree(self.program.folder / "state", ignore_errors=True)
         with Wire(leader(self.stage.cluster, "events")) as wire:
             wire.must(messages.delete_records("events", self.sent))
         log = cleaned(self.stage, self.changelog)
         self.holes = log.holes
-        self.part.check(f"the changelog has one record for each key {when}", len(log.entries) == len(+self.counts), log)
-        if ends_in_hole:
-            self.part.check("the changelog ends in a hole", log.entries[-1].offset < log.end - 1, log)
+        self.part.check(f"the changelog has one record for each key {when}", len(log.entries) == len(self.counts), log)
+        if ends_in_tombstone:
+            last = log.entries[-1]
+            self.part.check("the last tombstone stays", (last.offset, last.value) == (log.end - 1, None), log)
         readied = self.program.log.read_text().count(FAUST_READY)
         self.program.start()
         if readied:

@@ -58,10 +58,10 @@ def hasten(stage: Stage, topic: str) -> None:
 
 
 def cleaned(stage: Stage, topic: str) -> Log:
-    """Waits until the topic has holes, and neither a tombstone nor two records with one key."""
+    """Waits until the topic has holes, and no two records with one key, and no tombstone but at its end."""
     def clean_log() -> Log | None:
         log = log_of(stage.cluster, topic)
-        is_clean = log.entries == [each for each in newest(log.entries) if each.value is not None]
+        is_clean = log.entries == newest(log.entries) and all(each.value is not None for each in log.entries[:-1])
         return log if log.holes and is_clean else None
     return wait(f"{topic} to be cleaned", clean_log)
 

@@ -29,13 +29,13 @@ def connections(part: Part, plan: Plan) -> None:
 
 
 def new_nghttp2(part: Part, plan: Plan) -> None:
-    """From version 1.65 on, the library has another scheduler."""
+    """From version 1.65 on, the library has another scheduler. From 1.67 on, it counts the DATA of closed streams."""
     folder = ROOT / f".build/libnghttp2-{NEW_NGHTTP2}"
     packages.install_from_conda(folder, "lib/libnghttp2.so.14", [f"libnghttp2={NEW_NGHTTP2}"], "--no-deps")
     path = ":".join(filter(None, [str(folder / "lib"), os.environ.get("LD_LIBRARY_PATH")]))
     with mock.patch.dict(os.environ, LD_LIBRARY_PATH=path), servers.strata(part, plan, 1) as (node,):
         part.check("the node has loaded it", folder.name in pathlib.Path(f"/proc/{node.process.pid}/maps").read_text())
-        for check in (_no_call, _turns, _many_streams):
+        for check in (_no_call, _turns, _many_streams, _refused_calls):
             part.step(check, plan, node)
 
 
@@ -112,9 +112,12 @@ class _Frames:
     def send(self, kind: int, flags: int, stream: int, payload: bytes) -> None:
         self._socket.sendall(struct.pack(">IBI", len(payload) << 8 | kind, flags, stream) + payload)
 
-    def request(self, stream: int, fields: dict[str, str], body: bytes = b"") -> None:
+    def begin(self, stream: int, fields: dict[str, str]) -> None:
         self.send(HEADERS, END_HEADERS, stream, "".join(
             f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in fields.items()).encode())
+
+    def request(self, stream: int, fields: dict[str, str], body: bytes = b"") -> None:
+        self.begin(stream, fields)
         self.send(DATA, END_STREAM, stream, body)
 
     def until(self, stream: int, flag: int) -> Iterator[tuple[int, bytes]]:
@@ -163,3 +166,17 @@ def _many_streams(part: Part, plan: Plan, node: Node) -> None:
             next(stream)
         client.must("Put", key=b"many")
         part.check("a call passes 1,100 open streams", all(next(stream).events for stream in streams))
+
+
+def _refused_calls(part: Part, plan: Plan, node: Node) -> None:
+    """A client's DATA is still under way when the node refuses the call."""
+    fields = {":method": "POST", ":path": plan.api.methods["Put"].path, "content-type": "application/grpc"}
+    with contextlib.closing(_Frames(node)) as frames:
+        for stream in range(1, 20, 2):
+            frames.begin(stream, fields)
+            frames.send(DATA, 0, stream, struct.pack(">BI", 0, 1 << 30))
+            list(frames.until(stream, END_STREAM))
+            for _ in range(300):
+                frames.send(DATA, 0, stream, b"x")
+        frames.request(21, {":method": "GET", ":path": "/health"})
+        part.check("the connection outlasts ten Puts that are too large", list(frames.until(21, END_STREAM)))

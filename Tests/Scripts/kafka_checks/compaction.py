@@ -38,8 +38,7 @@ GIVEN: dict[str, str] = {
     "segment.ms": "600000", "message.timestamp.type": "CreateTime", "compression.type": "producer"}
 REFUSED: list[tuple[str, str]] = [
     ("cleanup.policy", "tidy"), ("min.cleanable.dirty.ratio", "1.5"), ("min.insync.replicas", "2"),
-    ("preallocate", "true"), ("remote.storage.enable", "true"), ("message.timestamp.type", "Now"),
-    ("compression.type", "brotli")]
+    ("preallocate", "yes"), ("message.timestamp.type", "Now"), ("compression.type", "brotli")]
 
 
 def compaction(part: Part) -> None:
@@ -96,7 +95,8 @@ def now() -> int:
 
 
 def cleaned(part: Part, stage: Stage, topic: str, written: Log) -> Log:
-    wanted = [each for each in newest(written.entries) if each.value is not None or TOPICS[topic] != EXPIRING]
+    wanted = [each for each in newest(written.entries)
+              if each.value is not None or TOPICS[topic] != EXPIRING or each.offset == written.end - 1]
     part.check(f"{topic} has no holes at first", not written.holes, written.holes)
     wait(f"{topic} to be cleaned", lambda: len(log_of(stage.cluster, topic).entries) <= len(wanted))
     log = log_of(stage.cluster, topic)

@@ -23,6 +23,7 @@ def coordination(part: Part) -> None:
     with part.cluster(3, tls="off") as cluster:
         with Wire(cluster.nodes[0]) as wire:
             wire.must(messages.create_topic("work", 2))
+            wire.must(messages.create_topic("past"))
         part.side_by_side([(rule, cluster.nodes) for rule in (rebalance, static_members, offsets, lists)]
                           + [(topics, node) for node in cluster.nodes])
 
@@ -62,6 +63,9 @@ def rebalance(part: Part, nodes: list[Node]) -> None:
     commit = messages.commit(group, "work", 1)
     expect(part, "only members commit in a group that has some", ask(nodes, commit), UNKNOWN_MEMBER)
     expect(part, "offsets that members use stay", ask(nodes, messages.delete_offsets(group, "work")), SUBSCRIBED)
+    own = {"member_id": member, "generation_id_or_member_epoch": generation}
+    expect(part, "a member commits for another topic", ask(nodes, but(messages.commit(group, "past", 1), **own)))
+    expect(part, "offsets that no member uses go", ask(nodes, messages.delete_offsets(group, "past")))
     with Wire(coordinator(nodes, group)) as wire:
         expect(part, "a group with members stays", wire.ask(messages.delete_group(group)), NON_EMPTY_GROUP)
         wire.socket.sendall(but(join, member_id=wire.ask(join).member_id).frame(5, 99))

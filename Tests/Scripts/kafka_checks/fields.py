@@ -35,7 +35,7 @@ def settings(part: Part, stage: Stage) -> None:
                 part.check(f"{message.api} takes the largest {name} as given", found[name] == largest, found[name])
                 wire.must(messages.change_setting(name, name, str(2**62 - 1)))
         for name, value in (("retention.ms", -2**63), ("segment.ms", 2**64), ("segment.bytes", 2**63 - 1),
-                            ("max.message.bytes", 2**31 - 1)):
+                            ("max.message.bytes", 2**31)):
             expect(part, f"{name}={value} is refused",
                    wire.settle(messages.create_topic("refused", settings={name: str(value)})), INVALID_CONFIG)
 

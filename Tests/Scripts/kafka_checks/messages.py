@@ -28,13 +28,13 @@ class Transactor(NamedTuple):
         return {"transactional_id": self.id, "producer_id": self.producer_id, "producer_epoch": self.epoch}
 
 
-def batch(*values: bytes, times: Iterable[int] = (), producer: tuple[int, int, int] = (-1, -1, -1),
-          is_transactional: bool = False, codec: int = 0) -> bytes:
+def batch(*values: bytes | None, times: Iterable[int] = (), producer: tuple[int, int, int] = (-1, -1, -1),
+          is_transactional: bool = False, codec: int = 0, keys: Iterable[bytes | None] = ()) -> bytes:
     """`producer` is the id, the epoch and the first sequence number."""
     builder = DefaultRecordBatchBuilder(2, codec, is_transactional, *producer, batch_size=1 << 30)
     stamps = list(times) or [int(time.time() * 1000)] * len(values)
-    for offset, (value, stamp) in enumerate(zip(values, stamps, strict=True)):
-        builder.append(offset, stamp, b"key", value, [])
+    for offset, record in enumerate(zip(stamps, list(keys) or [b"key"] * len(values), values, strict=True)):
+        builder.append(offset, *record, [])
     return bytes(builder.build())
 
 

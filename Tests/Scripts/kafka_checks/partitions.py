@@ -10,7 +10,7 @@ from .wire import Message, Wire, codes
 OUT_OF_RANGE, CORRUPT, UNKNOWN_TOPIC, NOT_LEADER, NOT_ENOUGH_REPLICAS, INVALID_ACKS = 1, 2, 3, 6, 19, 21
 INVALID_REQUEST: int = 42
 OUT_OF_ORDER, OLD_PRODUCER_EPOCH, NO_SESSION, FENCED_EPOCH, UNKNOWN_EPOCH = 45, 47, 70, 74, 75
-MAX_TIMESTAMP: int = -3
+MAX_TIMESTAMP, ANY_REPLICA = -3, -2
 # Longer than any check waits, so only a record or an error can end such a fetch in time.
 FOREVER_MS: int = 600_000
 
@@ -90,9 +90,23 @@ def epochs(part: Part, wire: Wire, topic: str) -> None:
 
 def followers(part: Part, nodes: list[Node], topic: str) -> None:
     leading, _ = leader(nodes, topic)
+    with Wire(leading) as wire:
+        producer, stamp = wire.must(messages.init_producer()), 1_700_000_000_000
+        batch = messages.batch(b"x", times=[stamp], producer=(producer.producer_id, producer.producer_epoch, 0))
+        offset = first_partition(wire.must(messages.produce(topic, batch))).base_offset
     with Wire(next(node for node in nodes if node is not leading)) as wire:
         for message in [messages.produce(topic, messages.batch(b"x")), *reads(topic)]:
-            expect(part, f"a follower refuses {message.api}", wire.ask(message), NOT_LEADER)
+            expect(part, f"a follower refuses {message.api}", wire.ask(message, 10 if message.api == "Fetch" else None),
+                   NOT_LEADER)
+        for version, replica in ((11, -1), (4, ANY_REPLICA)):
+            answer = wire.ask(messages.fetch(topic, offset, max_wait_ms=FOREVER_MS, replica_id=replica), version)
+            part.check(f"a follower serves Fetch v{version} of replica {replica}", messages.batches(answer), answer)
+        found = first_partition(wire.ask(messages.list_offsets(topic, replica_id=ANY_REPLICA)))
+        part.check("a follower tells tools its end", found.offset == offset + 1, found)
+        found = first_partition(wire.settle(messages.producers(topic)))
+        part.check("a follower describes producers, with their last time",
+                   [(each.producer_id, each.last_timestamp) for each in found.active_producers]
+                   == [(producer.producer_id, stamp)], found)
 
 
 def least_bytes(part: Part, wire: Wire, topic: str) -> None:

@@ -35,6 +35,7 @@ class Relays:
 
     def __init__(self, cluster: Cluster, for_clients: bool = False) -> None:
         self._links: dict[Any, threading.Event] = {node: threading.Event() for node in cluster.nodes}
+        self._cut_links: dict[frozenset[Node], threading.Event] = {}
         self._listeners: list[socket.socket] = []
         self.heal()
         for node in cluster.nodes:
@@ -53,8 +54,12 @@ class Relays:
         """Keeps the bytes of a node or a client until `heal`."""
         self._links[end].clear()
 
+    def cut_link(self, one: Node, other: Node) -> None:
+        """Keeps the bytes between two nodes until `heal`."""
+        self._cut_links.setdefault(frozenset([one, other]), threading.Event()).clear()
+
     def heal(self) -> None:
-        for link in self._links.values():
+        for link in [*self._links.values(), *self._cut_links.values()]:
             link.set()
 
     def close(self) -> None:
@@ -99,6 +104,8 @@ class Relays:
             while chunk := source.recv(1 << 16):
                 for end in ends:
                     self._links[end].wait()
+                if link := self._cut_links.get(frozenset(ends)):
+                    link.wait()
                 target.sendall(chunk)
         with contextlib.suppress(OSError):
             target.shutdown(socket.SHUT_RDWR)

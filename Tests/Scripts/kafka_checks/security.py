@@ -1,6 +1,7 @@
 """Each client with TLS, SASL and a certificate. check-security runs the table of permissions over Kafka."""
 import re
 import struct
+import time
 from typing import Any
 
 import confluent_kafka.admin as confluent
@@ -31,7 +32,8 @@ def security(part: Part) -> None:
         for topic in ("closed", "open-empty"):
             stage.add_topic(topic)
         part.side_by_side([(round_trip, stage, client, way, settings) for client in CLIENTS
-                           for way, settings in ways.items() if part.is_full or way != "token"])
+                           for way, settings in ways.items() if part.is_full or way != "token"]
+                          + [(idle_certificate, stage)] * part.is_full)
         part.step(strangers, stage)
         part.step(scram, stage)
         part.step(acls, stage)
@@ -50,6 +52,14 @@ def round_trip(part: Part, stage: Stage, client: Client, way: str, settings: Set
     write(client, settings, name, PAIRS)
     found = [record.pair for record in read(client, settings.but(group=name), name, len(PAIRS))]
     part.check(f"{client} writes and reads with a {way}", found == PAIRS, len(found))
+
+
+def idle_certificate(part: Part, stage: Stage) -> None:
+    """A stranger's connection is closed after 10 s."""
+    with Wire(stage.node, stage.cluster.context(stage.cluster.certificates / "ada.pem")) as wire:
+        wire.versions("Metadata")
+        time.sleep(12)
+        part.check("a user's certificate keeps an idle connection", not codes(wire.ask(messages.metadata([]))))
 
 
 def strangers(part: Part, stage: Stage) -> None:

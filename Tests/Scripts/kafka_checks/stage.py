@@ -1,4 +1,5 @@
 """What the parts share: a cluster as Kafka's clients and Server's commands reach it, and readers in the background."""
+import contextlib
 import json
 import subprocess
 import threading
@@ -8,6 +9,7 @@ from typing import Any
 from harness import WAIT_SECONDS, Cluster, Failure, Node, wait
 
 from .clients import Client, Pair, Record, Settings
+from .wire import Closed, Message, Wire, codes
 
 
 class Stage:
@@ -33,6 +35,16 @@ class Stage:
 
     def add_topic(self, topic: str, partitions: int = 1) -> None:
         self.command("topics", "create", topic, "--partitions", partitions)
+
+    def persist(self, message: Message) -> tuple[Node, Any]:
+        """Asks one node after the other until one answers without an error. Returns that node and its answer."""
+        def attempt() -> tuple[Node, Any] | None:
+            for node in filter(Node.is_running, self.cluster.nodes):
+                with contextlib.suppress(Closed, ConnectionError), Wire(node) as wire:
+                    if not codes(answer := wire.ask(message)):
+                        return node, answer
+            return None
+        return wait(f"a node that serves {message.api}", attempt)
 
     def stored(self, topic: str) -> list[Record]:
         """All records, as the Swift client reads them."""
