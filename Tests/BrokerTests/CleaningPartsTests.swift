@@ -131,18 +131,19 @@ import Testing
         #expect(try plan(end: 10, after: 1000, lag, times: times) == .init(end: 10))
     }
 
-    @Test mutating func byDefaultTheLastRecordStaysUntilAnotherFollows() throws {
+    @Test(arguments: [[:], ["delete.retention.ms": "0"]])
+    mutating func theLastRecordStaysUntilAnotherFollows(settings: [String: String]) throws {
         let week: Int64 = 7 * 24 * 3_600_000
         finish(end: 10, mebibytes: 10, tombstone: 9)
-        #expect(try plan(end: 10, after: week) == nil)
-        #expect(try plan(end: 11, after: week) == .init(end: 10, tombstonesEnd: 10))
+        #expect(try plan(end: 10, after: week, settings) == nil)
+        #expect(try plan(end: 11, after: week, settings) == .init(end: 10, tombstonesEnd: 10))
     }
 
     @Test(arguments: [(0, 2000), (5000, 6000)] as [(Int64, Int64)])
     mutating func aTombstoneOutlivesItsValues(took: Int64, due: Int64) throws {
         finish(end: 10, mebibytes: 10, tombstone: 3, took: took)
         #expect(try plan(end: 10, after: due - 1, ["delete.retention.ms": "1000"]) == nil)
-        #expect(try plan(end: 10, after: due, ["delete.retention.ms": "1000"]) == .init(end: 10, tombstonesEnd: 10))
+        #expect(try plan(end: 10, after: due, ["delete.retention.ms": "1000"]) == .init(end: 10, tombstonesEnd: 9))
         #expect(try plan(end: 10, after: due, ["delete.retention.ms": "\(Int64.max)"]) == nil)
     }
 }

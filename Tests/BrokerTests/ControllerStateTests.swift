@@ -177,7 +177,7 @@ import Testing
         settings.apply(try Change(name: "retention.ms", value: ""))
         #expect(settings.retentionMilliseconds == 604_800_000)
         let refused = [
-            ("min.insync.replicas", "0"), ("retention", "1"), ("retention.ms", "0"), ("retention.ms", "soon"),
+            ("min.insync.replicas", "0"), ("retention", "1"), ("retention.ms", "-2"), ("retention.ms", "soon"),
             ("segment.bytes", "-1"), ("max.message.bytes", "18446744073709551615"),
         ]
         for (name, value) in refused {

@@ -57,10 +57,27 @@ import Testing
     @Test func olderMembersGetTheSameMeaningOrNothing() throws {
         let given = try settings(["cleanup.policy": "delete", "retention.ms": "\(Int64.max)"]).changes
         #expect(given.allSatisfy { $0.requiredLevel == FeatureLevel.compaction })
-        let older = try #require(TopicSettings.Change.olderForm(of: given + [.init(.timestampType, nil)]))
+        let older = try #require(TopicSettings.Change.olderForm(of: given + [.init(.timestampType, nil)], level: 6))
         #expect(try older == [TopicSettings.Change(name: "retention.ms", value: "-1")])
         #expect(older.allSatisfy { $0.requiredLevel == FeatureLevel.topicPlacement })
-        #expect(try TopicSettings.Change.olderForm(of: settings(["cleanup.policy": "compact"]).changes) == nil)
+        #expect(
+            try TopicSettings.Change.olderForm(of: settings(["cleanup.policy": "compact"]).changes, level: 6) == nil)
+    }
+
+    /// Release a0428014 stops at a command that it can't read.
+    @Test(arguments: [
+        ("retention.ms", "0"), ("max.message.bytes", "10485760"), ("preallocate", "true"), ("segment.index.bytes", "4"),
+        ("message.timestamp.after.max.ms", "1"), ("local.retention.ms", "5"), ("index.interval.bytes", "1"),
+    ])
+    func newValuesWaitForLevel8(name: String, value: String) throws {
+        let changes = try settings([name: value]).changes
+        #expect(changes.map(\.requiredLevel) == [8] && TopicSettings.Change.olderForm(of: changes, level: 7) == nil)
+    }
+
+    @Test func membersOfLevel7StillGetWhatTheyTook() throws {
+        let given = try settings(["segment.bytes": "100", "index.interval.bytes": "4096"]).changes
+        let older = try TopicSettings.Change(name: "segment.bytes", value: "65536")
+        #expect(TopicSettings.Change.olderForm(of: given, level: 7) == [older])
     }
 
     @Test func everyDefaultIsAValue() throws {

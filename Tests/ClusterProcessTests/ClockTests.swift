@@ -44,6 +44,27 @@ extension ProcessTests {
             #expect(!tables.isEmpty, "no memtable was written out")
         }
 
+        /// Only the leader's clock may judge that a given time has passed.
+        @Test func aScriptOnAFollowerWhoseClockIsAheadStoresItsKey() throws {
+            let cluster = try TestCluster()
+            var clocks: [ClockShift] = []
+            for node in cluster.nodes {
+                clocks.append(try ClockShift(folder: cluster.folder.path, name: node.name))
+                (node.environment, node.extraArguments) = (clocks[clocks.count - 1].environment, TestNode.steadyLeader)
+            }
+            try cluster.start()
+            let leader = try cluster.waitForLeader()
+            try leader.put("before", "it")
+            let place = try #require(cluster.nodes.firstIndex { $0 !== leader })
+            try clocks[place].set(seconds: 3600)
+            let script = "return redis.call('SET', 'a', 'b', 'PXAT', $(date +%s000 -d '30 minutes'))"
+            let send = "printf '%s\\r\\n' \"EVAL \\\"\(script)\\\" 0\" | nc -N localhost \(cluster.nodes[place].resp)"
+            try eventually("the script runs") {
+                try Program.shell(send, folder: cluster.folder.path).output == "+OK\r\n"
+            }
+            #expect(try leader.get("a") == "b")
+        }
+
         /// An idle node's turns and its elections follow the monotonic clock.
         @Test func aClusterElectsAndSessionsLastThoughTheClocksAreSet() throws {
             let cluster = try TestCluster()

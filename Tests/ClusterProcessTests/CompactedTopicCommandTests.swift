@@ -49,12 +49,13 @@ extension ProcessTests {
             #expect(metrics.contains("strata_compaction_base_bytes{topic=\"state\"} "))
             #expect(!metrics.contains("strata_compaction_dirty_bytes{topic=\"plain\"}"))
 
-            // Without its tombstone, the partition ends in a hole.
+            // A tombstone goes once another record follows it.
+            _ = try command("produce --topic state --key c --message 4")
             _ = try command("topics alter state --set delete.retention.ms=0")
             try eventually("the tombstone is removed", seconds: 60) {
-                try command("consume \(marks) --from-beginning --exit-at-end") == "a=3\n"
+                try command("consume \(marks) --from-beginning --exit-at-end") == "a=3\nc=4\n"
             }
-            #expect(try command("consume \(marks) --offset 3 --exit-at-end") == "")
+            #expect(try command("consume \(marks) --offset 3 --exit-at-end") == "c=4\n")
         }
     }
 }

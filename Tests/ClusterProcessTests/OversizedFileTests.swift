@@ -11,6 +11,17 @@ extension ProcessTests {
             try Program.shell("ulimit -v \(256 << 20); " + line, folder: folder)
         }
 
+        /// A shell counts the bytes that its children have read.
+        @Test(arguments: ["report large.json", "merge large.json large.json"]) func noRunIsRead(command: String) throws
+        {
+            let folder = try TemporaryFolder()
+            let end = try run(
+                "truncate -s 1T large.json; LoadGen \(command); sed -n 's/rchar: //p' /proc/$$/io; true",
+                in: folder.path)
+            let bytes = try #require(Int(end.output.trimmingCharacters(in: .newlines)))
+            #expect(end.errors.contains("has more than") && bytes < 32 << 20, "\(end)")
+        }
+
         @Test(arguments: ["lsm", "hashlog"]) func noneIsRead(engine: String) throws {
             let cluster = try TestCluster(size: 1)
             let node = cluster.nodes[0]

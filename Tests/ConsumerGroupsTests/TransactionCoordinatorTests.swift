@@ -8,6 +8,7 @@ import Testing
 private struct Desk {
     var ids = TransactionCoordinator()
     var groups = GroupCoordinator(limits: GroupLimits())
+    var settings: CoordinatorSettings?
     private var records: [[UInt8]: [UInt8]] = [:]
 
     @discardableResult
@@ -18,7 +19,7 @@ private struct Desk {
         case .holdOffsets(let commit, let transaction, let epoch):
             answer = groups.hold(commit, in: transaction, epoch: epoch)
         case .mark(let transaction, let commits): groups.mark(transaction, commits: commits)
-        default: answer = ids.apply(command)
+        default: answer = ids.apply(command, under: settings)
         }
         let changes = ids.drainChanges() + groups.drainChanges()
         if answer.reason != nil { #expect(changes.isEmpty) }
@@ -156,6 +157,47 @@ extension TransactionAnswer {
         for producer in all.prefix(TransactionLimits.openMax) { #expect(desk.add(producer) == .number(1)) }
         #expect(desk.add(all[TransactionLimits.openMax]).reason == .policyViolation)
         #expect(desk.add(all[0]) == .number(1))
+    }
+
+    @Test func aNewIDEvictsTheOldestIdleOnesAndNoOpenOne() throws {
+        var desk = Desk()
+        desk.settings = CoordinatorSettings()
+        let open = try desk.take("open", spareID: 0)
+        desk.add(open)
+        for number in 1...TransactionLimits.idsMax {
+            let caller = TransactionalProducer(id: "\(number)", producerID: -1, epoch: -1)
+            let time = UInt64(100 + number)
+            try #require(
+                desk.apply(.initProducer(caller: caller, timeoutMs: 1, spareID: Int64(number), time: time)).reason
+                    == nil)
+        }
+        try desk.restart()
+        let last = TransactionLimits.evictedIDs
+        #expect(desk.ids["open"]?.isOpen == true && desk.ids["\(last)"] == nil && desk.ids["\(last + 1)"] != nil)
+        #expect(desk.ids.all.count == TransactionLimits.idsMax - last + 1)
+    }
+
+    @Test func aLeadersSettingsHaveTheseBytes() {
+        let bytes = CoordinatorSettings().encoded(before: [9])
+        #expect(bytes == [12, 0x40, 0x77, 0x1b, 0, 0xa0, 0xbb, 0x0d, 0, 0, 0x84, 0x0c, 0x24, 0, 0, 0, 0, 9])
+        var (whole, cut) = (bytes[...], bytes[..<16])
+        #expect(CoordinatorSettings(removingFrom: &whole) == CoordinatorSettings() && whole == [9])
+        #expect(CoordinatorSettings(removingFrom: &cut) == nil)
+    }
+
+    @Test func aNewGroupEvictsTheIdleOneThatWouldExpireFirst() {
+        var limits = GroupLimits()
+        limits.groupsMax = 2
+        var groups = GroupCoordinator(limits: limits)
+        func isTaken(_ name: String, at time: UInt64) -> Bool {
+            let offsets = [OffsetToCommit(partition: events, topicName: "events", offset: 1)]
+            return (try? groups.apply(.commitOffsets(OffsetCommit(group: name, offsets: offsets, time: time))).get())
+                != nil
+        }
+        let before = [isTaken("b", at: 1), isTaken("a", at: 2), isTaken("c", at: 3)]
+        groups.adopt(CoordinatorSettings())
+        let after = isTaken("c", at: 3)
+        #expect(before == [true, true, false] && after && groups.groups.keys.sorted() == ["a", "c"])
     }
 
     @Test func twoSpellingsAreTwoIDs() throws {

@@ -24,6 +24,16 @@ import Testing
         }
     }
 
+    /// Lua's cjson writes 14 digits.
+    @Test func revisionsStayExactInLuaForDecadesAndNeverGoBack() {
+        let (today, in2055) = (NumberGaps(unixMilliseconds: Self.now), NumberGaps(unixMilliseconds: 2_700_000_000_000))
+        let first = today.revision(after: 100 << 32)
+        #expect((first + 1..<100_000_000_000_000).contains(in2055.revision(after: 20)) && first > 100 << 32)
+        // Release a0428014 restored with the faster clock, and a backup from after that stays ahead of it.
+        let later = NumberGaps(unixMilliseconds: Self.now + 1000)
+        #expect(later.revision(after: today.number(after: 20)) > today.number(after: 20) + 1_000_000)
+    }
+
     @Test(arguments: [.min, -1, 0, 1_750_000_000_000, 3_753_993_599_999, 3_753_993_600_000, .max] as [Int64])
     func aWrongClockStillMovesForwardAndStaysExactAsADouble(time: Int64) {
         let last = NumberGaps(unixMilliseconds: Self.now).number(after: 0)
@@ -59,7 +69,7 @@ import Testing
         try log.reset(to: 4, term: 1, nextOffset: 0)
 
         let gaps = NumberGaps(unixMilliseconds: Self.now)
-        let next = gaps.number(after: 20)
+        let next = gaps.revision(after: 20)
         try StoppedStore(in: "kv", log: log, fileSystem: disk)?.skipRevisions(gaps)
 
         let store = try openStore(kind: engine, directory: folder, fileSystem: disk)

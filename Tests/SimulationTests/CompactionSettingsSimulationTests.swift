@@ -92,7 +92,7 @@ import Testing
         }
         try run.write([run.update(""), run.tombstone("a")])
         try run.outliveTombstones()
-        #expect(try run.cleanAndCheck().map(\.offset) == [0, 2, 3, 4])
+        #expect(try run.cleanAndCheck().map(\.offset) == [0, 2, 3, 4, 5])
     }
 
     @Test func termsAndTimesAreFoundInTheBase() throws {

@@ -40,17 +40,17 @@ import Testing
         let run = try CompactionRun(seed: 2)
         run.holdCleaners()
         try run.write([run.update("gone"), run.update("kept")])
-        try run.write([KeyedRecord(key: "gone", time: 1)])
+        try run.write([KeyedRecord(key: "gone", time: 1), run.update("last")])
         run.skip(0)
         run.skip(Self.retention - 80_000)
-        #expect(try run.read().count == 3)
+        #expect(try run.read().count == 4)
         let lastServed = run.cluster.date
-        #expect(try run.cleanAndCheck().map(\.offset) == [1, 2])
+        #expect(try run.cleanAndCheck().map(\.offset) == [1, 2, 3])
         run.skip(lastServed + Self.retention - 20_000 - run.cluster.date)
-        #expect(try run.read().map(\.offset) == [1, 2])
+        #expect(try run.read().map(\.offset) == [1, 2, 3])
         run.skip(Self.retention)
         try run.awaitCleaning(tombstonesEnd: 3)
-        #expect(try run.cleanAndCheck().map(\.offset) == [1])
+        #expect(try run.cleanAndCheck().map(\.offset) == [1, 3])
     }
 
     /// The mutant of K4529: a round removes a tombstone together with its value, while a reader is between the two.
@@ -131,6 +131,10 @@ import Testing
         try run.write([run.update(keepsFirst ? "kept" : "a"), run.update("a"), run.update("b")])
         try run.write([run.tombstone("a"), run.tombstone("b")])
         try run.outliveTombstones()
+        #expect(try run.cleanAndCheck().map(\.offset) == (keepsFirst ? [0, 4] : [4]))
+        // Release a0428014 also removed the last tombstone.
+        try run.proposeRound(end: 5, tombstonesEnd: 5)
+        try run.awaitCleaning(tombstonesEnd: 5)
         #expect(try run.cleanAndCheck().count == (keepsFirst ? 1 : 0))
         for (offset, takesHoles) in (0..<run.oracle.end).flatMap({ [($0, false), ($0, true)] }) {
             var reader = run.reader(takesHoles: takesHoles)

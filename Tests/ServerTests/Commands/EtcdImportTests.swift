@@ -23,6 +23,8 @@ private final class ChangingEtcd: EtcdSource {
     }
 
     let name: String = "etcd"
+    /// etcd counts the whole range for each page. A call is reckoned as ten keys.
+    let counted = Atomic<Int>(0)
     private let states: [State]
     private let answerBytesMax: Int
     private let whenListed: @Sendable () throws -> Void
@@ -43,7 +45,18 @@ private final class ChangingEtcd: EtcdSource {
         var answer = Etcdserverpb_RangeResponse()
         answer.header.revision = Int64(100 + newest)
         if request.countOnly { return answer }
-        let rest = states[Int(request.revision) - 100].records.drop { $0.key.lexicographicallyPrecedes(request.key) }
+        let records = states[Int(request.revision) - 100].records
+        func place(of key: Data) -> Int {
+            var range = records.indices
+            while let middle = range.dropFirst(range.count / 2).first {
+                let isBefore = records[middle].key.lexicographicallyPrecedes(key)
+                range = isBefore ? middle + 1..<range.upperBound : range.lowerBound..<middle
+            }
+            return range.lowerBound
+        }
+        let end = request.rangeEnd == Data([0]) ? records.count : place(of: request.rangeEnd)
+        let rest = records[place(of: request.key)..<end]
+        counted.add(rest.count + 10, ordering: .relaxed)
         answer.kvs = rest.prefix(Int(request.limit)).map { record in
             var sent = Mvccpb_KeyValue()
             (sent.key, sent.value, sent.lease) = (Data(record.key), Data(record.value), record.lease)
@@ -97,7 +110,7 @@ private final class ChangingEtcd: EtcdSource {
     @Test func theFolderHasAllRecordsAndSurvivesAPowerCut() async throws {
         let result = try await move(ChangingEtcd(.init(records: Self.records), answerBytesMax: 200_000))
         #expect(result.comparison.summary == "300 keys and 1 lease are the same as in etcd")
-        #expect(result.copiedRevision == 100 && result.firstRevision > 1 << 32)
+        #expect(result.copiedRevision == 100 && (1 << 32..<100_000_000_000_000).contains(result.firstRevision))
         disk.crash()
 
         #expect(try DataFolder(path: "data", name: "node1", fileSystem: disk).identity.cluster?.members.count == 1)
@@ -110,6 +123,18 @@ private final class ChangingEtcd: EtcdSource {
         }
         #expect(stored == Self.records && keys.revision == result.firstRevision)
         #expect(try keys.leases() == [LeaseDescription(id: 7, grantedSeconds: 60, remainingMilliseconds: 21_000)])
+    }
+
+    @Test(arguments: ["/registry/pods/%08d", "%d", "%x/a/long/name"])
+    func pagesCostEtcdAFewWalksOfItsKeys(format: String) async throws {
+        let keys = (0..<40_000).map { Array(String(format: format, $0 * 7).utf8) }
+            .sorted { $0.lexicographicallyPrecedes($1) }
+        let etcd = ChangingEtcd(.init(records: keys.map { KeyRecord(key: $0, value: [], modRevision: 1) }))
+        let pages = EtcdPages(of: etcd, at: 100)
+        var found: [[UInt8]] = []
+        while let record = try await pages.next() { found.append(record.key) }
+        // Pages that reach to the end would cost over 20 walks.
+        #expect(found == keys && etcd.counted.load(ordering: .relaxed) < 12 * keys.count)
     }
 
     @Test func anEmptyEtcdMoves() async throws {
@@ -154,7 +179,8 @@ private final class ChangingEtcd: EtcdSource {
 
     @Test func keysThatCannotMoveAreNamed() async throws {
         let large = ChangingEtcd(.init(records: Self.records), answerBytesMax: 1000)
-        #expect(try await failure(of: large).contains(#"from 'key1249\x00' on"#))
+        let start = try #require(try await failure(of: large).firstMatch(of: /from '(.+)' on/)).1
+        #expect("key1249" < start && start <= "key1250")
         let reserved = KeyRecord(key: KeyValueLimits.reservedPrefix, modRevision: 2, createRevision: 2, version: 1)
         let message = try await failure(of: ChangingEtcd(.init(records: [reserved])))
         #expect(message.contains(#"'\x00\xFFstrata\x00'"#) && message.contains("reserved"))

@@ -42,9 +42,8 @@ import Testing
 
     @Test func whatStrataCannotDoIsRefused() {
         let refused: [(String, Int8, String?)] = [
-            ("cleanup.policy", 0, "squeeze"), ("cleanup.policy", 2, "squeeze"), ("cleanup.policy", 3, "delete"),
-            ("preallocate", 0, "true"), ("unclean.leader.election.enable", 0, "true"),
-            ("compression.type", 2, "producer"), ("no.such", 0, "1"), ("no.such", 1, nil), ("retention.ms", 0, nil),
+            ("cleanup.policy", 0, "squeeze"), ("cleanup.policy", 2, "squeeze"), ("preallocate", 0, "perhaps"),
+            ("compression.type", 2, "producer"), ("no.such", 0, "1"), ("retention.ms", 0, nil),
             ("retention.ms", 0, "soon"), ("retention.ms", 2, "1"), ("retention.ms", 9, "1"),
         ]
         for (name, operation, value) in refused {

@@ -33,6 +33,10 @@ extension SteppedRedis {
         ("return redis.pcall('GET')", "-ERR Wrong number of args calling command from script"),
         ("return redis.pcall('MULTI')", "-ERR This Valkey command is not allowed from script"),
         ("error('no')", "-ERR user_script:1: no script: on @user_script:1."),
+        (
+            "local function f() return string.gsub('a', 'a', f) end return f()",
+            "-ERR C stack overflow script: on @user_script:1."
+        ),
         ("x y", "-ERR Error compiling script (new function): user_script:1: '=' expected near 'y'"),
         (
             "#!lua flags=no-writes\nreturn redis.pcall('DEL', 'a')",
@@ -110,7 +114,6 @@ extension SteppedRedis {
         "string.rep('x', 2^30)", "while true do pcall(string.rep, 'x', 2^30) end",
         "local s = string.rep('x', 2^20) local t = {} for i = 1, 100 do t[i] = s end return t",
         "local s = string.rep('x', 2^24) pcall(cjson.decode, 'x') s = s..s s = s..s s = s..s",
-        "local function f() return string.gsub('a', 'a', f) end return f()",
     ])
     func aScriptThatNeedsTooMuchMemoryWritesNothingAndSparesItsNeighbours(text: String) throws {
         let redis = try SteppedRedis()
@@ -119,6 +122,57 @@ extension SteppedRedis {
         #expect(
             SteppedRedis.brief(answers)
                 == ":1 -ERR the script needs more than 67108864 bytes of memory and was ended; it wrote nothing :2")
+    }
+
+    @Test func scriptsShareTheirWritesByAnyKey() throws {
+        let (redis, script) = (try SteppedRedis(), "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])")
+        #expect(try redis.eval(script, keys: ["own", "shared"]) == ":1")
+        let before = redis.node.lastIndex
+        for client in 1...40 {
+            try redis.send(SteppedRedis.encode(["EVAL", script, "2", "own\(client)", "shared"]), on: client)
+        }
+        #expect(try (1...40).map { SteppedRedis.brief(try redis.receive(on: $0)) } == (2...41).map { ":\($0)" })
+        #expect(redis.node.lastIndex < before + 10)
+    }
+
+    /// Another client writes a key at every step. A script that conflicts with that has to reserve the log.
+    @Test(arguments: [
+        ("#redis.call('KEYS', '*:page')", "other", "1"), ("#redis.call('KEYS', '*:page')", "a:page", "1"),
+        ("redis.call('EXISTS', 'other')", "other", "1"), ("redis.call('DBSIZE')", "other", "3"),
+        ("redis.call('TYPE', 'other').ok", "other", "string"),
+    ])
+    func aScriptDoesNotConflictWithWhatItHasNotRead(read: String, written: String, result: String) throws {
+        func steps(of read: String) throws -> Int {
+            let redis = try SteppedRedis()
+            try redis.ask("MSET a:page 1 other 1 result 0")
+            try redis.send(SteppedRedis.encode(["EVAL", "redis.call('SET', 'result', \(read))", "0"]), on: 0)
+            var steps = 0
+            _ = try redis.receive(on: 0) {
+                steps += 1
+                redis.node.keys.write(.increment(key: Array(written.utf8), by: 1), session: nil) { _ in }
+            }
+            if !read.contains("GET") { #expect(try redis.ask("GET result") == result) }
+            return steps
+        }
+        #expect(try 2 * steps(of: read) < steps(of: "redis.call('GET', '\(written)')"))
+    }
+
+    @Test(arguments: ["SET b:page 1", "DEL a:page", "RENAME a:page b:page"])
+    func aNameThatComesOrGoesFailsADraftThatHasMatchedIt(change: String) throws {
+        let redis = try SteppedRedis()
+        try redis.ask("MSET a:page 1 other 1")
+        let draft = try #require(redis.node.keys.draft(now: nil, unless: { false }))
+        var query = RangeQuery(.all, content: .keys)
+        query.usedNames = Array("*:page".utf8)
+        _ = try draft.run(KeyTransaction(then: [.range(query)]))
+        func holds() throws -> Bool {
+            let outcome = try redis.node.perform(.transaction(draft.effects)).outcome
+            return if case .transaction(true, _) = outcome { true } else { false }
+        }
+        try redis.ask("SET unrelated 1; SET a:page 2")
+        #expect(try holds())
+        try redis.ask(change)
+        #expect(try !holds())
     }
 
     @Test func scriptsOnOneKeyShareTheirWrites() throws {

@@ -252,11 +252,12 @@ final class CompactionRun {
         }
     }
 
-    /// Cleans all records, and lets the time pass after which all tombstones must go.
+    /// Cleans all records, and lets the time pass after which all tombstones but a last record must go.
     func outliveTombstones(at place: SourceLocation = #_sourceLocation) throws {
         try awaitCleaning(at: place)
         skip(2 * CompactionOracle.retention)
-        let last = oracle.records(cleanedBefore: oracle.end, tombstonesEnd: 0).last { $0.value == nil }
+        let last = oracle.records(cleanedBefore: oracle.end, tombstonesEnd: 0)
+            .last { $0.key != nil && $0.value == nil && $0.offset + 1 < oracle.end }
         try awaitCleaning(tombstonesEnd: last.map { $0.offset + 1 } ?? 0, at: place)
     }
 
@@ -316,7 +317,10 @@ final class CompactionRun {
     private static func sparse(_ bytes: [UInt8]) throws -> (records: [KeyedRecord], next: UInt64) {
         var (rest, copy, next) = (bytes[...], [UInt8](), UInt64(0))
         while let batch = SparseBatch(firstOf: rest) {
-            _ = try #require(SparseRecords(batch)).appendDense(from: 0, to: &copy, bytesMax: .max)
+            // A client skips a marker.
+            if Array(batch.bytes) != SparseBatch.marker(at: batch.offsets.lowerBound) {
+                _ = try #require(SparseRecords(batch)).appendDense(from: 0, to: &copy, bytesMax: .max)
+            }
             (rest, next) = (rest.dropFirst(batch.bytes.count), batch.offsets.upperBound)
         }
         try #require(rest.isEmpty, "an answer ends inside a batch")
