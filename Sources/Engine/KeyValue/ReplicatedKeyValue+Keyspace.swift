@@ -149,10 +149,10 @@ extension ReplicatedKeyValue {
                 }
                 keys.counts = counts
                 let now = earlier?.now ?? wallClock()
-                let gathers = isLong && request.needsOrder && attempts <= Self.deferralsMax
-                switch try evaluate(request, on: keys, now: now, gathersExpired: gathers) {
+                let collects = isLong && request.needsOrder && attempts <= Self.deferralsMax
+                switch try evaluate(request, on: keys, now: now, collectsExpired: collects) {
                 case .answered(let answer): completion(.success(answer))
-                case .metExpired(let rows) where gathers:
+                case .metExpired(let rows) where collects:
                     delete(expired: rows, orFail: completion) { [self] time in
                         read(
                             request, from: store, after: (min(now, time), attempts), unless: isAbandoned,
@@ -209,13 +209,13 @@ extension ReplicatedKeyValue {
     /// Answers a request that can't write.
     /// - Throws: only if the rows can't be read.
     private func evaluate(
-        _ request: KeyspaceRequest, on keys: StoredKeyspace<some RowSource>, now: Int64, gathersExpired: Bool = false
+        _ request: KeyspaceRequest, on keys: StoredKeyspace<some RowSource>, now: Int64, collectsExpired: Bool = false
     ) throws(KeyspaceError) -> Evaluation {
         let outcome: KeyspaceAnswer.Outcome
         do throws(KeyspaceError) {
             switch request {
             case .transaction(let transaction):
-                switch try transaction.read(from: keys, now: now, gathersExpired: gathersExpired) {
+                switch try transaction.read(from: keys, now: now, collectsExpired: collectsExpired) {
                 case .answered(let found): outcome = found
                 case .metExpired(let rows): return .metExpired(rows: rows)
                 }

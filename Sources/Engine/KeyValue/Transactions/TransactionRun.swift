@@ -25,11 +25,11 @@ extension KeyTransaction {
     }
 
     /// Runs a transaction that can't write.
-    /// - Parameter gathersExpired: whether to go on among expired keys, and report as many as an entry can delete.
+    /// - Parameter collectsExpired: whether to go on among expired keys, and report as many as an entry can delete.
     func read(
-        from keys: some KeyspaceReader, now: Int64, gathersExpired: Bool = false
+        from keys: some KeyspaceReader, now: Int64, collectsExpired: Bool = false
     ) throws(KeyspaceError) -> LocalRead {
-        let live = LiveKeys(keys, writer: nil, now: now, countsNet: true, place: gathersExpired ? .longRead : .usual)
+        let live = LiveKeys(keys, writer: nil, now: now, countsNet: true, place: collectsExpired ? .longRead : .usual)
         var run: TransactionRun = TransactionRun(live)
         do {
             let outcome = try run.outcome(of: self)
