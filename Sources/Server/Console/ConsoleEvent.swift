@@ -52,7 +52,7 @@ struct ConsoleAlert: Encodable {
             warnings.append("\(node) did not describe its cluster in time; members and leaders may be out of date")
         }
         if let count = cluster?.groups.count(where: { $0.leader == nil }), count > 0 {
-            critical.append("\(node) knows no leader for \(count) of its Raft groups")
+            critical.append("\(node) knows no leader for \(count) of the Raft groups")
         }
         if let first = status.outages.first {
             critical.append("\(node) can't serve \(status.outages.count) of its groups; \(first.name): \(first.reason)")

@@ -160,7 +160,7 @@ const membersView = () => [
         ...[member.leads, member.votesIn, member.learnsIn, member.behind].map(count)]),
       ...(state.cluster?.applicants ?? []).map(name => [name, badge('asks to join')]),
       ...state.live.removed.map(name => [name, badge('removed', 'warning')])], 'The cluster has not formed yet.'),
-  table('Raft groups', `With a replica on ${state.live.node}`, ['Group', 'Leader', '#Term', 'Voters', 'Learners'],
+  table('Raft groups', `As ${state.live.node} knows them`, ['Group', 'Leader', '#Term', 'Voters', 'Learners'],
     raftGroups().map(group => [group.group, leaderOf(group), count(group.term),
       [group.voters.join(', '), ' ', group.isJoint && badge('changing')],
       group.learners.join(', ') || '–']), 'None.'),
