@@ -14,6 +14,7 @@ extension ProcessTests {
             for node in cluster.nodes { _ = try node.curlUntilServed("HOST/v1/kv/none") }
             var options = ClientOptions()
             options.requestTimeout = .seconds(60)
+            options.responseBytesMax = 16 << 20
             return (
                 cluster, try StrataClient(endpoints: cluster.nodes.map { "127.0.0.1:\($0.grpc)" }, options: options)
             )
@@ -137,7 +138,7 @@ extension ProcessTests {
         @Test func aWriteWhoseAnswerIsTooLargeHasAnUnknownOutcome() async throws {
             let (cluster, client) = try start(size: 1)
             defer { withExtendedLifetime(cluster) {} }
-            // Answers of 6 MiB fit the default of `responseBytesMax`, and those of 18 MiB do not.
+            // Answers of 6 MiB fit this client's `responseBytesMax`, and those of 18 MiB do not.
             try await client.put(Array("large".utf8), [UInt8](repeating: 1, count: 1 << 20))
             let fitting = try await client.transaction(then: (0..<6).map { _ in .get("large") }).results.count
             #expect(fitting == 6)
