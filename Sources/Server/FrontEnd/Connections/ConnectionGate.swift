@@ -26,7 +26,7 @@ package final class ConnectionGate: Sendable {
     private let table: Mutex<ConnectionTable>
     private let drops = Mutex<[ConnectionDrop: Int]>([:])
     private let audit = Mutex<AuditLog?>(nil)
-    private let handshakeObserver: Mutex<(@Sendable (AcceptedConnection) -> Void)?> = Mutex(nil)
+    private let handshakeObserver: Mutex<HandshakeObserver?> = Mutex(nil)
 
     package init(
         certificates: NodeCertificates? = nil, isSecured: Bool = false, limits: ConnectionLimits = ConnectionLimits()
@@ -95,10 +95,10 @@ package final class ConnectionGate: Sendable {
 
     /// From now on, `observer` is called with each admitted connection whose handshake is done.
     func observeHandshakes(_ observer: @escaping @Sendable (AcceptedConnection) -> Void) {
-        handshakeObserver.withLock { $0 = observer }
+        handshakeObserver.withLock { $0 = HandshakeObserver(call: observer) }
     }
 
-    func noteHandshake(of connection: AcceptedConnection) { handshakeObserver.withLock { $0 }?(connection) }
+    func noteHandshake(of connection: AcceptedConnection) { handshakeObserver.withLock { $0 }?.call(connection) }
 
     /// Nil when the connection is closed.
     package func connection(of channel: any Channel) -> AcceptedConnection? {
@@ -156,4 +156,9 @@ extension ConnectionGate {
     }
 
     package func count(_ reason: ConnectionDrop) { drops.withLock { $0[reason, default: 0] += 1 } }
+}
+
+/// Swift wraps a bare closure in two more at each `withLock`, and never frees them. A field of a struct stays as it is.
+private struct HandshakeObserver: Sendable {
+    let call: @Sendable (AcceptedConnection) -> Void
 }
