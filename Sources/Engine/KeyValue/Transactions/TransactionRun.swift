@@ -14,13 +14,13 @@ extension KeyTransaction {
     func apply(
         to keys: some KeyspaceWriter, now: Int64, countsNet: Bool = false
     ) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
-        var run: TransactionRun = TransactionRun(LiveKeys(keys, writer: keys, now: now, countsNet: countsNet))
+        var run = TransactionRun(LiveKeys(keys, writer: keys, now: now, countsNet: countsNet))
         return try run.outcome(of: self)
     }
 
     /// Runs the transaction on a draft. That is outside the log, so it may walk as far as a read.
     func apply(toDraft rows: DraftRows, now: Int64) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
-        var run: TransactionRun = TransactionRun(LiveKeys(rows, writer: rows, now: now, countsNet: true, place: .draft))
+        var run = TransactionRun(LiveKeys(rows, writer: rows, now: now, countsNet: true, place: .draft))
         return try run.outcome(of: self)
     }
 
@@ -30,7 +30,7 @@ extension KeyTransaction {
         from keys: some KeyspaceReader, now: Int64, collectsExpired: Bool = false
     ) throws(KeyspaceError) -> LocalRead {
         let live = LiveKeys(keys, writer: nil, now: now, countsNet: true, place: collectsExpired ? .longRead : .usual)
-        var run: TransactionRun = TransactionRun(live)
+        var run = TransactionRun(live)
         do {
             let outcome = try run.outcome(of: self)
             if run.keys.expired.isEmpty { return .answered(outcome) }
