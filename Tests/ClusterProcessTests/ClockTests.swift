@@ -57,12 +57,15 @@ extension ProcessTests {
             try leader.put("before", "it")
             let place = try #require(cluster.nodes.firstIndex { $0 !== leader })
             try clocks[place].set(seconds: 3600)
-            let script = "return redis.call('SET', 'a', 'b', 'PXAT', $(date +%s000 -d '30 minutes'))"
+            let time = "$(date +%s000 -d '30 minutes')"
+            let script =
+                "redis.call('SET', 'a', 'b') redis.call('PEXPIREAT', 'a', \(time)) "
+                + "return redis.call('SET', 'c', 'd', 'PXAT', \(time))"
             let send = "printf '%s\\r\\n' \"EVAL \\\"\(script)\\\" 0\" | nc -N localhost \(cluster.nodes[place].resp)"
             try eventually("the script runs") {
                 try Program.shell(send, folder: cluster.folder.path).output == "+OK\r\n"
             }
-            #expect(try leader.get("a") == "b")
+            #expect(try leader.get("a") == "b" && leader.get("c") == "d")
         }
 
         /// An idle node's turns and its elections follow the monotonic clock.
