@@ -95,14 +95,17 @@ package struct ReadFindings: Sendable {
     var unknownApplied: UInt64 = 0
     package var examples: [String] = []
 
-    /// - Parameter before: the acknowledged version when the read began. Pass it if writes run concurrently.
+    /// - Parameters:
+    ///   - before: the acknowledged version when the read began. Pass it if writes run concurrently.
+    ///   - expiry: the key's expiry at that time. A write that is answered before the read may have followed it.
     /// - Returns: `mismatch` unless the reply is that of a read.
     package mutating func judge(
-        _ key: UInt32, _ reply: Reply, _ ledger: KeyValueLedger, _ codec: KeyValueCodec, since before: UInt32? = nil
+        _ key: UInt32, _ reply: Reply, _ ledger: KeyValueLedger, _ codec: KeyValueCodec, since before: UInt32? = nil,
+        expiry: UInt64 = .max
     ) -> Completion {
         switch reply {
         case .value(let value): judge(key, isPresent: true, codec.version(of: key, in: value), ledger, codec, before)
-        case .missing where ledger.mayHaveExpired(key, at: MonotonicClock.now()): checked += 1
+        case .missing where min(expiry, ledger.expiry(of: key)) <= MonotonicClock.now(): checked += 1
         case .missing: judge(key, isPresent: false, nil, ledger, codec, before)
         default: return .mismatch
         }

@@ -53,15 +53,16 @@ package struct KeyValueLedger: Sendable {
         if newest > acknowledged[index] { contended[key] = newest } else if before > 0 { contended[key] = nil }
     }
 
-    /// Notes that an acknowledged write lets the key expire, at `time` or later.
+    /// Notes that a write lets the key expire, at `time` or later. Call it after `acknowledge` or `markUnknown`.
     package mutating func allowExpiry(_ key: UInt32, from time: UInt64) {
         if expiries.isEmpty { expiries = Array(repeating: 0, count: keys.count) }
-        expiries[Int(key - keys.lowerBound)] = time
+        let index = Int(key - keys.lowerBound)
+        // A write of unknown outcome may be applied after any later one, with its earlier deadline.
+        expiries[index] = !unknown.isEmpty && unknown[key] != nil ? min(expiries[index], time) : time
     }
 
-    package func mayHaveExpired(_ key: UInt32, at time: UInt64) -> Bool {
-        !expiries.isEmpty && expiries[Int(key - keys.lowerBound)] <= time
-    }
+    /// The time before which the key must still be there.
+    package func expiry(of key: UInt32) -> UInt64 { expiries.isEmpty ? .max : expiries[Int(key - keys.lowerBound)] }
 
     /// The write may or may not have been applied, now or later.
     package mutating func markUnknown(_ key: UInt32, version: UInt32) {

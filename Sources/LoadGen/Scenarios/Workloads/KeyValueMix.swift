@@ -91,7 +91,13 @@ struct MixedClients: LoopWorkload, Sendable {
         /// A write follows the read.
         var modifies: Bool = false
         var due: UInt64 = 0
+        /// Of a read: the key's expiry when it began. Of a write: its own, or the earliest of a concurrent one.
+        var expiry: UInt64 = .max
     }
+
+    /// Servers round deadlines to milliseconds, and their wall clock is not LoadGen's monotonic one. So a key may go
+    /// this much early, and a thousandth of its life.
+    private static let expirySlackNanoseconds: UInt64 = 20_000_000
 
     let codec: KeyValueCodec
     /// Each write lets its key expire after so many seconds; 0 for never.
@@ -158,18 +164,21 @@ struct MixedClients: LoopWorkload, Sendable {
         let kind: OperationKind = draw < mix.read ? .read : draw < mix.read + mix.modify ? .modify : .scan
         operations[client] = Operation(
             key: key, promised: ledger.acknowledgedVersion(key),
-            limit: kind == .scan ? Int32(1 + random.below(scanLength)) : 0, modifies: kind == .modify, due: due)
+            limit: kind == .scan ? Int32(1 + random.below(scanLength)) : 0, modifies: kind == .modify, due: due,
+            expiry: ledger.expiry(of: key))
         return kind.rawValue
     }
 
     /// - Complexity: O(clients of the thread), to find concurrent writes of the key.
     private mutating func write(_ client: Int, _ key: UInt32, due: UInt64) {
         let version = ledger.issue(key)
-        var oldest = version
+        var (oldest, earliest) = (version, due)
         for operation in operations where operation.key == key && operation.version > 0 {
-            oldest = min(oldest, operation.version)
+            (oldest, earliest) = (min(oldest, operation.version), min(earliest, operation.due))
         }
-        operations[client] = Operation(key: key, version: version, oldest: oldest, due: due)
+        let expiry =
+            expirySeconds > 0 ? earliest + UInt64(expirySeconds) * 999_000_000 - Self.expirySlackNanoseconds : .max
+        operations[client] = Operation(key: key, version: version, oldest: oldest, due: due, expiry: expiry)
     }
 
     func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
@@ -186,16 +195,14 @@ struct MixedClients: LoopWorkload, Sendable {
         if operation.version > 0 {
             guard case .stored = reply else { return .mismatch }
             ledger.acknowledge(operation.key, version: operation.version, oldest: operation.oldest)
-            if expirySeconds > 0 {
-                ledger.allowExpiry(operation.key, from: operation.due + UInt64(expirySeconds) * 1_000_000_000)
-            }
+            if expirySeconds > 0 { ledger.allowExpiry(operation.key, from: operation.expiry) }
         } else if operation.limit > 0 {
             guard case .values(let values) = reply, values.count <= operation.limit else { return .mismatch }
             check(values, of: operation)
         } else {
-            guard findings.judge(operation.key, reply, ledger, codec, since: operation.promised) == .done else {
-                return .mismatch
-            }
+            let completion = findings.judge(
+                operation.key, reply, ledger, codec, since: operation.promised, expiry: operation.expiry)
+            guard completion == .done else { return .mismatch }
             if operation.modifies {
                 write(client, operation.key, due: operation.due)
                 return .continues
@@ -227,6 +234,8 @@ struct MixedClients: LoopWorkload, Sendable {
     mutating func abandon(_ client: Int, mayBeApplied: Bool) {
         let operation = operations[client]
         operations[client] = Operation()
-        if mayBeApplied, operation.version > 0 { ledger.markUnknown(operation.key, version: operation.version) }
+        guard mayBeApplied, operation.version > 0 else { return }
+        ledger.markUnknown(operation.key, version: operation.version)
+        if expirySeconds > 0 { ledger.allowExpiry(operation.key, from: operation.expiry) }
     }
 }
