@@ -84,6 +84,23 @@ import Testing
         for text in ["p95<7s", "max<7s,errors<5%"] { #expect(try Objective(parsing: text).misses(of: point).isEmpty) }
     }
 
+    /// 400 operations are refused within 10 µs, and 600 take 10 ms.
+    @Test(arguments: ["p30<5ms", "p50<5ms,errors<50%", "p30<5ms,errors<50%", "avg<1s", "avg<7ms,errors<50%", "rate>1"])
+    func quickRefusalsKeepNoLimit(text: String) throws {
+        var (point, histogram) = (Self.point(), LatencyHistogram())
+        histogram.record(10_000, times: 400)
+        histogram.record(10_000_000, times: 600)
+        (point.response, point.counts) = (LatencySummary(histogram), OperationCounts(ok: 600, error: 400))
+        #expect(try Objective(parsing: text).misses(of: point).count == 1)
+        #expect(try Objective(parsing: "p30<11ms,avg<11ms,rate>1,errors<50%").misses(of: point).isEmpty)
+    }
+
+    @Test(arguments: [0, 1000] as [UInt64]) func noLimitIsKeptWithoutASuccess(refused: UInt64) throws {
+        var point = Self.point()
+        point.counts = OperationCounts(error: refused)
+        #expect(try Objective(parsing: "p50<1s,avg<1s,errors<=100%").misses(of: point).count == 3)
+    }
+
     @Test func ratesAreReadAsTyped() {
         let rates: [String: Double?] = [
             "20_000": 20_000, "20K/s": 20_000, "1.5m": 1.5e6, " 20 k": 20_000, "1e4": 1e4, "10.0": 10,

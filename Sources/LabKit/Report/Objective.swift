@@ -13,6 +13,11 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
         case errors
         /// Operations done in a second.
         case rate
+
+        /// The share of operations that may fail if no condition limits it.
+        var failedShareMax: Double {
+            if case .response(let quantile) = self { 1 - quantile } else { 0.01 }
+        }
     }
 
     struct Condition: Hashable, Sendable {
@@ -120,23 +125,37 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
         conditions.filter { $0.quantity != .errors && $0.quantity != .rate }.map(\.limit).max()
     }
 
+    /// Whether a condition limits the share of failed operations.
+    package var limitsErrors: Bool { conditions.contains { $0.quantity == .errors } }
+
     /// Describes each condition that the point misses.
     ///
     /// A quantile with fewer than ten values beyond it is replaced by the maximum, which is never lower. A condition
-    /// on the response time is missed if no time was measured. An operation that failed is slower than any limit of a
-    /// quantile, unless the objective has a limit for errors.
-    public func misses(of point: RatePoint) -> [String] {
+    /// on the response time is missed if no time was measured, and every condition if nothing succeeded. Unless the
+    /// objective limits errors, a failed operation is slower than any limit of a quantile, and a mean or a rate allows
+    /// 1 % of them. Quick refusals never lower a response time.
+    public func misses(of point: RatePoint) -> [String] { misses(of: point, allowingErrors: limitsErrors) }
+
+    /// - Parameter allowingErrors: this or another objective limits the failed operations.
+    package func misses(of point: RatePoint, allowingErrors: Bool) -> [String] {
         let failed = Double(point.counts.error) + Double(point.counts.unknown)
-        let share = failed / max(1, Double(point.counts.ok) + failed)
-        let allowsErrors = conditions.contains { $0.quantity == .errors }
+        let all = max(1, Double(point.counts.ok) + failed)
+        let (share, refused) = (failed / all, Double(point.counts.error) / all)
         return conditions.compactMap { condition in
-            switch condition.quantity {
-            case .response(let quantile) where share > 1 - quantile && !allowsErrors:
+            if condition.quantity != .errors, !allowingErrors, share > condition.quantity.failedShareMax {
                 return "\(condition.text): \(NumberText.fixed(share * 100, 2)) % of the operations failed; to allow "
                     + "that, write \(condition.text),errors<N%"
+            }
+            guard point.counts.ok > 0 else { return "\(condition.text): no operation succeeded" }
+            switch condition.quantity {
             case .response(let quantile):
-                return condition.miss(seconds: point.response.upperBound(at: quantile), of: point.response)
-            case .mean: return condition.miss(seconds: point.response.mean, of: point.response)
+                // The refusals may be the fastest of all, so the quantile moves up past them.
+                let moved = min(1, quantile + refused * (allowingErrors ? 1 - quantile : 1))
+                let values = refused > 0 ? point.response.histogram.flatMap { try? LatencyHistogram(encoded: $0) } : nil
+                let past = values.map { min(Double($0.value(at: moved)) / 1e9, point.response.maximum) }
+                let seconds = max(point.response.upperBound(at: quantile), past ?? point.response.upperBound(at: moved))
+                return condition.miss(seconds: seconds, of: point.response)
+            case .mean: return condition.miss(seconds: point.response.mean / (1 - refused), of: point.response)
             case .errors:
                 return share <= condition.limit
                     ? nil : "\(condition.text): found \(NumberText.fixed(share * 100, 2)) %"

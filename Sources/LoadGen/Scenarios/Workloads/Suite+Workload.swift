@@ -46,6 +46,7 @@ enum PreparedLoad {
 extension Suite {
     /// Time limit for preloading keys or reading a topic to its end.
     private static let preparationSecondsMax = 600.0
+    private static let preparedCheck: String = "data_prepared"
     /// The rate assumed when reserving insert keys for a closed loop. Each key takes 8 bytes in the ledger.
     private static let operationsPerSecondMax = 100_000.0
     /// Extra keys per thread, because random arrivals may exceed the average.
@@ -140,16 +141,32 @@ extension Suite {
         addThresholdCheck(
             misses: thresholds.flatMap { threshold -> [String] in
                 let row = threshold.kind.map { kind in rows.first { $0.operation == "\(kind)" } } ?? rows.first
-                let misses = row.map { threshold.objective.misses(of: RatePoint($0)) } ?? ["nothing was measured"]
+                let allowsErrors = thresholds.contains {
+                    $0.objective.limitsErrors && ($0.kind == nil || $0.kind == threshold.kind)
+                }
+                let misses =
+                    row.map { threshold.objective.misses(of: RatePoint($0), allowingErrors: allowsErrors) }
+                    ?? ["nothing was measured"]
                 return misses.map { miss in threshold.kind.map { "\($0):\(miss)" } ?? miss }
             })
     }
 
+    /// No threshold is kept on data that is not what the workload describes.
     func addThresholdCheck(misses: [String]) {
+        let misses = misses + report.checks.filter { $0.check == Self.preparedCheck && !$0.passed }.map(\.detail)
         report.checks.append(
             Check(
                 Check.threshold, passed: misses.isEmpty,
                 detail: misses.isEmpty ? "all thresholds are kept" : misses.joined(separator: "; "), voidsRun: false))
+    }
+
+    /// Voids the run if not all was written that the workload goes on to read.
+    private func checkPreparation(_ result: LoopResult, of things: String) {
+        let failed = result.all.counts.error + result.all.counts.unknown
+        guard failed > 0 else { return }
+        let detail = "\(NumberText.grouped(failed)) \(things) were not acknowledged before the measurement"
+        report.checks.append(
+            Check(Self.preparedCheck, passed: false, detail: detail + (result.firstError.map { ": \($0)" } ?? "")))
     }
 
     // MARK: topics
@@ -193,7 +210,7 @@ extension Suite {
         let filling = LiveCounters()
         progress.begin(
             "fill", "the topic that is read then", seconds: plan.warmupSeconds + plan.writeSeconds, live: filling)
-        if let error = try load.run(live: filling).firstError { progress.say("the first error: \(error)") }
+        checkPreparation(try load.run(live: filling), of: "records")
         finish(.topics(load), of: workload)
         try meetOthers()
         if workload.pageCache == .cold {
@@ -260,6 +277,13 @@ extension Suite {
             if let error = result.firstError, result.all.completed == 0 {
                 throw .cluster("no key could be written: \(error)")
             }
+            guard result.all.counts.error == 0 else {
+                throw .cluster(
+                    "the servers refused \(NumberText.grouped(result.all.counts.error)) of the "
+                        + "\(NumberText.grouped(UInt64(workload.keys))) keys that the workload reads: "
+                        + (result.firstError ?? "no reason is known"))
+            }
+            checkPreparation(result, of: "keys")
             guard clients.allSatisfy(\.isExhausted) else {
                 throw .cluster("the keys could not be written in \(NumberText.fixed(loading.windowSeconds, 0)) s")
             }
