@@ -173,6 +173,20 @@ import Testing
         #expect(workload.findings.lost > 0)
     }
 
+    @Test func missesAreCountedApartAndMoveNoValue() throws {
+        let (servers, _, outcome) = try run(KeyValueMix(read: 50, update: 50)) {
+            $0.command == "GET" && $0.number % 4 > 0 ? .text("$-1\r\n") : .honest
+        }
+        let rows = [outcome.all, outcome.kinds[0], outcome.kinds[1]].map {
+            servers.scenario.row($0, scenario: "", operation: "", title: "", codec)
+        }
+        let reads = try #require(rows[1].reads)
+        #expect(reads.hits + reads.misses == rows[1].counts.ok && reads.misses > 2 * reads.hits && reads.hits > 0)
+        #expect(rows[0].reads == reads && rows[2].reads == nil)
+        let bytes = Double(reads.hits * (16 + 32) + reads.misses * 16)
+        #expect(abs(rows[1].payloadBytesPerSecond * rows[1].windowSeconds - bytes) < 1)
+    }
+
     @Test func aDryRunNamesEveryValue() throws {
         let line = ["produce", "--topics", "2", "--record-size", "100..1KiB", "--acks", "all", "--rate", "5k"]
         let suite = try plan(line + ["--compression", "lz4", "--record-keys", "1k", "--threshold", "max<30s"])

@@ -26,3 +26,25 @@ public struct OperationCounts: Codable, Hashable, Sendable {
             retries: left.retries + right.retries)
     }
 }
+
+/// What the reads of single keys found. A miss is cheaper than a hit, and moves no value.
+package struct ReadCounts: Codable, Hashable, Sendable {
+    package var hits: UInt64 = 0
+    package var misses: UInt64 = 0
+
+    package init() {}
+
+    /// `82 % of 600 reads found no key`
+    package var text: String {
+        "\(NumberText.fixed(100 * missedShare, missedShare < 0.1 ? 1 : 0)) % of \(NumberText.grouped(hits &+ misses)) "
+            + "reads found no key"
+    }
+
+    package var missedShare: Double { Double(misses) / max(1, Double(hits) + Double(misses)) }
+
+    package static func + (left: ReadCounts, right: ReadCounts) -> ReadCounts {
+        var sum = left
+        (sum.hits, sum.misses) = (left.hits &+ right.hits, left.misses &+ right.misses)
+        return sum
+    }
+}

@@ -111,7 +111,7 @@ public enum ConsoleReport {
             var cells = ScenarioTable.cells(result)
             if isPart { cells[0] = "  " + cells[0] }
             table.add(cells)
-            titles.append("  \(result.scenario): \(result.title)\n")
+            titles.append("  \(result.scenario): \(result.caption)\n")
         }
         return text(of: table) + titles.joined()
     }

@@ -14,7 +14,7 @@ public enum MarkdownReport {
             text += "## Results\n\n"
             let results = ScenarioTable.rows(report).map(\.result)
             text += table(ScenarioTable.columns, results.map(ScenarioTable.cells), ScenarioTable.numbers)
-            let titles = results.map { "\($0.scenario): \($0.title)\n" }.joined()
+            let titles = results.map { "\($0.scenario): \($0.caption)\n" }.joined()
             text += "\n" + list(titles + ConsoleReport.caveats(report))
         }
         let details = ConsoleReport.details(report)

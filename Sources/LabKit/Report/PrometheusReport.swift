@@ -116,6 +116,14 @@ public enum PrometheusReport {
         for result in report.scenarios {
             text.sample(retries, labels(result, identity), Double(result.counts.retries))
         }
+        guard report.scenarios.contains(where: { $0.reads != nil }) else { return }
+        text.family("loadgen_reads_total", .counter, "Reads of single keys, by whether they found the key.")
+        for result in report.scenarios {
+            guard let reads = result.reads else { continue }
+            for (found, count) in [("hit", reads.hits), ("miss", reads.misses)] {
+                text.sample("loadgen_reads_total", labels(result, identity) + [("result", found)], Double(count))
+            }
+        }
     }
 
     private static func latencies(_ report: RunReport, _ identity: Labels, _ text: inout PrometheusText) {

@@ -118,6 +118,7 @@ public enum RunMerge {
         var row = rows[0]
         row.clients = rows.reduce(0) { $0 + $1.clients }
         row.counts = rows.reduce(OperationCounts()) { $0 + $1.counts }
+        if rows.contains(where: { $0.reads != nil }) { row.reads = rows.compactMap(\.reads).reduce(ReadCounts(), +) }
         // Use the longest window. A generator with a shorter one counts as idle for the rest.
         row.windowSeconds = rows.map(\.windowSeconds).max() ?? 0
         func total(_ value: (ScenarioResult) -> Double) -> Double {

@@ -122,7 +122,7 @@ public enum RunPage {
             let clock = result.clock ?? "–"
             let failed = result.counts.error &+ result.counts.unknown
             let tail = [NumberText.grouped(failed)] + OperationCost.cells(result.cost)
-            let attributes = (isPart ? "class=\"part\" " : "") + "title=\"\(Page.escaped(result.title))\""
+            let attributes = (isPart ? "class=\"part\" " : "") + "title=\"\(Page.escaped(result.caption))\""
             return [
                 "<span \(attributes)>\(Page.escaped(result.scenario))</span>", loop, clock,
                 NumberText.rate(result.operationsPerSecond), NumberText.fixed(result.payloadBytesPerSecond / 1e6, 1),

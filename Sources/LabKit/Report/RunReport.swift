@@ -235,8 +235,13 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
     package var stallSeconds: Double?
     /// The generator's own processor time for one operation; nil when unknown.
     package var generatorSecondsPerOperation: Double?
+    /// The hits and misses among the successes; nil without reads of single keys.
+    package var reads: ReadCounts?
     /// The resident memory that one full memtable added to the process; only in `skiplist_free`.
     package var residentBytes: UInt64?
+
+    /// The title, and the share of misses if there were any.
+    var caption: String { title + (reads.flatMap { $0.misses > 0 ? "; \($0.text)" : nil } ?? "") }
 
     var clientsText: String { NumberText.counted(clients, "client") }
 

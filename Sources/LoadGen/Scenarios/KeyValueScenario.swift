@@ -67,9 +67,15 @@ package struct KeyValuePlan: Sendable {
     func row(
         _ tally: LoopTally, scenario: String, operation: String, title: String, _ codec: KeyValueCodec
     ) -> ScenarioResult {
-        ScenarioResult(
+        var row = ScenarioResult(
             tally, scenario: scenario, operation: operation, title: title, clients: clients, offered: rate,
             operationBytes: codec.payloadBytes)
+        guard tally.reads != ReadCounts() else { return row }
+        row.reads = tally.reads
+        // A miss moves only its key.
+        let missesPerSecond = row.operationsPerSecond * Double(tally.reads.misses) / Double(tally.counts.ok)
+        row.payloadBytesPerSecond -= missesPerSecond * Double(codec.payloadBytes - KeyValueCodec.keyBytes)
+        return row
     }
 }
 

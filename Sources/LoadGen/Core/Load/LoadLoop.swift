@@ -240,7 +240,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
         case .stored, .value, .missing, .values:
             lastProgress = max(lastProgress, time)
             switch try workload.complete(client, reply) {
-            case .done: succeed(client, at: time)
+            case .done: succeed(client, at: time, isHit: reply.isHit)
             case .continues:
                 (clients[client].attempts, clients[client].resumeAt, clients[client].isInDoubt) = (0, 0, false)
                 waiting.append(client)
@@ -267,12 +267,12 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
         waiting.append(client)
     }
 
-    private mutating func succeed(_ client: Int, at time: UInt64) {
+    private mutating func succeed(_ client: Int, at time: UInt64, isHit: Bool?) {
         let (due, kind) = (clients[client].due, clients[client].kind)
         release(client)
         guard client < plan.clients else { return result.beside?.succeed(from: due, at: time) ?? () }
-        result.all.succeed(from: due, at: time)
-        if !result.kinds.isEmpty { result.kinds[kind].succeed(from: due, at: time) }
+        result.all.succeed(from: due, at: time, isHit: isHit)
+        if !result.kinds.isEmpty { result.kinds[kind].succeed(from: due, at: time, isHit: isHit) }
         plan.control?.append(Acknowledgement(due: due, completed: time))
         live.record(time - min(due, time))
         unshown += UInt64(weight)

@@ -19,6 +19,8 @@ package struct LoopTally: Sendable {
     package private(set) var counts: OperationCounts = OperationCounts()
     /// Successes inside the window.
     package private(set) var completed: UInt64 = 0
+    /// Of the successes in `counts`: those whose last reply had a value, and those that found no key.
+    package private(set) var reads: ReadCounts = ReadCounts()
     package private(set) var latencies: LatencyHistogram = LatencyHistogram()
     /// The delay from an operation's due time until an idle client began it.
     package private(set) var lateness: LatencyHistogram = LatencyHistogram()
@@ -34,15 +36,19 @@ package struct LoopTally: Sendable {
         lastSuccess = window.lowerBound
     }
 
-    /// - Parameter from: when it was due; in a closed loop, when it began.
-    package mutating func succeed(from: UInt64, at time: UInt64) {
+    /// - Parameters:
+    ///   - from: when it was due; in a closed loop, when it began.
+    ///   - isHit: whether it found a value; nil unless it ended with a read.
+    package mutating func succeed(from: UInt64, at time: UInt64, isHit: Bool? = nil) {
         if window.contains(time) {
             completed += UInt64(weight)
             longestGap = max(longestGap, time - min(lastSuccess, time))
             lastSuccess = max(lastSuccess, time)
         }
         record(from: from, at: time, times: 1)
-        if window.contains(isPaced ? from : time) { counts.ok += UInt64(weight) }
+        guard window.contains(isPaced ? from : time) else { return }
+        counts.ok += UInt64(weight)
+        if isHit == true { reads.hits += 1 } else if isHit == false { reads.misses += 1 }
     }
 
     package mutating func fail(from: UInt64, at time: UInt64, mayBeApplied: Bool, times: Int = 1) {
@@ -88,6 +94,7 @@ package struct LoopTally: Sendable {
     package mutating func merge(_ other: LoopTally) {
         counts = counts + other.counts
         completed += other.completed
+        reads = reads + other.reads
         latencies.merge(other.latencies)
         lateness.merge(other.lateness)
         backlogChanges = zip(backlogChanges, other.backlogChanges).map(+)

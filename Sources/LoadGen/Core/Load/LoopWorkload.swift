@@ -34,6 +34,15 @@ package enum Reply {
     case refused(String)
     /// It may have been done.
     case unknown(String)
+
+    /// Whether a read found its key; nil for other replies.
+    var isHit: Bool? {
+        switch self {
+        case .value: true
+        case .missing: false
+        default: nil
+        }
+    }
 }
 
 /// What a good reply means for its operation.

@@ -48,6 +48,8 @@ package final class Suite {
     /// A time without any answer is a warning if it is longer than this share of the window, and than this.
     private static let stallShareMax: Double = 0.1
     private static let stallSecondsMin: Double = 0.2
+    /// More misses than this share of the reads are a warning.
+    private static let missedShareMax: Double = 0.1
     /// Time limit of the linearizability check.
     private static let judgeSeconds = 30.0
 
@@ -407,6 +409,8 @@ package final class Suite {
         result.cost = costs.lap()
         report.scenarios.append(result)
         checkOutcomes(result, firstError)
+        guard let reads = result.reads, reads.missedShare > Self.missedShareMax else { return }
+        report.checks.append(Check("\(result.scenario)_misses", passed: false, detail: reads.text, voidsRun: false))
     }
 
     /// The same for the row of a loop, with the checks of its connections and its longest stall.
