@@ -41,7 +41,7 @@ import Testing
         ["produce", "--record-size", "1000000", "--batch", "100"], ["produce", "--rate", "fast"],
         ["consume", "--threshold", "p99<5ms"], ["put", "--warmup", "601"], ["fanout", "--readers", "65"],
         ["produce", "--value-size", "64"], ["get", "--partitions", "3"], ["get", "--trials", "2"],
-        ["get", "--no-failover"], ["e2e", "--clients", "8"], ["produce", "--rate", "1k", "--clients", "8"],
+        ["get", "--no-failover"], ["skiplist", "--clients", "8"],
         ["get", "--rate", "20", "--workers", "4"], ["kv_e", "--protocol", "resp"], ["kv_a", "--protocol", "kafka"],
         ["produce", "--protocol", "http"], ["kv_a", "--ttl", "5s", "--protocol", "grpc"],
         ["kv_a", "--scan-length", "9"],
@@ -52,6 +52,21 @@ import Testing
     ])
     func wrongOptionsAreRefused(arguments: [String]) throws {
         #expect(throws: LoadGenError.self) { try plan(arguments) }
+    }
+
+    @Test(arguments: [1, 4, 12]) func asManyBatchesAreInFlightAsThereAreClients(clients: Int) throws {
+        for line in [["produce"], ["produce", "--rate", "1k"], ["e2e"]] {
+            #expect(try plan(line + ["--clients", "\(clients)"]).workload?.batchesInFlight == clients)
+        }
+        var ingest = IngestPlan(endpoints: [], topic: "t", warmupSeconds: 0, windowSeconds: 1, seed: 1, timestamp: 0)
+        ingest.batchesInFlightInAll = clients
+        var writer = BatchWriter(ingest.logs, seed: 1)
+        writer.prepare(for: LoopPlan(clients: ingest.clients))
+        for number in 0..<24 {
+            _ = writer.begin(number % clients, due: 1)
+            _ = writer.complete(number % clients, .stored(offset: UInt64(number) * 1000))
+        }
+        #expect(ingest.clients == clients && writer.ledgers.map(\.acknowledged.count) == [4, 4, 4, 4, 4, 4])
     }
 
     @Test func generatorsGetTheOptionsOfTheirWorkload() throws {

@@ -35,12 +35,17 @@ struct IngestPlan: Sendable {
     var acks: ProducerAcks = .quorum
     /// For each partition.
     var batchesInFlight: Int = 6
+    /// The batches in flight to all partitions together, in place of `batchesInFlight`.
+    var batchesInFlightInAll: Int?
     /// Readers of each partition that must have a batch before it is done.
     var readers: Int = 0
     var giveUpSeconds: Double = LoopPlan.giveUpSecondsUsual
 
     /// For each partition of an open loop.
     static let batchesInFlightPaced: Int = 16
+
+    /// Each has one batch in flight.
+    var clients: Int { batchesInFlightInAll ?? topicCount * Int(partitions) * batchesInFlight }
 
     var topics: [String] { (0..<topicCount).map { $0 == 0 ? topic : "t\($0)-\(topic)" } }
 
@@ -71,8 +76,10 @@ struct IngestPlan: Sendable {
         if shape.compression != .none { parts.append("\(shape.compression) on half-random values") }
         let places = NumberText.counted(Int(partitions), "partition")
         parts.append(topicCount > 1 ? "\(topicCount) topics of \(places)" : places)
-        let inFlight = batchesInFlight == 1 ? "1 batch" : "\(batchesInFlight) batches"
-        parts += [isPaced ? "Poisson arrivals" : "\(inFlight) in flight each", "acks=\(acks.rawValue)"]
+        let (each, rest) = clients.quotientAndRemainder(dividingBy: topicCount * Int(partitions))
+        let count = rest == 0 ? each : clients
+        let inFlight = "\(count) \(count == 1 ? "batch" : "batches") in flight \(rest == 0 ? "each" : "in all")"
+        parts += [isPaced ? "Poisson arrivals" : inFlight, "acks=\(acks.rawValue)"]
         if client != .grpc { parts.append("Kafka's protocol") }
         let until =
             readers == 0 ? "it is acknowledged" : readers == 1 ? "a reader has it" : "\(readers) readers have it"
@@ -127,8 +134,9 @@ struct IngestPlan: Sendable {
     }
 }
 
-/// The batches of all partitions. In a closed loop a client stays with one partition. In an open loop each batch goes
-/// to a random one, so a partition that stands still soon holds up all, as it does in a producer's buffer.
+/// The batches of all partitions. In a closed loop a client stays with one partition if each can have as many clients;
+/// else the partitions take turns. In an open loop each batch goes to a random one, so a partition that stands still
+/// soon holds up all, as it does in a producer's buffer.
 struct BatchWriter: LoopWorkload, Sendable {
     private(set) var logs: [TopicWire.Log]
     private(set) var ledgers: [IngestLedger]
@@ -139,6 +147,7 @@ struct BatchWriter: LoopWorkload, Sendable {
     private var current: [(log: Int, batch: UInt64)] = []
     private var random: SeededRandom
     private var isPaced: Bool = false
+    private var turn: Int = 0
 
     init(_ logs: [TopicWire.Log], seed: UInt64) {
         self.logs = logs
@@ -156,7 +165,8 @@ struct BatchWriter: LoopWorkload, Sendable {
     var weight: Int { logs[0].codec.shape.records }
 
     mutating func begin(_ client: Int, due: UInt64) -> Int {
-        let log = isPaced ? random.below(logs.count) : client % logs.count
+        let log = isPaced ? random.below(logs.count) : (current.count % logs.count == 0 ? client : turn) % logs.count
+        turn += 1
         current[client] = (log, nextBatch[log])
         nextBatch[log] += 1
         if nextBatch[log] == IngestLedger.batchesMax {
@@ -210,8 +220,7 @@ struct TopicLoad: Sendable {
         rate: Double? = nil, seconds: Double? = nil, control: LoopControl? = nil, live: LiveCounters
     ) throws(LoadGenError) -> LoopResult {
         var loop = LoopPlan(
-            clients: writer.logs.count * plan.batchesInFlight, warmupSeconds: plan.warmupSeconds,
-            windowSeconds: seconds ?? plan.windowSeconds)
+            clients: plan.clients, warmupSeconds: plan.warmupSeconds, windowSeconds: seconds ?? plan.windowSeconds)
         trials += 1
         loop.pace = rate.map {
             Pace(arrivals: .poisson(seed: plan.seed &+ trials), perSecond: $0 / Double(plan.shape.records))
@@ -231,7 +240,7 @@ struct TopicLoad: Sendable {
     func row(_ tally: LoopTally, scenario: String, rate: Double? = nil) -> ScenarioResult {
         ScenarioResult(
             tally, scenario: scenario, operation: plan.readers > 0 ? "produce to consume" : "produce",
-            title: plan.title(isPaced: rate != nil), clients: writer.logs.count, offered: rate,
+            title: plan.title(isPaced: rate != nil), clients: plan.clients, offered: rate,
             operationBytes: plan.shape.meanRecordBytes)
     }
 }

@@ -34,7 +34,7 @@ package struct LabOptions: ParsableArguments {
     @Option(help: "Seconds of each measured window (default: the suite's).", transform: TypedOption.seconds)
     package var duration: Double?
 
-    @Option(help: "Clients of the closed loops (default: 64).", transform: TypedOption.count)
+    @Option(help: "Operations in flight at most, also with --rate (default: 64).", transform: TypedOption.count)
     package var clients: Int?
 
     @Option(

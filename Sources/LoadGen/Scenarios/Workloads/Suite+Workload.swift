@@ -189,6 +189,7 @@ extension Suite {
         let isPaced = workload.rate != nil || plan.rates != nil
         ingest.batchesInFlight =
             isPaced ? IngestPlan.batchesInFlightPaced : max(plan.clients / plan.partitions / workload.topics, 1)
+        ingest.batchesInFlightInAll = workload.batchesInFlight
         return ingest
     }
 

@@ -175,7 +175,10 @@ package struct WorkloadOptions: ParsableArguments {
         if workload.isAboutTopics { try describeTopics(&plan, suite, options) }
         if workload == .compact { try describeCompaction(&plan, options) }
         if workload == .transact { try describeTransactions(&plan, &suite, options) }
-        if workload == .ingest, options.clients == nil { suite.clients = 6 * suite.partitions * plan.topics }
+        if workload.isAboutTopics, workload != .transact, options.clients == nil {
+            let logs = suite.partitions * plan.topics
+            suite.clients = logs * (workload == .ingest ? 6 : max(1, suite.clients / logs))
+        }
         for text in threshold { plan.thresholds.append(try Self.threshold(text, of: plan)) }
         // An operation that is given up must have missed every threshold by then.
         let longest = plan.thresholds.compactMap(\.objective.responseSecondsMax).max() ?? 0
@@ -254,6 +257,7 @@ package struct WorkloadOptions: ParsableArguments {
             plan.shape.compression = codec
         }
         (plan.topics, plan.replicas, plan.acks) = (topics ?? 1, replicas, acks ?? .quorum)
+        plan.batchesInFlight = workload == .transact ? nil : options.clients
         plan.readers = readers ?? (workload == .fanout ? WorkloadPlan.readersUsual : workload.needsRate ? 1 : 0)
         for text in topicSetting {
             let parts = text.split(separator: "=", maxSplits: 1).map { TypedValue.trimmed(String($0)) }
@@ -384,7 +388,7 @@ package struct WorkloadOptions: ParsableArguments {
             given += [
                 ("batch", batch != nil, hasTopics), ("value-size", options.valueSize != nil, hasKeys),
                 ("partitions", options.partitions != nil, hasTopics),
-                ("clients", options.clients != nil, hasKeys || (hasTopics && !isOpen)),
+                ("clients", options.clients != nil, hasKeys || hasTopics),
                 ("trials", options.trials != nil, false), ("no-failover", options.noFailover, false),
             ]
         }

@@ -42,6 +42,8 @@ package struct WorkloadPlan: Hashable, Sendable {
 
     var shape: BatchShape = BatchShape(records: 100)
     var topics: Int = 1
+    /// `--clients` of a workload on topics; nil if it was not given.
+    var batchesInFlight: Int?
     var acks: ProducerAcks = .quorum
     var replicas: Int?
     var settings: [String: String] = [:]
@@ -102,7 +104,7 @@ package struct WorkloadPlan: Hashable, Sendable {
                 ("batch", "\(shape.records)"), ("compression", "\(shape.compression)"),
                 ("acks", workload == .produce || workload == .ingest ? acks.rawValue : nil),
                 ("readers", workload == .fanout ? "\(readers)" : nil),
-                ("clients", rate == nil && suite.rates == nil ? "\(suite.clients)" : nil),
+                ("clients", rate == nil && suite.rates == nil ? "\(suite.clients)" : batchesInFlight.map(String.init)),
                 ("topic-setting", pairs.isEmpty ? nil : "[\(pairs.joined(separator: ", "))]"),
             ]
         }
