@@ -117,6 +117,30 @@ import Testing
                 && outcome.result.all.latencies.maximum == milliseconds(40))
     }
 
+    /// 600 writes a second, for two seconds.
+    private func clientCheck(clients: Int, _ script: SimulatedServers.Script) throws -> Check? {
+        let servers = try SimulatedServers(script)
+        var load = servers.openLoop(writes: 2000, perSecond: 600, connections: clients)
+        load.loop.windowSeconds = 2
+        return try load.run().result.clientCheck(rate: 600)
+    }
+
+    @Test func tooFewClientsAreNamedAsTheLimit() throws {
+        let distant = SimulatedServers.Script(answerTime: { $0.time + milliseconds(50) })
+        let check = try #require(try clientCheck(clients: 16, distant))
+        #expect(check.voidsRun && check.detail.hasSuffix("not the server's; give --clients 90"))
+        #expect(try clientCheck(clients: 32, distant) == nil)
+    }
+
+    @Test func aSaturatedServerIsOnlyAWarningAndAStallIsNone() throws {
+        let saturated = SimulatedServers.Script(answerTime: { max($0.time, $0.previousAnswer) + milliseconds(2) })
+        #expect(try clientCheck(clients: 16, saturated)?.voidsRun == false)
+        let stall = milliseconds(500)..<milliseconds(800)
+        let stalling = SimulatedServers.Script(
+            answerTime: { (stall.contains($0.time) ? stall.upperBound : $0.time) + milliseconds(1) })
+        #expect(try clientCheck(clients: 16, stalling) == nil)
+    }
+
     /// Both schedules on the real clock and over TCP. They end with their keys, not with a time.
     @Test func writesOverTCPAreReadBack() throws {
         let server = try ScriptedServer(ServerScript())

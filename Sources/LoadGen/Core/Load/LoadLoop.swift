@@ -94,7 +94,8 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
         let tally = LoopTally(window: window, isPaced: plan.pace != nil, weight: workload.weight)
         result = LoopResult(
             all: tally, kinds: Array(repeating: tally, count: workload.kinds),
-            beside: plan.besidePerSecond.map { _ in LoopTally(window: window, isPaced: false) })
+            beside: plan.besidePerSecond.map { _ in LoopTally(window: window, isPaced: false) },
+            clientUse: ClientUse(clients: plan.clients))
         end = window.upperBound
         lastProgress = now
         clients = Array(repeating: LoopClient(), count: plan.clients + 1)
@@ -162,6 +163,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
                     continue
                 }
                 if isAhead { result.all.record(lateness: now - due) }
+                if due >= result.all.window.lowerBound { result.clientUse.begin(wasHeld: !isAhead) }
                 schedule?.advance()
             }
             idle.removeLast()
@@ -272,6 +274,10 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
         release(client)
         guard client < plan.clients else { return result.beside?.succeed(from: due, at: time) ?? () }
         result.all.succeed(from: due, at: time, isHit: isHit)
+        if plan.pace != nil {
+            let busy = time - min(clients[client].begun, time)
+            result.clientUse.succeed(after: busy, isInWindow: result.all.window.contains(due))
+        }
         if !result.kinds.isEmpty { result.kinds[kind].succeed(from: due, at: time, isHit: isHit) }
         plan.control?.append(Acknowledgement(due: due, completed: time))
         live.record(time - min(due, time))

@@ -110,11 +110,18 @@ package struct LoopResult: Sendable {
     package var kinds: [LoopTally]
     /// Of the client beside the others.
     package var beside: LoopTally?
+    /// Empty for a closed loop.
+    package var clientUse: ClientUse
     /// Connections that never opened.
     package var unconnected: Int = 0
     package var firstError: String?
     /// When the loop ended.
     package var ended: UInt64 = 0
+
+    /// A failed check if an open loop had too few clients for `rate`, in which each record of a batch counts.
+    package func clientCheck(rate: Double) -> Check? {
+        clientUse.check(perSecond: rate / Double(all.weight), windowSeconds: all.windowSeconds)
+    }
 
     /// The result of several threads together.
     /// - Parameter parts: at least one.
@@ -122,6 +129,7 @@ package struct LoopResult: Sendable {
         parts.dropFirst().reduce(into: parts[0]) { result, part in
             result.all.merge(part.all)
             for kind in result.kinds.indices { result.kinds[kind].merge(part.kinds[kind]) }
+            result.clientUse.merge(part.clientUse)
             result.unconnected += part.unconnected
             result.firstError = result.firstError ?? part.firstError
         }

@@ -27,9 +27,11 @@ extension Suite {
         // The last trial of each rate, as rows.
         var rows: [Double: [ScenarioResult]] = [:]
         var firstError: String?
+        var clientChecks: [Double: Check] = [:]
         try measureRates(rates) { rate, seconds throws(LoadGenError) in
             let result = try load.run(rate: rate, seconds: seconds, live: live)
             firstError = firstError ?? result.firstError
+            clientChecks[rate] = result.clientCheck(rate: rate)
             let row = "\(name)_\(rates.isSearch ? "sustained" : "knee")"
             rows[rate] = load.rows(result, named: row, of: workload, rate: rate)
             if result.unconnected > 0, !report.checks.contains(where: { $0.check == "\(name)_connections" }) {
@@ -38,6 +40,12 @@ extension Suite {
             return RateTrial(offeredPerSecond: rate, result.all)
         }
         if let firstError { progress.say("the first error: \(firstError)") }
+        // The lowest rate that failed bounds the answer. Far higher ones are beyond the server anyway.
+        let last = Dictionary((report.curve?.points ?? []).map { ($0.offeredPerSecond, $0.isSustained) }) { $1 }
+        if let rate = last.filter({ !$0.value }).keys.min(), var check = clientChecks[rate] {
+            check.detail = "at \(NumberText.rate(rate))/s, \(check.detail)"
+            report.checks.append(check)
+        }
         conclude(rates, of: workload, rows: rows)
         finish(load, of: workload)
     }

@@ -418,6 +418,7 @@ package final class Suite {
         add(result, firstError: loop?.firstError)
         guard let loop else { return }
         checkConnections(result.scenario, loop)
+        if let check = result.offeredPerSecond.flatMap(loop.clientCheck) { report.checks.append(check) }
         // At a low rate, long gaps between arrivals are no stall.
         let (stall, tally) = (loop.all.stallSeconds, loop.all)
         guard stall > max(Self.stallShareMax * tally.windowSeconds, Self.stallSecondsMin),
