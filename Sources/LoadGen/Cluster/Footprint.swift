@@ -231,7 +231,7 @@ package struct KeyRemoval: LoopWorkload {
     package static func run(tag: String, ranges: [Range<UInt32>], by route: Route) throws(LoadGenError) {
         guard let number = UInt32(tag, radix: 16) else { return }
         var plan = LoopPlan(clients: clients, windowSeconds: Footprint.removeSeconds)
-        (plan.endsWhenInterrupted, plan.silenceSeconds) = (false, 2 * plan.giveUpSeconds)
+        (plan.onInterruption, plan.silenceSeconds) = (.ignore, 2 * plan.giveUpSeconds)
         var removal = KeyRemoval(tag: number, pending: ranges)
         let result = try LoadLoop.run(plan, &removal, to: route)
         guard removal.isExhausted, result.all.counts.error == 0 else {

@@ -217,7 +217,8 @@ struct TopicLoad: Sendable {
     /// Runs one window on the calling thread.
     /// - Parameter rate: records per second; nil for a closed loop.
     mutating func run(
-        rate: Double? = nil, seconds: Double? = nil, control: LoopControl? = nil, live: LiveCounters
+        rate: Double? = nil, seconds: Double? = nil, control: LoopControl? = nil,
+        onInterruption: InterruptionRule = .fail, live: LiveCounters
     ) throws(LoadGenError) -> LoopResult {
         var loop = LoopPlan(
             clients: plan.clients, warmupSeconds: plan.warmupSeconds, windowSeconds: seconds ?? plan.windowSeconds)
@@ -225,7 +226,7 @@ struct TopicLoad: Sendable {
         loop.pace = rate.map {
             Pace(arrivals: .poisson(seed: plan.seed &+ trials), perSecond: $0 / Double(plan.shape.records))
         }
-        (loop.giveUpSeconds, loop.control) = (plan.giveUpSeconds, control)
+        (loop.giveUpSeconds, loop.control, loop.onInterruption) = (plan.giveUpSeconds, control, onInterruption)
         if plan.client != .grpc { try DescriptorLimit.require(connections: writer.logs.count * (1 + plan.readers)) }
         writer.prepare(for: loop)
         let client = try plan.connect(timeoutSeconds: plan.giveUpSeconds)

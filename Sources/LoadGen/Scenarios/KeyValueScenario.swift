@@ -17,6 +17,7 @@ package struct KeyValuePlan: Sendable {
     package var rate: Double?
     var giveUpSeconds: Double = LoopPlan.giveUpSecondsUsual
     var silenceSeconds: Double = .infinity
+    var onInterruption: InterruptionRule = .fail
 
     package init(
         route: Route, target: String, clients: Int, threads: Int, warmupSeconds: Double, windowSeconds: Double,
@@ -37,6 +38,13 @@ package struct KeyValuePlan: Sendable {
         return (0..<count).map { clients * $0 / count..<clients * ($0 + 1) / count }
     }
 
+    /// For a window that becomes a row.
+    var keepingWhatIsInterrupted: KeyValuePlan {
+        var plan = self
+        plan.onInterruption = .endWindow
+        return plan
+    }
+
     /// Runs one workload for each of `shares`, each on a thread of its own.
     package func run<Workload: LoopWorkload & Sendable>(
         _ workloads: inout [Workload], live: LiveCounters
@@ -48,6 +56,7 @@ package struct KeyValuePlan: Sendable {
             var loop = LoopPlan(
                 clients: shares[index].count, warmupSeconds: warmupSeconds, windowSeconds: windowSeconds)
             (loop.giveUpSeconds, loop.silenceSeconds) = (giveUpSeconds, silenceSeconds)
+            loop.onInterruption = onInterruption
             loop.pace = rate.map {
                 Pace(arrivals: .poisson(seed: seed ^ UInt64(index)), perSecond: $0 / Double(shares.count))
             }
@@ -100,7 +109,7 @@ package enum KeyValueScenario {
             let range = keys * UInt32(index) / count..<keys * UInt32(index + 1) / count
             return KeyValueWriter(codec: codec, keys: range, clients: clients, seed: plan.seed)
         }
-        let loop = try plan.run(&writers, live: live)
+        let loop = try plan.keepingWhatIsInterrupted.run(&writers, live: live)
         let title =
             "SET over \(plan.route.language.name) to \(plan.target), 16 B keys, \(codec.sizes.sizeText) values, "
             + "\(NumberText.grouped(UInt64(keys))) random keys"
@@ -125,7 +134,7 @@ package enum KeyValueScenario {
         var readers = plan.shares.enumerated().map { index, clients in
             KeyValueReader(codec: codec, ledger: readable[index % readable.count], clients: clients, seed: plan.seed)
         }
-        let loop = try plan.run(&readers, live: live)
+        let loop = try plan.keepingWhatIsInterrupted.run(&readers, live: live)
         let title =
             "linearizable GET over \(plan.route.language.name) from \(plan.target), random written keys, values checked"
         return Read(

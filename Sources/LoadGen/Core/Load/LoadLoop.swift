@@ -60,6 +60,10 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
         var loop = LoadLoop(plan, workload, wire, live, scratch)
         do {
             try loop.run(atEdge)
+        } catch LoadGenError.interrupted
+            where plan.onInterruption == .endWindow && wire.now() > loop.result.all.window.lowerBound
+        {
+            loop.result.endWindow(at: wire.now())
         } catch {
             workload = loop.workload
             throw error as? LoadGenError ?? .cluster("\(error)")
@@ -213,7 +217,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
     /// Counts the operations that were due before `limit` as failed.
     private mutating func dropArrivals(before limit: UInt64, at now: UInt64) throws(LoadGenError) {
         while let due = schedule?.due, due < min(limit, end), let count = schedule?.skip(before: min(limit, end)) {
-            if plan.endsWhenInterrupted { try Interruption.check() }
+            if plan.onInterruption != .ignore { try Interruption.check() }
             result.all.fail(from: due, at: now, mayBeApplied: false, times: count)
             live.add(error: UInt64(count * weight))
             note("never sent: no client was free for what was due")
@@ -306,7 +310,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
 
     /// - Returns: false if only events are missing, and for too long. The workload then names them.
     private mutating func tick(_ now: UInt64) throws -> Bool {
-        if plan.endsWhenInterrupted { try Interruption.check() }
+        if plan.onInterruption != .ignore { try Interruption.check() }
         if let failure = workload.failure { throw failure }
         if now > lastProgress + Self.nanoseconds(plan.silenceSeconds) {
             if busy == 0, workload.awaitsEvents { return false }

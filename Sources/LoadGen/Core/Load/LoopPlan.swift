@@ -13,6 +13,15 @@ package struct Pace: Sendable {
     }
 }
 
+/// What an interruption (Ctrl-C) does to a loop.
+package enum InterruptionRule: Sendable {
+    case ignore
+    /// The loop throws.
+    case fail
+    /// The window ends at once, and the loop returns what it has counted. It throws if the window has not begun.
+    case endWindow
+}
+
 /// The schedule of one thread.
 package struct LoopPlan: Sendable {
     /// Operations in flight at most.
@@ -30,8 +39,7 @@ package struct LoopPlan: Sendable {
     package var attemptSeconds: Double = .infinity
     /// The load fails if it has work and gets no good answer for this long.
     package var silenceSeconds: Double = .infinity
-    /// Whether an interruption (Ctrl-C) ends the loop.
-    package var endsWhenInterrupted: Bool = true
+    package var onInterruption: InterruptionRule = .fail
     package var control: LoopControl?
 
     package static let giveUpSecondsUsual: Double = 10

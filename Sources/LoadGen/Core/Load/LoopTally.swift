@@ -11,7 +11,7 @@ package struct LoopTally: Sendable {
     private static let backlogSamples: Int = 11
 
     /// In nanoseconds of the wire's clock.
-    package let window: Range<UInt64>
+    package private(set) var window: Range<UInt64>
     package let isPaced: Bool
     /// What one operation counts for in `counts` and `completed`.
     package let weight: Int
@@ -55,6 +55,11 @@ package struct LoopTally: Sendable {
         record(from: from, at: time, times: times)
         guard !isPaced || window.contains(from) else { return }
         if mayBeApplied { counts.unknown += UInt64(weight * times) } else { counts.error += UInt64(weight * times) }
+    }
+
+    /// Shortens the window. The operations in flight are not counted, and `backlog` means nothing afterwards.
+    mutating func endWindow(at time: UInt64) {
+        window = window.lowerBound..<min(window.upperBound, max(time, lastSuccess))
     }
 
     mutating func countRetry() { counts.retries += 1 }
@@ -117,6 +122,13 @@ package struct LoopResult: Sendable {
     package var firstError: String?
     /// When the loop ended.
     package var ended: UInt64 = 0
+
+    mutating func endWindow(at time: UInt64) {
+        all.endWindow(at: time)
+        for kind in kinds.indices { kinds[kind].endWindow(at: time) }
+        beside?.endWindow(at: time)
+        ended = time
+    }
 
     /// A failed check if an open loop had too few clients for `rate`, in which each record of a batch counts.
     package func clientCheck(rate: Double) -> Check? {

@@ -163,6 +163,8 @@ package final class Suite {
             // Load alone must cause no election; faults and restarts do.
             if [.failover, .verify].contains(scenario) { closeWatch() }
             try run(scenario)
+            // An interrupted scenario may have returned, to keep its row.
+            try Interruption.check()
         }
     }
 
@@ -231,7 +233,7 @@ package final class Suite {
             seconds: plan.warmupSeconds + plan.windowSeconds,
             live: live)
         costs.begin(live)
-        let result = try load.run(live: live)
+        let result = try load.run(onInterruption: .endWindow, live: live)
         ingest = (plan, load.ledgers)
         add(load.row(result.all, scenario: "ingest"), result)
     }

@@ -12,15 +12,18 @@ enum PreparedLoad {
     case topics(TopicLoad)
 
     /// - Parameter rate: nil for a closed loop.
-    mutating func run(rate: Double?, seconds: Double, live: LiveCounters) throws(LoadGenError) -> LoopResult {
+    mutating func run(
+        rate: Double?, seconds: Double, onInterruption: InterruptionRule = .fail, live: LiveCounters
+    ) throws(LoadGenError) -> LoopResult {
         switch self {
         case .keys(var plan, var clients, let title):
             (plan.rate, plan.windowSeconds, plan.seed) = (rate, seconds, plan.seed &+ 1)
+            plan.onInterruption = onInterruption
             defer { self = .keys(plan, clients, title: title) }
             return try plan.run(&clients, live: live)
         case .topics(var load):
             defer { self = .topics(load) }
-            return try load.run(rate: rate, seconds: seconds, live: live)
+            return try load.run(rate: rate, seconds: seconds, onInterruption: onInterruption, live: live)
         }
     }
 
@@ -61,10 +64,11 @@ extension Suite {
         try meetOthers()
         let note = workload.rate.map { "\(NumberText.rate($0))/s" } ?? "closed loop"
         let live = begin(workload, note, loop: workload.rate == nil ? .closed : .open)
-        let result = try load.run(rate: workload.rate, seconds: plan.writeSeconds, live: live)
+        let result = try load.run(rate: workload.rate, seconds: plan.writeSeconds, onInterruption: .endWindow, live: live)
         let rows = load.rows(result, named: workload.workload.row, of: workload, rate: workload.rate)
         add(rows[0], result)
         report.scenarios += rows.dropFirst()
+        guard !Interruption.isRequested else { return finish(load, of: workload) }
         if let rate = workload.rate {
             let point = RateTrial(offeredPerSecond: rate, result.all).point()
             report.checks.append(
