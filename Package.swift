@@ -212,21 +212,22 @@ let package = Package(
         .target(name: "LabInstruments", dependencies: ["Base", histogram], swiftSettings: settings),
         part("LabKit", in: "LabKit", ["Base", "BuildInfo", "LabInstruments", "Telemetry", "UserInput"], unoptimized),
         .target(name: "UserInput", swiftSettings: settings),
+        .target(name: "ProcessLimits", swiftSettings: settings),
         .target(name: "DocumentInput", dependencies: [yaml], swiftSettings: settings),
         .target(name: "CommandOptions", dependencies: [arguments], swiftSettings: settings),
 
         part(
             "ServerConfig", in: "Server/Configuration",
             [
-                "Base", "Cluster", "DocumentInput", "FaultyIO", "FileIO", "IOBackend", "Memory", "Raft", "Storage",
-                "Telemetry", "UserInput", arguments, logging,
+                "Base", "Cluster", "DocumentInput", "FaultyIO", "FileIO", "IOBackend", "Memory", "ProcessLimits",
+                "Raft", "Storage", "Telemetry", "UserInput", arguments, logging,
             ] + nio),
         part(
             "FrontEndKit", in: "Server/FrontEnd",
             [
-                "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "KeyValue", "PosixIO", "Raft", "Records",
-                "ServerConfig", "Telemetry", "UserInput", embeddedNIO, grpcCore, httpTypes, lifecycle, logging, system,
-                tracing,
+                "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "KeyValue", "PosixIO", "ProcessLimits",
+                "Raft", "Records", "ServerConfig", "Telemetry", "UserInput", embeddedNIO, grpcCore, httpTypes,
+                lifecycle, logging, system, tracing,
             ] + nio + tls + cryptography),
         part(
             "PeerNetworking", in: "Server/PeerTransport",
@@ -265,7 +266,7 @@ let package = Package(
             "KafkaFrontEnd", in: "Server/Kafka",
             [
                 "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FrontEndKit", "GroupService",
-                "KafkaProtocol", "Records", "ServerConfig", logging,
+                "KafkaProtocol", "ProcessLimits", "Records", "ServerConfig", logging,
             ] + nio),
         part(
             "HTTPFrontEnd", in: "Server/HTTP",
@@ -285,9 +286,9 @@ let package = Package(
             "ServerCommands", in: "Server/Commands",
             [
                 "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "CommandOptions", "ConsumerGroups",
-                "DocumentInput", "FileIO", "FrontEndKit", "IOBackend", "KeyValue", "PosixIO", "Raft", "SegmentedLog",
-                "ServerConfig", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "UserInput", arguments,
-                grpcTransport, http1, signals,
+                "DocumentInput", "FileIO", "FrontEndKit", "IOBackend", "KeyValue", "PosixIO", "ProcessLimits", "Raft",
+                "SegmentedLog", "ServerConfig", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "UserInput",
+                arguments, grpcTransport, http1, signals,
             ] + grpc + nio + httpClient + tls),
         part(
             "ServerProgram", in: "Server/Program",
@@ -404,9 +405,10 @@ let package = Package(
             node + [
                 "BuildInfo", "CommandOptions", "DocumentInput", "EtcdFrontEnd", "FaultyIO", "FrontEndKit",
                 "GRPCFrontEnd", "HTTPFrontEnd", "KafkaFrontEnd", "KafkaProtocol", "PeerNetworking", "PosixIO",
-                "RESPFrontEnd", "ServerCommands", "ServerConfig", "ServerProgram", "ServerRuntime", "SimulatedIO",
-                "SteppedNodes", "StrataClient", "StrataProtocol", "Telemetry", "TestSupport", "UserInput", "WebConsole",
-                arguments, embeddedNIO, grpcTransport, http1, hummingbird, lifecycle, logging, tracing,
+                "ProcessLimits", "RESPFrontEnd", "ServerCommands", "ServerConfig", "ServerProgram", "ServerRuntime",
+                "SimulatedIO", "SteppedNodes", "StrataClient", "StrataProtocol", "Telemetry", "TestSupport",
+                "UserInput", "WebConsole", arguments, embeddedNIO, grpcTransport, http1, hummingbird, lifecycle,
+                logging, tracing,
             ] + grpc + nio + http2 + tls + cryptography),
         tests(
             "ClientTests",

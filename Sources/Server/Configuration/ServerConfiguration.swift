@@ -6,6 +6,7 @@ import Foundation
 import IOBackend
 package import Logging
 import Memory
+import ProcessLimits
 package import Storage
 import UserInput
 

@@ -5,6 +5,7 @@ import FaultyIO
 import IOBackend
 import Logging
 import Memory
+import ProcessLimits
 import Storage
 package import UserInput
 

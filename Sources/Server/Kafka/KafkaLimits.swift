@@ -1,6 +1,7 @@
 // The bounds of Kafka connections. Those that all listeners share are in `ConnectionLimits`.
 import FrontEndKit
 import NIOCore
+import ProcessLimits
 import ServerConfig
 
 enum KafkaLimits {

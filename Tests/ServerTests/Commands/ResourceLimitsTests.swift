@@ -3,6 +3,7 @@ import Storage
 import SuiteTraits
 import Testing
 
+@testable import ProcessLimits
 @testable import ServerCommands
 @testable import ServerConfig
 

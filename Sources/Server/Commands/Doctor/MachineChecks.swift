@@ -3,6 +3,7 @@ import FileIO
 import Foundation
 import IOBackend
 import PosixIO
+import ProcessLimits
 import ServerConfig
 import StrataNode
 

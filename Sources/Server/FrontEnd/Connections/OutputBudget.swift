@@ -1,5 +1,6 @@
 // The node's one budget for answers and events that wait for their clients, over every protocol. Spending it refuses
 // nobody: watches pause, fetches shrink, and connections that hold a share and do not read are cut soon.
+import ProcessLimits
 import ServerConfig
 import Synchronization
 

@@ -1,19 +1,14 @@
-// The memory and processors that this process may use, and the defaults that follow from them. The limits of its
-// control group and of all groups above it count, in version 1 and 2 (cgroups(7)). A file that is missing or can't be
-// understood means "no limit".
+// The memory and processors that this process may use. The limits of its control group and of all groups above it
+// count, in version 1 and 2 (cgroups(7)). A file that is missing or can't be understood means "no limit".
 import Foundation
 
 /// What a process may use of its machine.
 package struct ResourceLimits: Sendable {
-    /// The least memory for the key-value store, and its default without a limit.
-    static let storeBytesMin = 16 << 20
-    private static let storeBytesUnlimited: UInt64 = 512 << 20
-
     /// The lowest limit of the control groups; nil if none is below the machine's memory.
     package let memoryLimitBytes: UInt64?
     /// The fewest of the processors that are online, those that the process is bound to, and its quota rounded up.
     package let processors: Int
-    private let machineBytes: UInt64
+    package let machineBytes: UInt64
 
     /// The limits of this process, as they were when first asked for.
     package static let own = ResourceLimits(
@@ -42,17 +37,6 @@ package struct ResourceLimits: Sendable {
         self.machineBytes = machineBytes
         memoryLimitBytes = memory.filter { $0 < machineBytes }.min()
         processors = max(1, quotas.reduce(min(online, bound ?? online), min))
-    }
-
-    /// The default of `store.memory`. The rest is for requests, logs, and the page cache, which a limit includes.
-    var storeBytes: Int {
-        max(Self.storeBytesMin, Int(memoryLimitBytes.map { $0 / 4 } ?? min(Self.storeBytesUnlimited, machineBytes / 4)))
-    }
-
-    /// The default of `threads`. SwiftNIO's own variable goes before the count of processors.
-    var eventLoops: Int {
-        let asked = ProcessInfo.processInfo.environment["NIO_SINGLETON_GROUP_LOOP_COUNT"].flatMap { Int($0) }
-        return min(max(1, asked ?? processors), 1024)
     }
 
     /// The folders of the process's control group for one controller, and of the visible groups above it.

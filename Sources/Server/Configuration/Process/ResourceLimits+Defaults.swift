@@ -1,0 +1,20 @@
+// The defaults of the settings that follow from the memory and the processors that the server may use.
+import Foundation
+import ProcessLimits
+
+extension ResourceLimits {
+    /// The least memory for the key-value store, and its default without a limit.
+    static let storeBytesMin = 16 << 20
+    private static let storeBytesUnlimited: UInt64 = 512 << 20
+
+    /// The default of `store.memory`. The rest is for requests, logs, and the page cache, which a limit includes.
+    var storeBytes: Int {
+        max(Self.storeBytesMin, Int(memoryLimitBytes.map { $0 / 4 } ?? min(Self.storeBytesUnlimited, machineBytes / 4)))
+    }
+
+    /// The default of `threads`. SwiftNIO's own variable goes before the count of processors.
+    var eventLoops: Int {
+        let asked = ProcessInfo.processInfo.environment["NIO_SINGLETON_GROUP_LOOP_COUNT"].flatMap { Int($0) }
+        return min(max(1, asked ?? processors), 1024)
+    }
+}
