@@ -168,7 +168,6 @@ let package = Package(
             name: "CLua", path: "Sources/Server/CLua", cSettings: [.define("_GNU_SOURCE")],
             linkerSettings: [.linkedLibrary("lua5.1-cjson"), .linkedLibrary("lua5.1")]),
         .target(name: "CEngine", path: "Sources/Engine/CEngine", cSettings: [.define("_GNU_SOURCE")]),
-
         .target(name: "CBuildInfo", cSettings: [.define("STRATA_COMMIT", to: "\"\(commit)\"")]),
         .target(name: "BuildInfo", dependencies: ["CBuildInfo"], swiftSettings: settings),
         .target(name: "CEmbeddedFiles"),
@@ -210,7 +209,9 @@ let package = Package(
             "StrataClient", in: "Client", ["Records", "StrataProtocol", "UserInput", grpcTransport] + grpc + nio + tls),
         .target(name: "KafkaProtocol", dependencies: [nio[0]], swiftSettings: settings),
         .target(name: "LabInstruments", dependencies: ["Base", histogram], swiftSettings: settings),
-        part("LabKit", in: "LabKit", ["Base", "BuildInfo", "LabInstruments", "Telemetry", "UserInput"], unoptimized),
+        part(
+            "LabKit", in: "LabKit", ["Base", "BuildInfo", "LabInstruments", "ProcessLimits", "Telemetry", "UserInput"],
+            unoptimized),
         .target(name: "UserInput", swiftSettings: settings),
         .target(name: "ProcessLimits", swiftSettings: settings),
         .target(name: "DocumentInput", dependencies: [yaml], swiftSettings: settings),

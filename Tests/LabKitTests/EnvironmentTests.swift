@@ -35,6 +35,16 @@ import Testing
         #expect(environment.build == (RunEnvironment.isDebugBuild ? "debug" : "release"))
     }
 
+    @Test func limitsStandBesideWhatTheMachineHas() {
+        var environment = RunEnvironment.captureMachine(dataFolder: "/")
+        #expect((1...environment.vcpus).contains(environment.usableProcessors ?? 0))
+        (environment.vcpus, environment.usableProcessors) = (8, 2)
+        (environment.memoryBytes, environment.memoryLimitBytes) = (24 << 30, 512 << 20)
+        #expect(environment.processorsText == "2 of 8 vCPU" && environment.memoryText == "0.5 of 24 GiB")
+        (environment.usableProcessors, environment.memoryLimitBytes) = (nil, nil)
+        #expect(environment.processorsText == "8 vCPU" && environment.memoryText == "24 GiB")
+    }
+
     @Test func theBuildConfigurationIsSeen() {
         #if DEBUG
         #expect(RunEnvironment.isDebugBuild)

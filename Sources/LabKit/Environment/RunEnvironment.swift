@@ -3,6 +3,7 @@
 internal import BuildInfo
 internal import Foundation
 internal import Glibc
+internal import ProcessLimits
 
 /// The machine, toolchain and commit of one run.
 public struct RunEnvironment: Codable, Hashable, Sendable {
@@ -32,6 +33,10 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
     public var branch: String
     /// True when tracked files differed from the commit. Untracked files don't count.
     public var dirty: Bool
+    /// The processors that LoadGen and its nodes could use, within affinity and quota; nil in runs of older versions.
+    package var usableProcessors: Int?
+    /// The memory limit of their control group; nil if there is none.
+    package var memoryLimitBytes: UInt64?
 
     /// The value of a field that could not be determined.
     public static let unknown = "unknown"
@@ -85,7 +90,20 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
             hypervisor: hypervisor(cpuInfo), fileSystem: mount?.kind ?? unknown,
             mountOptions: mount?.options ?? unknown,
             swift: unknown, build: isDebugBuild ? "debug" : "release", commit: built ?? unknown, branch: unknown,
-            dirty: false)
+            dirty: false, usableProcessors: ResourceLimits.own.processors,
+            memoryLimitBytes: ResourceLimits.own.memoryLimitBytes)
+    }
+
+    /// The processors that a run could use.
+    package var processors: Int { usableProcessors ?? vcpus }
+
+    /// `2 vCPU`, or `1 of 2 vCPU`.
+    package var processorsText: String { (processors < vcpus ? "\(processors) of " : "") + "\(vcpus) vCPU" }
+
+    /// `24 GiB`, or `0.5 of 24 GiB`.
+    package var memoryText: String {
+        let limit = memoryLimitBytes.map { NumberText.fixed(Double($0) / 1_073_741_824, 1) + " of " } ?? ""
+        return limit + NumberText.fixed(Double(memoryBytes) / 1_073_741_824, 0) + " GiB"
     }
 
     /// The first seven digits of the commit, for use in names.

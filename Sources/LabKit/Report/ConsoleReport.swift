@@ -83,10 +83,9 @@ public enum ConsoleReport {
 
     static func surroundings(_ report: RunReport) -> String {
         let machine = report.environment
-        let memory = NumberText.fixed(Double(machine.memoryBytes) / 1_073_741_824, 0)
         let identity = report.identity
-        var text = "host \(machine.host): \(machine.cpu), \(machine.vcpus) vCPU, \(memory) GiB, \(machine.fileSystem), "
-        text += "Linux \(machine.kernel) · Swift \(machine.swift) \(machine.build)\n"
+        var text = "host \(machine.host): \(machine.cpu), \(machine.processorsText), \(machine.memoryText), "
+        text += "\(machine.fileSystem), Linux \(machine.kernel) · Swift \(machine.swift) \(machine.build)\n"
         text +=
             "\(NumberText.counted(report.nodes, "node")), \(identity.topology) · disk \(identity.backend)"
         text += " · allocator \(identity.allocator)"
@@ -235,9 +234,8 @@ public enum ConsoleReport {
         text += "under load\n"
         if report.scenarios.contains(where: { $0.cost != nil }) { text += OperationCost.explanation + "\n" }
         if report.identity.topology.hasPrefix("colocated") {
-            text +=
-                "client and servers share this machine's \(report.environment.vcpus) vCPU; one run, so no confidence "
-            text += "interval\n"
+            text += "client and servers share this machine's \(report.environment.processorsText); one run, so no "
+            text += "confidence interval\n"
         }
         return text
     }

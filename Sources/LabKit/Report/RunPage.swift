@@ -100,7 +100,7 @@ public enum RunPage {
     static func machine(_ report: RunReport) -> String {
         let (machine, identity) = (report.environment, report.identity)
         let change = machine.dirty ? " with changes" : ""
-        return "\(machine.cpu), \(machine.vcpus) vCPU, Linux \(machine.kernel), \(machine.fileSystem) · "
+        return "\(machine.cpu), \(machine.processorsText), Linux \(machine.kernel), \(machine.fileSystem) · "
             + "\(NumberText.counted(report.nodes, "node")), \(identity.topology) · disk \(identity.backend), "
             + "allocator \(identity.allocator),"
             + " \(identity.durability), peers by \(identity.transport) · commit \(machine.shortCommit)\(change)"
@@ -200,10 +200,9 @@ public enum RunPage {
 
     private static func environment(_ report: RunReport) -> String {
         let machine = report.environment
-        let memory = NumberText.fixed(Double(machine.memoryBytes) / 1_073_741_824, 0)
         var facts: [(String, String)] = [
             ("run", report.run), ("started", "\(report.started), for \(NumberText.fixed(report.seconds, 0)) s"),
-            ("machine", "\(machine.host): \(machine.cpu), \(machine.vcpus) vCPU, \(memory) GiB"),
+            ("machine", "\(machine.host): \(machine.cpu), \(machine.processorsText), \(machine.memoryText)"),
             ("hypervisor", machine.hypervisor), ("kernel", machine.kernel),
             ("file system", "\(machine.fileSystem), \(machine.mountOptions)"),
             ("built by", "Swift \(machine.swift), \(machine.build)"),

@@ -129,12 +129,12 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
     private func machine() -> [Finding] {
         let environment = RunEnvironment.capture(
             dataFolder: URL(fileURLWithPath: folder).standardizedFileURL.path, checkout: nil)
-        let isShared = environment.vcpus < 8
+        let isShared = environment.processors < 8
         let isInMemory = ["tmpfs", "ramfs"].contains(environment.fileSystem)
         return [
             Finding(
                 verdict: isShared ? .warning : .ok, check: "processors",
-                detail: "\(environment.vcpus) × \(environment.cpu)",
+                detail: "\(environment.processors) × \(environment.cpu)",
                 remedy: "three servers and LoadGen share them: compare with runs on this machine only"),
             Finding(
                 verdict: isInMemory ? .failure : .ok, check: "file_system",

@@ -99,7 +99,7 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
         func text(_ environment: RunEnvironment) -> [(String, String)] {
             [
                 ("commit", environment.shortCommit + (environment.dirty ? " with changes" : "")),
-                ("host", environment.host), ("processor", "\(environment.vcpus) × \(environment.cpu)"),
+                ("host", environment.host), ("processor", "\(environment.processors) × \(environment.cpu)"),
                 ("memory", "\(environment.memoryBytes >> 20) MiB"), ("kernel", environment.kernel),
                 ("file system", "\(environment.fileSystem) \(environment.mountOptions)"), ("Swift", environment.swift),
                 ("build", environment.build),

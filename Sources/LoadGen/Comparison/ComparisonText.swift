@@ -25,8 +25,9 @@ enum ComparisonText {
     /// Describes the machine, the commit and the size of the comparison.
     static func surroundings(_ result: ComparisonReport) -> String {
         let machine = result.environment
-        var text = "\(machine.host): \(machine.cpu), \(machine.vcpus) vCPU, Linux \(machine.kernel); commit "
-        text += machine.shortCommit + (machine.dirty ? " with changes" : "")
+        var text = "\(machine.host): \(machine.cpu), \(machine.processorsText), "
+        if machine.memoryLimitBytes != nil { text += machine.memoryText + ", " }
+        text += "Linux \(machine.kernel); commit " + machine.shortCommit + (machine.dirty ? " with changes" : "")
         guard result.isInterleaved else { return text }
         let fewest = result.rows.filter(\.leads).map(\.samples.side.count).min() ?? result.blocks
         text += "; \(fewest < result.blocks ? "\(fewest) to " : "")\(NumberText.counted(result.blocks, "block")) "

@@ -146,7 +146,7 @@ public enum RunFigures {
         return RunFigure(
             name: "processes", title: "Processors and memory", drawing: ProcessFigure(series).drawing,
             caption: "What each process used during the whole run. Clients and servers share the machine's "
-                + "\(report.environment.vcpus) processors unless the cluster runs elsewhere.")
+                + "\(report.environment.processors) processors unless the cluster runs elsewhere.")
     }
 
     /// Returns all figures, in page order.

@@ -86,7 +86,7 @@ struct CostReport: Codable, Sendable {
     }
 
     private var surroundings: String {
-        "\(environment.host): \(environment.cpu), \(environment.vcpus) vCPU, Linux \(environment.kernel); commit "
+        "\(environment.host): \(environment.cpu), \(environment.processorsText), Linux \(environment.kernel); commit "
             + environment.shortCommit + (environment.dirty ? " with changes" : "")
             + "; disk \(backend), peers \(transport), quorum and fsync; seed \(seed)"
     }

@@ -241,7 +241,7 @@ package final class Suite {
     private func keyValuePlan(_ route: Route, _ name: String, _ seconds: Double) -> KeyValuePlan {
         KeyValuePlan(
             route: route, target: route.language == .swiftClient ? "the leader, by the Swift client" : name,
-            clients: plan.clients, threads: max(1, report.environment.vcpus / 2), warmupSeconds: plan.warmupSeconds,
+            clients: plan.clients, threads: max(1, report.environment.processors / 2), warmupSeconds: plan.warmupSeconds,
             windowSeconds: seconds, seed: codec.seed)
     }
 
