@@ -83,6 +83,20 @@ import Testing
         #expect(HeadlineFigure.all(of: report).map(\.met) == [false, false] && report.valid)
     }
 
+    @Test func aWriteThatWaitsLongMissesTheTargetOfAShortGap() throws {
+        var (report, waits) = (ReportFixture.report(), LatencyHistogram())
+        var trial = try #require(report.failover?.trials.first)
+        trial.gapSeconds = 0.088
+        report.failover?.trials = [trial]
+        report.scenarios = [row("failover", 1000)]
+        for (milliseconds, isMet) in [(100, true), (739, false)] as [(UInt64, Bool)] {
+            waits.record(milliseconds * 1_000_000)
+            report.scenarios[0].response = LatencySummary(waits)
+            let figure = try #require(HeadlineFigure.all(of: report).last)
+            #expect(figure.value == 0.088 && figure.met == isMet && figure.note.hasSuffix("up to \(milliseconds) ms"))
+        }
+    }
+
     @Test func targetsApplyOnlyToWhatTheyWereSetFor() {
         var report = ReportFixture.report()
         report.suite = "run"

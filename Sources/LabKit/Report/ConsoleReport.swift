@@ -50,7 +50,7 @@ public enum ConsoleReport {
         var text = ""
         if let curve = report.curve { text += "\n" + curve.text(isSearch: report.isSearch) }
         if let failover = report.failover {
-            text += "\n" + self.failover(failover)
+            text += "\n" + self.failover(failover, longestWaitSeconds: report.longestFailoverWaitSeconds)
         }
         if let chaos = report.chaos {
             text += "\n" + self.chaos(chaos)
@@ -139,7 +139,7 @@ public enum ConsoleReport {
         return text(of: table)
     }
 
-    private static func failover(_ result: FailoverResult) -> String {
+    private static func failover(_ result: FailoverResult, longestWaitSeconds: Double?) -> String {
         let gaps = result.gaps
         let bound = result.isCensored ? "at least " : ""
         var text = "failover \(result.fault) ×\(result.trials.count)   write gap "
@@ -151,6 +151,7 @@ public enum ConsoleReport {
         text += "  \(result.elections) election\(result.elections == 1 ? "" : "s")"
         text += "   refused \(counts.error)   unknown \(counts.unknown)"
         text += "   retries \(counts.retries)"
+        if let longestWaitSeconds { text += "   longest wait \(NumberText.milliseconds(longestWaitSeconds)) ms" }
         if let longest = result.replacements.maximum {
             let median = NumberText.milliseconds(result.replacements.median)
             text += "   replaced after p50 \(median) max \(NumberText.milliseconds(longest)) ms"

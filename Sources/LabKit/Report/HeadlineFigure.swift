@@ -70,6 +70,8 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
     private(set) var pacedP99Seconds: Double?
     /// For writes, the longest time without an answer.
     private(set) var stallSeconds: Double?
+    /// For a failover, the longest response time of any write. It must meet the target too.
+    private(set) var longestWaitSeconds: Double?
     /// What the machine alone needs for the same work; nil if it was not measured.
     public private(set) var floor: Double?
     /// The unit of `floor`.
@@ -80,6 +82,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case figure, value, unit, target, met, p99Seconds, randomValue, pacedP99Seconds, stallSeconds, floor, floorUnit
+        case longestWaitSeconds
     }
 
     private init(_ figure: Kind, _ value: Double) {
@@ -157,6 +160,11 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         guard let result = report.failover, result.fault == "kill", let gap = result.gaps.maximum else { return nil }
         var figure = HeadlineFigure(.failover, gap)
         figure.note = result.trials.count == 1 ? "gap after one kill" : "longest gap of \(result.trials.count) kills"
+        if let wait = report.longestFailoverWaitSeconds {
+            figure.longestWaitSeconds = wait
+            figure.met = figure.met && wait < figure.target
+            figure.note += "; a write waited up to \(milliseconds(wait))"
+        }
         if result.isCensored {
             figure.met = false
             figure.note = "or more: writes did not come back"
@@ -208,6 +216,10 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
 extension RunReport {
     /// Whether this is the main suite or its short form, which measure all headline figures.
     public var isSuite: Bool { suite == "main" || suite == "quick" }
+
+    /// The longest response time of a write during the failover trials, also of one that failed. A gap ends with the
+    /// first answer to any client, and other writes may wait for longer.
+    var longestFailoverWaitSeconds: Double? { scenarios.first { $0.scenario == "failover" }?.response?.maximum }
 
     /// The headline figures under their headings. A suite also lists the headings that it has no figure for.
     var headline: [(subject: String, figures: [HeadlineFigure])] {

@@ -163,7 +163,11 @@ public enum RunPage {
             text +=
                 "<p>Time without an acknowledged write, \(failover.trials.count) × \(Page.escaped(failover.fault)): "
             text += "median \(NumberText.milliseconds(gaps.median)) ms, "
-            text += "longest \(NumberText.milliseconds(gaps.maximum)) ms.</p>\n"
+            text += "longest \(NumberText.milliseconds(gaps.maximum)) ms."
+            if let wait = report.longestFailoverWaitSeconds {
+                text += " The longest wait of one write was \(NumberText.milliseconds(wait)) ms."
+            }
+            text += "</p>\n"
             text += figures([RunFigures.gap(report), RunFigures.failover(report)].compactMap(\.self))
         }
         guard let kinds = report.chaos?.unavailability, !kinds.isEmpty else { return text }
