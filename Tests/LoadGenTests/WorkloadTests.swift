@@ -69,6 +69,18 @@ import Testing
         #expect(ingest.clients == clients && writer.ledgers.map(\.acknowledged.count) == [4, 4, 4, 4, 4, 4])
     }
 
+    @Test func aSearchTakesTheP99OfAThresholdUnlessItHasAnObjective() throws {
+        func objective(_ words: String...) throws -> String? {
+            let command = try SearchCommand.parse(["kv_write"] + words)
+            var plan = try command.options.plan(command.kind, command: words)
+            try command.adjust(&plan)
+            return plan.rates?.objective.description
+        }
+        #expect(try objective("--threshold", "rate>1k,p99<200ms") == "p99<200ms,errors<0.1%")
+        #expect(try objective("--threshold", "p99.9<50ms") == "p99<10ms,errors<0.1%")
+        #expect(try objective("--threshold", "p99<200ms", "--slo", "p50<1ms") == "p50<1ms")
+    }
+
     @Test func generatorsGetTheOptionsOfTheirWorkload() throws {
         let line = [
             "LoadGen", "run", "kv-a", "--workers", "2", "--clients=8", "--rate", "1k", "--quick", "--io", "uring",

@@ -42,7 +42,12 @@ package struct RateOptions: ParsableArguments {
                 "\(name) runs as fast as it can and has no rate to vary; measure it with "
                     + "\(ProgramName.loadGen) run \(name), or choose deliver")
         }
-        let objective = try Self.objective(slo)
+        let conditions = workload.threshold.filter { !$0.contains(":") }.flatMap { $0.split(separator: ",") }
+        let p99 = conditions.map { $0.lowercased().filter { !$0.isWhitespace } }.first {
+            $0.hasPrefix("p99<") || $0.hasPrefix("p(99)<")
+        }
+        let isGiven = suite.command.contains { $0 == "--slo" || $0.hasPrefix("--slo=") }
+        let objective = try Self.objective(isGiven ? slo : slo.replacing("p99<10ms", with: p99 ?? "p99<10ms"))
         if options.duration == nil { suite.writeSeconds = 2 }
         suite.warmupSeconds = min(0.5, suite.writeSeconds)
         if options.clients == nil, workload.workload.mix?.reads == false { suite.clients = 128 }
