@@ -37,7 +37,9 @@ extension RunSeries {
             if abs(share) >= abs(worst?.share ?? 0) { worst = (result.scenario, share) }
         }
         return worst.map { scenario, share in
-            let change = NumberText.fixed(abs(share) * 100, 0) + " % " + (share < 0 ? "slower" : "faster")
+            // The share is of the median rate, so that of a collapse exceeds 1.
+            let size = abs(share) < 1 ? NumberText.fixed(abs(share) * 100, 0) + " %" : "far"
+            let change = size + (share < 0 ? " slower" : " faster")
             return Check(
                 "steady_rate", passed: abs(share) <= Self.driftShareMax,
                 detail: "\(scenario) became \(change) from the beginning of its window to its end", voidsRun: false)
