@@ -92,6 +92,7 @@ public enum ConsoleReport {
         text += " · \(identity.durability) · peers \(identity.transport) · seed \(report.seed)"
         if let security = identity.security { text += " · security \(security)" }
         if let servers = report.servers { text += " · \(servers.text)" }
+        if let system = report.foreignSystem { text += " · \(system.printable)" }
         if let floor = report.floor {
             text += "\nfloor: fdatasync 4 KiB min \(NumberText.milliseconds(floor.minimumSeconds)) "
             text += "p50 \(NumberText.milliseconds(floor.p50Seconds)) "

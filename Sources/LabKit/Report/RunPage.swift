@@ -213,6 +213,7 @@ public enum RunPage {
             ("commit", machine.commit + (machine.dirty ? " with changes" : "") + " on \(machine.branch)"),
         ]
         if let servers = report.servers { facts.append(("servers", servers.text)) }
+        if let system = report.foreignSystem { facts.append(("servers", system)) }
         if let floor = report.floor {
             let times = [floor.minimumSeconds, floor.p50Seconds, floor.p99Seconds].map(NumberText.milliseconds)
             facts.append(("4 KiB and a sync", "min \(times[0]), p50 \(times[1]), p99 \(times[2]) ms"))

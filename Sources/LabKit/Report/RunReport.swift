@@ -44,6 +44,8 @@ public struct RunReport: Codable, Hashable, Sendable {
     public var environment: RunEnvironment
     /// The build that an external cluster reports, or that `--server` named; nil for other targets.
     public var servers: ServerBuild?
+    /// The name and version of another system under load, such as `Valkey 8.1.1`; nil for Strata.
+    package var foreignSystem: String?
     /// The settings of the servers that LoadGen started; nil for other servers, and in runs of older versions.
     package var serverSettings: [ServerSetting]?
     /// The disk's own time for a durable write, if measured.
@@ -229,7 +231,7 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
     public var service: LatencySummary?
     /// What an operation cost the servers; nil when unknown, and in runs of older versions.
     public var cost: OperationCost?
-    /// `RESP` or `gRPC` for the suite's writes of keys; nil for other scenarios, and in runs of older versions.
+    /// The protocol of a load on keys or topics, such as `RESP` or `gRPC`; nil for others, and in older runs.
     public var frontEnd: String?
     /// The longest time in the window without a completed operation; nil when unknown.
     package var stallSeconds: Double?

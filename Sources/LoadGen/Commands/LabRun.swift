@@ -148,6 +148,10 @@ enum LabRun {
         let folder = FileManager.default.currentDirectoryPath
         var report = emptyReport(plan, started: started, folder: folder, external)
         report.serverSettings = settings
+        if case .foreign(let system, let endpoints) = external {
+            let facts = ForeignFacts.ask(system, at: endpoints[0])
+            (report.foreignSystem, report.identity.durability) = (facts.version, facts.durability)
+        }
         if options.servers.isOtherBuild { report.servers = try options.servers.program().build }
         report.nameRun(started: started)
         let target: Target

@@ -52,12 +52,12 @@ extension ComparisonReport {
         return "\(otherNames.joined(separator: ", ")) against \(baselineNames.joined(separator: ", "))"
     }
 
-    /// One or two sentences. A comparison that is not valid says so first, and gives no advice.
+    /// A few sentences. A comparison that is not valid says so first, and gives no advice.
     package var conclusion: String {
         guard !rows.isEmpty else { return "Nothing was measured." }
         guard isInterleaved else { return "Stored runs can't prove a difference; for that, compare commits." }
-        guard isValid else { return "\(validity ?? "") \(findings)" }
-        return [findings, advice].compactMap(\.self).joined(separator: " ")
+        let sentences = isValid ? [inequality, findings, advice] : [validity, inequality, findings]
+        return sentences.compactMap(\.self).joined(separator: " ")
     }
 
     private static func distinct<Name: Equatable>(_ names: [Name]) -> [Name] {

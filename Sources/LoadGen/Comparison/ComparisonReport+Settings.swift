@@ -13,24 +13,47 @@ extension ComparisonReport.Side {
         var settings = ["options": options.isEmpty ? "none" : ComparisonText.shellLine(options)]
         settings["nodes"] = String(report.nodes)
         settings["build"] = report.servers.map { $0.version + ($0.commit.isEmpty ? "" : " (\($0.commit))") }
+        let own = RunEnvironment.version.replacing("strata-loadgen", with: "strata")
+        settings["version"] = report.foreignSystem ?? settings["build"].map { "strata " + $0 } ?? own
+        settings["protocol"] = report.scenarios.first?.frontEnd
         for setting in report.serverSettings ?? [] {
             settings[setting.name] = setting.value
             if setting.source == .environment { settings[setting.variable] = setting.value }
         }
         if report.serverSettings != nil { settings[fileVariable] = ProcessInfo.processInfo.environment[fileVariable] }
         // What the servers report counts: it has the backend that `auto` chose.
-        for option in ComparedOption.allCases { settings[option.rawValue] = option.value(in: report.identity) }
+        settings["durability"] = report.identity.durability
+        for option in ComparedOption.allCases where report.foreignSystem == nil || option == .security {
+            settings[option.rawValue] = option.value(in: report.identity)
+        }
         return settings
     }
 }
 
 extension ComparisonReport {
-    /// The names of the settings in which the sides differ, or that the command line does not show.
+    /// Every side shows these.
+    private static let basicSettings: [String] = ["version", "protocol", "durability"]
+
+    /// Names what makes the user's own sides do different work; nil if nothing does.
+    var inequality: String? {
+        guard kind == .run, let sides else { return nil }
+        let differences = ["durability", "nodes", "protocol"].compactMap { name -> String? in
+            let values = sides.compactMap { side in side.settings[name].map { (side: side.name, value: $0) } }
+            // Systems have different names for a sync before each acknowledgement.
+            guard Set(values.map { $0.value.hasSuffix("fsync") ? "fsync" : $0.value }).count > 1 else { return nil }
+            return "\(name) (\(values.map { "\($0.side): \($0.value)" }.joined(separator: ", ")))"
+        }
+        return differences.isEmpty ? nil : "The sides are unequal in \(differences.joined(separator: " and "))."
+    }
+
+    /// The basic settings, those in which the sides differ, and those that the command line does not show.
     var notableSettings: [String] {
         let all = (sides ?? []).map(\.settings)
-        return Set(all.flatMap(\.keys)).sorted().filter { name in
+        let names = Set(all.flatMap(\.keys))
+        let others = names.subtracting(Self.basicSettings).sorted().filter { name in
             name.hasPrefix(Side.prefix) || Set(all.compactMap { $0[name] }).count > 1
         }
+        return Self.basicSettings.filter(names.contains) + others
     }
 
     /// LoadGen's arguments that repeat this comparison with its seed; nil if they were not recorded.

@@ -239,10 +239,12 @@ struct TopicLoad: Sendable {
     }
 
     func row(_ tally: LoopTally, scenario: String, rate: Double? = nil) -> ScenarioResult {
-        ScenarioResult(
+        var row = ScenarioResult(
             tally, scenario: scenario, operation: plan.readers > 0 ? "produce to consume" : "produce",
             title: plan.title(isPaced: rate != nil), clients: plan.clients, offered: rate,
             operationBytes: plan.shape.meanRecordBytes)
+        row.frontEnd = plan.client == .grpc ? "gRPC" : "Kafka's protocol"
+        return row
     }
 }
 

@@ -79,6 +79,7 @@ package struct KeyValuePlan: Sendable {
         var row = ScenarioResult(
             tally, scenario: scenario, operation: operation, title: title, clients: clients, offered: rate,
             operationBytes: codec.payloadBytes)
+        row.frontEnd = route.language.name
         guard tally.reads != ReadCounts() else { return row }
         row.reads = tally.reads
         // A miss moves only its key.
@@ -113,8 +114,7 @@ package enum KeyValueScenario {
         let title =
             "SET over \(plan.route.language.name) to \(plan.target), 16 B keys, \(codec.sizes.sizeText) values, "
             + "\(NumberText.grouped(UInt64(keys))) random keys"
-        var row = plan.row(loop.all, scenario: "kv_write", operation: "put", title: title, codec)
-        row.frontEnd = plan.route.language.name
+        let row = plan.row(loop.all, scenario: "kv_write", operation: "put", title: title, codec)
         return Written(result: row, ledgers: writers.map(\.ledger), loop: loop)
     }
 

@@ -7,6 +7,7 @@ import SuiteTraits
 import Testing
 
 @testable import LabComparison
+@testable import LabScenarios
 @testable import LoadCore
 @testable import LoadGenCommands
 
@@ -96,6 +97,31 @@ private func report() -> RunReport {
         #expect(throws: LoadGenError.self) { try SampledWorkload("kv_write").outcome(of: run, on: side) }
         run.checks = [Check("kv_write_values", passed: false, detail: "", isAboutData: true)]
         #expect(try SampledWorkload("kv_write").outcome(of: run, on: side).checks == run.checks)
+    }
+
+    @Test func unequalSidesAreNamed() throws {
+        func result(policy: String, aof: Int = 1, nodes: Int) -> ComparisonReport {
+            let information = "redis_version:7.2.4\r\nvalkey_version:8.1.1\r\naof_enabled:\(aof)\r\n"
+            let facts = ForeignFacts(information: information) { "$11\r\nappendfsync\r\n$6\r\n\(policy)\r\n" }
+            var (peer, own) = (report(), report())
+            (peer.foreignSystem, peer.identity.durability, peer.nodes) = (facts.version, facts.durability, 1)
+            (own.identity.durability, own.nodes) = ("quorum-fsync", nodes)
+            let machine = SimulatedMachine()
+            var result = machine.compare([machine.work("writes", ratios: [1])], .blocks(3))
+            result.kind = .run
+            result.sides = zip(["A", "B"], [peer, own]).map {
+                .init(name: $0, settings: ComparisonReport.Side.settings(of: $1, options: []))
+            }
+            return result
+        }
+        let fair = result(policy: "always", nodes: 1)
+        #expect(fair.inequality == nil)
+        #expect(ComparisonText.markdown(fair).contains("A ran with version: Valkey 8.1.1, durability: aof-fsync"))
+        #expect(
+            result(policy: "always", aof: 0, nodes: 3).conclusion.hasPrefix(
+                "The sides are unequal in durability (A: none, B: quorum-fsync) and nodes (A: 1, B: 3). "))
+        #expect(result(policy: "everysec", nodes: 1).inequality?.contains("A: aof-every-second") == true)
+        #expect(result(policy: "", nodes: 1).inequality?.contains("A: unknown") == true)
     }
 
     @Test func transactionsAreReadBackAndHaveAMedian() throws {

@@ -13,6 +13,12 @@ package struct PeerRequest: Sendable {
         self.bytes = bytes
     }
 
+    /// A command of Redis.
+    package static func resp(_ words: String...) -> PeerRequest {
+        let text = "*\(words.count)\r\n" + words.map { "$\($0.utf8.count)\r\n\($0)\r\n" }.joined()
+        return PeerRequest(bytes: Array(text.utf8))
+    }
+
     /// A message whose receiver answers to an inbox of this client's own.
     package static func nats(_ subject: String, client: Int, _ message: [UInt8]) -> PeerRequest {
         let greeting = "CONNECT {\"verbose\":false,\"pedantic\":false}\r\nSUB _INBOX.\(client) 1\r\n"

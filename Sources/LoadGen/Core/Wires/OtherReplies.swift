@@ -8,6 +8,7 @@ extension RESPParse {
         switch bytes.first {
         case UInt8(ascii: "H"): HTTPReplyParser.parse(bytes)
         case UInt8(ascii: "I"), UInt8(ascii: "M"), UInt8(ascii: "P"): NATSReplyParser.parse(bytes)
+        case UInt8(ascii: "*"): RESPParser.array(bytes)
         default: RESPParser.parse(bytes)
         }
     }

@@ -62,6 +62,21 @@ enum RESPParser {
         }
     }
 
+    /// Parses an array of other replies, as CONFIG GET sends it, as one bulk string of their bytes.
+    static func array(_ bytes: UnsafeRawBufferPointer) -> RESPParse {
+        guard let end = lineEnd(bytes) else { return bytes.count > lineBytesMax ? parse(bytes) : .incomplete }
+        guard let count = integer(UnsafeRawBufferPointer(rebasing: bytes[1..<end])) else { return parse(bytes) }
+        var size = end + 2
+        for _ in 0..<max(0, count) {
+            let element = parse(UnsafeRawBufferPointer(rebasing: bytes[size...]))
+            guard case .reply(let reply) = element else { return element }
+            size += reply.byteCount
+            guard size <= bulkBytesMax else { return .malformed("an array of more than 64 MiB") }
+        }
+        let payload = UnsafeRawBufferPointer(rebasing: bytes[(end + 2)..<size])
+        return .reply(RESPReply(kind: .bulk, payload: payload, byteCount: size))
+    }
+
     private static func bulk(_ bytes: UnsafeRawBufferPointer, line: UnsafeRawBufferPointer, lineEnd: Int) -> RESPParse {
         guard let count = integer(line) else { return .malformed("a bulk string whose length is not a number") }
         if count == -1 {
