@@ -23,7 +23,7 @@ package struct RunningCluster: Sendable {
     private static let askSeconds = 1.5
     /// Reported for a value in which the members differ.
     private static let mixed = "mixed"
-    private static let information: PeerRequest = PeerRequest(bytes: Array("*1\r\n$4\r\nINFO\r\n".utf8))
+    private static let information: PeerRequest = .resp("INFO")
 
     /// Asks the addresses one after another until a cluster answers. Blocks the main thread.
     /// - Parameters:
@@ -39,6 +39,8 @@ package struct RunningCluster: Sendable {
                 return
             } catch .interrupted {
                 throw .interrupted
+            } catch .usage(let reason) {
+                throw .usage(reason)
             } catch {
                 problems.append("\(address): \(error)")
             }
@@ -52,7 +54,7 @@ package struct RunningCluster: Sendable {
             return try describe([address.description])
         } catch {
             if let others = grpcAddresses(behindHTTP: address) { return try describe(others) }
-            guard let leader = grpcAddress(behindRESP: address) else { throw error }
+            guard let leader = try grpcAddress(behindRESP: address) else { throw error }
             var members = try describe([leader])
             // A single node that listens on 0.0.0.0 doesn't know its address. Use the one that reached it.
             if members.count == 1, members[0].resp == nil { members[0].resp = address }
@@ -69,9 +71,17 @@ package struct RunningCluster: Sendable {
     }
 
     /// Asks a RESP listener for the leader's gRPC address; nil if no RESP listener answers.
-    private static func grpcAddress(behindRESP address: SocketAddress) -> String? {
-        let answer = try? RepeatedRequest.ask(address, information, seconds: askSeconds) { leader(in: $0) != nil }
-        return answer.flatMap(leader)
+    /// - Throws: `usage` if it asks for a password.
+    private static func grpcAddress(behindRESP address: SocketAddress) throws(LoadGenError) -> String? {
+        do throws(LoadGenError) {
+            return leader(
+                in: try RepeatedRequest.ask(address, information, seconds: askSeconds) { leader(in: $0) != nil })
+        } catch {
+            guard let refusal = error.description.firstMatch(of: /(?:NOAUTH|WRONGPASS).*/) else { return nil }
+            throw .usage(
+                "\(address) answers \(String(refusal.0).printable); give --user and --password-file (Redis's own user "
+                    + "is called default)")
+        }
     }
 
     /// Whether a server answers INFO there, and is not Strata.

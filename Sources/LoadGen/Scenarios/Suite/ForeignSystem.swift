@@ -17,6 +17,29 @@ package enum ForeignSystem: String, CaseIterable, Sendable {
     }
 }
 
+extension KeyValuePlan {
+    /// Refuses endpoints that don't hold the same keys: each read elsewhere would look like lost data.
+    func requireOneStore(_ codec: KeyValueCodec) throws(LoadGenError) {
+        func plan(at endpoint: SocketAddress) -> KeyValuePlan {
+            var plan = self
+            (plan.route.endpoints, plan.clients, plan.warmupSeconds, plan.windowSeconds) = ([endpoint], 1, 0, 10)
+            return plan
+        }
+        let first = plan(at: route.endpoints[0])
+        var writers = [NewKeyWriter(codec: codec, keys: 0..<1, clients: 1)]
+        defer { try? KeyRemoval.run(tag: codec.tagText, ranges: [0..<1], by: first.route) }
+        _ = try first.run(&writers, live: LiveCounters())
+        for endpoint in route.endpoints.dropFirst() {
+            var readers = [KeyValueVerifier(codec: codec, ledgers: [writers[0].ledger], clients: 1)]
+            _ = try plan(at: endpoint).run(&readers, live: LiveCounters())
+            guard readers[0].findings.lost > 0 else { continue }
+            throw .cluster(
+                "\(endpoint) lacks a key that \(route.endpoints[0]) has just stored, so they are not one store; give "
+                    + "one address, or compare them as two sides")
+        }
+    }
+}
+
 /// What a run has written to another system.
 enum ForeignData {
     /// The run's keys with numbers below this.

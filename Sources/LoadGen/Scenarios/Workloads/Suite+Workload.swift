@@ -95,6 +95,7 @@ extension Suite {
     func prepare(_ workload: WorkloadPlan, seconds: Double) throws(LoadGenError) -> PreparedLoad {
         guard workload.workload.mix != nil else { return .topics(try createTopics(workload)) }
         var keys = try leaderPlan(plan.writeSeconds, by: workload.wireProtocol)
+        if target.foreignEndpoints.count > 1 { try keys.requireOneStore(codec) }
         keys.route.connections = workload.connections
         let clients = try writeKeys(workload, keys, seconds: seconds)
         if workload.pageCache == .cold {
