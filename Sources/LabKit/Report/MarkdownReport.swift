@@ -40,7 +40,8 @@ public enum MarkdownReport {
         lines.split(whereSeparator: \.isNewline).map { "    \($0)\n" }.joined() + "\n"
     }
 
-    private static func escaped(_ text: String) -> String {
+    /// Keeps text from being read as markup, on one line.
+    package static func escaped(_ text: String) -> String {
         var result = ""
         for character in text {
             if "\\|<*`[".contains(character) { result.append("\\") }

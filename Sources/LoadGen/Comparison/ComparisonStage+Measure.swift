@@ -57,7 +57,7 @@ extension ComparisonStage {
     static func finish(_ result: ComparisonReport, options: BlockOptions) throws(LoadGenError) -> ExitStatus {
         do {
             // The conclusion is the last thing on the terminal, even if no file can be written.
-            defer { StandardOutput.write(ComparisonText.markdown(result)) }
+            defer { StandardOutput.write(ComparisonText.markdown(result, isForTerminal: true)) }
             StandardError.write("written: \(try result.write(results: options.results))\n")
         }
         return try status(of: result, isStrict: options.strict)

@@ -81,7 +81,9 @@ enum ComparisonText {
         ]
     }
 
-    static func markdown(_ result: ComparisonReport) -> String {
+    /// - Parameter isForTerminal: nothing renders the text, so markup in a name needs no escape.
+    static func markdown(_ result: ComparisonReport, isForTerminal: Bool = false) -> String {
+        func plain(_ text: String) -> String { isForTerminal ? cell(text) : MarkdownReport.escaped(text) }
         let failed = result.failedChecks.map { check in
             "- \(check.voidsRun || check.isAboutData ? "Failed" : "Warning") \(check.check): \(check.detail)"
         }
@@ -90,18 +92,17 @@ enum ComparisonText {
             let values = notable.compactMap { name in side.settings[name].map { "\(name): \($0)" } }
             return values.isEmpty ? nil : "- \(side.name) ran with " + values.joined(separator: ", ")
         }
-        var parts = [
-            "# Compared: \(result.sidesText)", command(result).map { "    " + $0 } ?? "", surroundings(result),
-        ]
-        parts += [settings.joined(separator: "\n")] + result.notes + [table(result)]
+        let line = command(result).map { "    " + $0.split(whereSeparator: \.isNewline).joined(separator: " ") }
+        var parts = ["# Compared: \(plain(result.sidesText))", line ?? "", plain(surroundings(result))]
+        parts += [settings.map(plain).joined(separator: "\n")] + result.notes.map(plain) + [table(result, plain)]
         if result.kind == .matrix { parts.append(matrix(result.rows)) }
-        parts += result.failures.map { "Not measured: \($0)" } + remarks(result)
-        parts += [failed.joined(separator: "\n"), result.conclusion]
+        parts += (result.failures.map { "Not measured: \($0)" } + remarks(result)).map(plain)
+        parts += [failed.map(plain).joined(separator: "\n"), plain(result.conclusion)]
         return parts.filter { !$0.isEmpty }.joined(separator: "\n\n") + "\n"
     }
 
     /// Its columns are padded, because it is read on a terminal too.
-    private static func table(_ result: ComparisonReport) -> String {
+    private static func table(_ result: ComparisonReport, _ plain: (String) -> String) -> String {
         let head = ["row", result.baselineName, result.otherName, "ratio", "blocks", "\(result.otherName) is"]
         let rows = result.lines.map { line -> [String] in
             switch line {
@@ -117,7 +118,7 @@ enum ComparisonText {
             }
         }
         guard !rows.isEmpty else { return "" }
-        let cells = ([head] + rows).map { $0.map(cell) }
+        let cells = ([head] + rows).map { $0.map(plain) }
         let widths = head.indices.map { column in cells.map { $0[column].count }.max() ?? 0 }
         let numbers = 1..<head.count - 1
         var lines = cells.map { line in
