@@ -34,6 +34,28 @@ package struct ServerMemory: Codable, Hashable, Sendable {
     }
 }
 
+/// What the kernel counts for a server on this machine: totals, or their growth for one operation.
+package struct KernelCounts: Codable, Hashable, Sendable {
+    package var userSeconds: Double?
+    package var kernelSeconds: Double?
+    /// Of all threads, voluntary or not.
+    package var contextSwitches: Double?
+    /// Minor and major.
+    package var pageFaults: Double?
+    /// All that went over loopback, with its headers: from and to clients, and between nodes.
+    package var networkBytes: Double?
+
+    package init() {}
+
+    /// Computes each count from the same one of others.
+    fileprivate init(each value: (WritableKeyPath<KernelCounts, Double?>) -> Double?) {
+        let all: [WritableKeyPath<KernelCounts, Double?>] = [
+            \.userSeconds, \.kernelSeconds, \.contextSwitches, \.pageFaults, \.networkBytes,
+        ]
+        for count in all { self[keyPath: count] = value(count) }
+    }
+}
+
 /// The counters of one server at one moment. A counter that can't be read is nil.
 public struct ServerCounters: Hashable, Sendable {
     /// When the process started, since 1970. Another value means that the counters began again at zero.
@@ -45,6 +67,7 @@ public struct ServerCounters: Hashable, Sendable {
     /// Durable writes of the replicated logs.
     public var syncs: Double?
     package var memory: ServerMemory?
+    package var kernel: KernelCounts?
 
     /// Makes a reading from the counters that are known.
     public init(startSeconds: Double?, cpuSeconds: Double?, deviceBytes: Double?, syncs: Double?) {
@@ -67,6 +90,8 @@ public struct OperationCost: Codable, Hashable, Sendable {
     public var syncs: Double?
     /// The memory of all servers at the second reading; not divided by the operations.
     package var memory: ServerMemory?
+    /// Nil unless the servers are on this machine.
+    package var kernel: KernelCounts?
 }
 
 extension OperationCost {
@@ -88,6 +113,8 @@ extension OperationCost {
         self.init(
             operations: operations, cpuSeconds: each(\.cpuSeconds), deviceBytes: each(\.deviceBytes),
             syncs: each(\.syncs), memory: ServerMemory.sum(after.map(\.memory)))
+        guard after.allSatisfy({ $0.kernel != nil }) else { return }
+        kernel = KernelCounts { count in each { $0.kernel?[keyPath: count] } }
     }
 
     /// Combines generators that began together. Each saw the servers work for all of them, so the largest total counts
@@ -102,7 +129,8 @@ extension OperationCost {
         }
         return OperationCost(
             operations: operations, cpuSeconds: each(\.cpuSeconds), deviceBytes: each(\.deviceBytes),
-            syncs: each(\.syncs), memory: known.last?.memory)
+            syncs: each(\.syncs), memory: known.last?.memory,
+            kernel: known.last?.kernel.map { _ in KernelCounts { count in each { $0.kernel?[keyPath: count] } } })
     }
 
     /// Checks that servers which promise durable writes did sync. Call it for a scenario that writes.

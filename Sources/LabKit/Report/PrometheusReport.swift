@@ -166,6 +166,11 @@ public enum PrometheusReport {
         gauge("loadgen_operation_cpu_seconds", "Processor time of all servers per operation.", \.cpuSeconds)
         gauge("loadgen_operation_device_bytes", "Bytes that all servers wrote to storage per operation.", \.deviceBytes)
         gauge("loadgen_operation_syncs", "Durable log writes of all servers per operation.", \.syncs)
+        gauge("loadgen_operation_user_seconds", "User time of all servers per operation.", \.kernel?.userSeconds)
+        gauge("loadgen_operation_kernel_seconds", "Kernel time of all servers per operation.", \.kernel?.kernelSeconds)
+        gauge("loadgen_operation_context_switches", "Context switches per operation.", \.kernel?.contextSwitches)
+        gauge("loadgen_operation_page_faults", "Page faults of all servers per operation.", \.kernel?.pageFaults)
+        gauge("loadgen_operation_network_bytes", "Bytes on loopback per operation.", \.kernel?.networkBytes)
         gauge("loadgen_server_resident_bytes", "Memory of all servers that is in RAM after a scenario.") {
             $0.memory.map { Double($0.residentBytes) }
         }

@@ -2,17 +2,25 @@
 import LabKit
 import LoadCore
 
+/// Marks a row that explains the others, and does not count for the advice.
+struct RowDetail: Codable, Hashable, Sendable {
+    /// What the conclusion calls this cost when it gives it as a reason; nil for a figure that is no reason.
+    var cause: String?
+}
+
 /// One figure of a measurement.
 struct ComparedRow {
     let name: String
     let quantity: Quantity
     /// Primary rows decide when a measurement stops, need the least evidence, and lead the conclusion.
     let isPrimary: Bool
+    let detail: RowDetail?
 
-    init(_ name: String, _ quantity: Quantity, isPrimary: Bool = false) {
+    init(_ name: String, _ quantity: Quantity, isPrimary: Bool = false, detail: RowDetail? = nil) {
         self.name = name
         self.quantity = quantity
         self.isPrimary = isPrimary
+        self.detail = detail
     }
 
     /// Makes the rates primary, or the first row if there is no rate.

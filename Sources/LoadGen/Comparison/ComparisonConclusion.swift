@@ -35,6 +35,7 @@ private struct SidePair {
 extension ComparisonReport {
     /// The pairs of sides that the conclusion describes. The others are counted.
     private static let namedPairsMax: Int = 3
+    private static let causesMax: Int = 2
 
     private var baselineNames: [String] { Self.distinct(rows.map(\.baselineSide)) }
     private var otherNames: [String] { Self.distinct(rows.map(\.otherSide)) }
@@ -56,7 +57,7 @@ extension ComparisonReport {
     package var conclusion: String {
         guard !rows.isEmpty else { return "Nothing was measured." }
         guard isInterleaved else { return "Stored runs can't prove a difference; for that, compare commits." }
-        let sentences = isValid ? [inequality, findings, advice] : [validity, inequality, findings]
+        let sentences = isValid ? [inequality, findings, causes, advice] : [validity, inequality, findings]
         return sentences.compactMap(\.self).joined(separator: " ")
     }
 
@@ -64,8 +65,23 @@ extension ComparisonReport {
         names.reduce(into: []) { found, name in if !found.contains(name) { found.append(name) } }
     }
 
-    /// What the generator costs says nothing about a side.
-    private var sideRows: [ComparisonRow] { rows.filter { !$0.row.hasSuffix("generator CPU") } }
+    /// What the generator costs says nothing about a side, and details only explain.
+    private var sideRows: [ComparisonRow] { rows.filter { !$0.row.hasSuffix("generator CPU") && $0.detail == nil } }
+
+    /// The costs that differ in the same direction as the first proven difference; nil if there are none.
+    private var causes: String? {
+        guard let main = sideRows.first(where: { $0.leads && $0.differs }) ?? sideRows.first(where: \.differs) else {
+            return nil
+        }
+        let costs = rows.filter { $0.otherSide == main.otherSide && $0.verdict == main.verdict && $0.canBeCause }
+        let clauses = costs.sorted { $0.factor > $1.factor }.prefix(Self.causesMax).map { row in
+            "\(row.detail?.cause ?? "") from \(ComparisonText.figure(row.baseline)) to "
+                + "\(ComparisonText.figure(row.other))\(row.quantity == .cost ? " µs" : "")"
+        }
+        guard !clauses.isEmpty else { return nil }
+        return "For one operation, \(main.otherSide) \(main.verdict == .worse ? "raises" : "lowers") "
+            + clauses.joined(separator: ", and ") + "."
+    }
 
     private var pairs: [SidePair] {
         Self.distinct(sideRows.map { [$0.otherSide, $0.baselineSide] }).map { names in

@@ -35,6 +35,7 @@ package struct ComparisonRow: Codable, Hashable, Sendable {
     var isPrimary: Bool?
     /// ``findingText``, for readers of the file.
     var finding: String?
+    var detail: RowDetail?
 }
 
 extension ComparisonRow {
@@ -49,11 +50,13 @@ extension ComparisonRow {
         self.init(
             row: row.name, quantity: row.quantity, baselineSide: baseline, otherSide: other, baseline: before,
             other: after, ratio: row.quantity.isLessBetter ? before / after : after / before, verdict: .none,
-            samples: samples, isPrimary: row.isPrimary)
+            samples: samples, isPrimary: row.isPrimary, detail: row.detail)
     }
 
     var leads: Bool { isPrimary ?? (quantity == .rate) }
     var differs: Bool { verdict == .better || verdict == .worse }
+    /// Whether this is a cost that is large enough to matter: a rare event can double without any effect.
+    var canBeCause: Bool { detail?.cause != nil && abs(other - baseline) >= (quantity == .count ? 0.01 : 1) }
     /// The ratio or its inverse, whichever is above 1.
     var factor: Double { max(ratio, 1 / ratio) }
 

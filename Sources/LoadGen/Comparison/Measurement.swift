@@ -17,6 +17,9 @@ package enum Quantity: String, CaseIterable, Codable, Sendable {
     case cost = "CPU µs/op"
     /// Sent to storage for each byte that was put.
     case written = "B/B"
+    /// Events and bytes of one operation.
+    case count = "/op"
+    case bytes = "B/op"
 
     var isLessBetter: Bool { self != .rate }
     /// Whether people say faster and slower, not less and more.

@@ -51,6 +51,21 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
         #expect(conclusion(row("reads", .none, 2, 2, 2)).hasPrefix("There are too few blocks for a verdict."))
     }
 
+    @Test func costsExplainADifferenceAndGiveNoAdvice() {
+        func cost(_ name: String, _ verdict: Verdict, from: Double, to: Double) -> ComparisonRow {
+            var cost = row(name, verdict, 0.9 * from / to, from / to, 1.1 * from / to, .count)
+            (cost.baseline, cost.other, cost.detail) = (from, to, RowDetail(cause: name))
+            return cost
+        }
+        let text = conclusion(
+            loss, cost("syncs", .worse, from: 1, to: 1.5), cost("context switches", .worse, from: 2, to: 6),
+            cost("page faults", .worse, from: 0.0001, to: 0.001), cost("disk bytes", .better, from: 9, to: 1))
+        #expect(
+            text == "Against posix, uring is slower by 23 % (10 … 34 %) in “writes”. For one operation, uring raises "
+                + "context switches from 2.00 to 6.00, and syncs from 1.00 to 1.50. Choose posix.")
+        #expect(conclusion(open, cost("syncs", .worse, from: 1, to: 2)) == conclusion(open))
+    }
+
     @Test func noiseDoesNotChooseAmongBetterSides() {
         let smaller = row("reads", .better, 1.05, 1.1, 1.2, side: "auto")
         let lucky = row("scans", .unclear, 0.98, 1.5, 2.2, side: "auto")

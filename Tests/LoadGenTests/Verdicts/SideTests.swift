@@ -6,6 +6,7 @@ import LabKit
 import SuiteTraits
 import Testing
 
+@testable import LabCluster
 @testable import LabComparison
 @testable import LabScenarios
 @testable import LoadCore
@@ -97,6 +98,29 @@ private func report() -> RunReport {
         #expect(throws: LoadGenError.self) { try SampledWorkload("kv_write").outcome(of: run, on: side) }
         run.checks = [Check("kv_write_values", passed: false, detail: "", isAboutData: true)]
         #expect(try SampledWorkload("kv_write").outcome(of: run, on: side).checks == run.checks)
+    }
+
+    @Test func yourOwnSidesHaveRowsForCostsAndKindsOfOperations() throws {
+        let two = try sides("", "")
+        var run = report()
+        var readings = [0, 1].map { _ in ServerCounters(startSeconds: 1, cpuSeconds: 1, deviceBytes: 0, syncs: 0) }
+        for (index, count) in [100, 500].enumerated() {
+            readings[index].kernel = ServerProcess.kernelCounts(
+                stat: "7 (a) b) S 1 1 1 0 -1 0 \(count) 9 \(count) 9 \(count) \(2 * count) 9 9",
+                threads: ["Name:\tx\nvoluntary_ctxt_switches:\t\(count)\nnonvoluntary_ctxt_switches:\t\(count)\n", ""],
+                interfaces: "Inter-| Receive\n  eth0: 5 1\n    lo:\(100 * count) 1\n")
+        }
+        run.scenarios[0].cost = OperationCost(from: [readings[0]], to: [readings[1]], operations: 200)
+        run.scenarios.append(run.scenarios[0])
+        run.scenarios[1].operation = "update"
+        let workload = try SampledWorkload(typed: ["kv_a"], sides: two)
+        let rows = zip(workload.work("", two, .quick).rows, try workload.outcome(of: run, on: two[0]).figures)
+        let found = Dictionary(uniqueKeysWithValues: rows.map { ($0.name.dropFirst(5), $1?.rounded()) })
+        let expected: [Substring: Double?] = [
+            "user time": 20_000, "kernel time": 40_000, "context switches": 4, "page faults": 4, "network bytes": 200,
+            "p50": 100, "update p99": 198, "read p99": nil,
+        ]
+        #expect(found.filter { expected.keys.contains($0.key) } == expected)
     }
 
     @Test func unequalSidesAreNamed() throws {

@@ -83,6 +83,36 @@ package enum ServerProcess {
             anonymousBytes: bytes("RssAnon"))
     }
 
+    /// - Parameter countsNetwork: Linux counts the bytes of an interface, not of a process, so one server reports all.
+    package static func kernelCounts(of pid: pid_t, countsNetwork: Bool) -> KernelCounts {
+        let threads = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/\(pid)/task")) ?? []
+        var counts = kernelCounts(
+            stat: text("/proc/\(pid)/stat"), threads: threads.map { text("/proc/\(pid)/task/\($0)/status") },
+            interfaces: text("/proc/self/net/dev"))
+        if !countsNetwork { counts.networkBytes = 0 }
+        return counts
+    }
+
+    /// Parses the files of proc(5). Fields of `stat` count from the last `)`, because a name may hold any character.
+    static func kernelCounts(stat: String, threads: [String], interfaces: String) -> KernelCounts {
+        var counts = KernelCounts()
+        let fields = (stat.split(separator: ")").last ?? "").split(separator: " ").map { Double($0) ?? 0 }
+        if fields.count > 12 {
+            let ticks = Double(max(1, sysconf(Int32(_SC_CLK_TCK))))
+            (counts.userSeconds, counts.kernelSeconds) = (fields[11] / ticks, fields[12] / ticks)
+            counts.pageFaults = fields[7] + fields[9]
+        }
+        let switches = threads.flatMap { $0.utf8.split(separator: UInt8(ascii: "\n")).suffix(8) }.compactMap { bytes in
+            let line = String(decoding: bytes, as: UTF8.self)
+            return ProcessFacts.value(of: "voluntary_ctxt_switches", line: line)
+                ?? ProcessFacts.value(of: "nonvoluntary_ctxt_switches", line: line)
+        }
+        if !switches.isEmpty { counts.contextSwitches = switches.reduce(0) { $0 + Double($1) } }
+        counts.networkBytes = interfaces.split(separator: "\n").lazy
+            .compactMap { ProcessFacts.value(of: "lo", line: String($0)) }.first.map { Double($0) }
+        return counts
+    }
+
     private static func text(_ path: String) -> String {
         String(decoding: FileManager.default.contents(atPath: path) ?? Data(), as: UTF8.self)
     }

@@ -1,9 +1,13 @@
 // The figures that a comparison takes from the report of one run.
 import LabKit
 
-enum RunFigure: Sendable {
+enum RunFigure: Equatable, Sendable {
     // Of the run's first scenario. Processor time and memory are those of all servers together.
     case rate, p50, p99, p999, meanLatency, processor, residentMemory, anonymousMemory
+    // Of one operation, for all servers together.
+    case userTime, kernelTime, contextSwitches, pageFaults, syncs, diskBytes, networkBytes
+    /// A quantile of the latencies of one kind of operation in a mix.
+    case latency(of: String, quantile: Double)
     /// The processor time of LoadGen and its client library for one operation.
     case generatorProcessor
     /// The median time without an acknowledged write around a fault.
@@ -14,8 +18,10 @@ enum RunFigure: Sendable {
     var quantity: Quantity {
         switch self {
         case .rate, .memtablePuts, .memtableGets: .rate
-        case .p50, .p99, .p999, .meanLatency, .gap, .memtableFree: .latency
-        case .processor, .generatorProcessor: .cost
+        case .p50, .p99, .p999, .meanLatency, .latency, .gap, .memtableFree: .latency
+        case .processor, .userTime, .kernelTime, .generatorProcessor: .cost
+        case .contextSwitches, .pageFaults, .syncs: .count
+        case .diskBytes, .networkBytes: .bytes
         case .residentMemory, .anonymousMemory, .memtableMemory: .memory
         }
     }
@@ -32,6 +38,16 @@ enum RunFigure: Sendable {
         case .p999: return Self.milliseconds(at: 0.999, of: latency)
         case .meanLatency: return latency.map { $0.mean * 1000 }
         case .processor: return cost?.cpuSeconds.map { $0 * 1e6 }
+        case .userTime: return cost?.kernel?.userSeconds.map { $0 * 1e6 }
+        case .kernelTime: return cost?.kernel?.kernelSeconds.map { $0 * 1e6 }
+        case .contextSwitches: return cost?.kernel?.contextSwitches
+        case .pageFaults: return cost?.kernel?.pageFaults
+        case .syncs: return cost?.syncs
+        case .diskBytes: return cost?.deviceBytes
+        case .networkBytes: return cost?.kernel?.networkBytes
+        case .latency(let kind, let quantile):
+            let row = report.scenarios.dropFirst().first { $0.operation == kind }
+            return Self.milliseconds(at: quantile, of: row?.response ?? row?.service)
         case .generatorProcessor: return report.scenarios.first?.generatorSecondsPerOperation.map { $0 * 1e6 }
         case .residentMemory: return mebibytes(cost?.memory?.residentBytes)
         case .anonymousMemory: return mebibytes(cost?.memory?.anonymousBytes)

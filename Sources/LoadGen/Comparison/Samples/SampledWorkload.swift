@@ -21,6 +21,8 @@ struct SampledWorkload: Sendable {
     let options: [String]
     /// The primary one first.
     var rows: [Row]
+    /// Further rows, which explain a difference and give no advice. `cause` names a cost that can be a reason for it.
+    var details: [(row: Row, cause: String?)] = []
     /// Whether each run also restarts its servers and reads everything back, which takes some seconds.
     var readsBack: Bool = false
 
@@ -63,6 +65,24 @@ struct SampledWorkload: Sendable {
         self.init(
             known?.row ?? TypedValue.word(sorted.operands[0]), options: sorted.options,
             isPaced: hasRate || ["e2e", "deliver", "fanout"].contains(known?.row))
+        if workload != Measurement.failover, workload != Self.skipList { addDetails(hasKinds: known?.mix != nil) }
+    }
+
+    /// A row that a run has no figure for is left out of the result.
+    private mutating func addDetails(hasKinds: Bool) {
+        if !rows.contains(where: { $0.figure == .p50 }) { details.append((("\(workload) p50", .p50), nil)) }
+        for kind in hasKinds ? KeyValueMix.kindNames : [] {
+            for (name, quantile) in [("p50", 0.5), ("p99", 0.99)] {
+                details.append((("\(workload) \(kind) \(name)", .latency(of: kind, quantile: quantile)), nil))
+            }
+        }
+        let costs: [Row] = [
+            ("user time", .userTime), ("kernel time", .kernelTime), ("context switches", .contextSwitches),
+            ("page faults", .pageFaults), ("syncs", .syncs), ("disk bytes", .diskBytes),
+            ("network bytes", .networkBytes),
+        ]
+        for cost in costs { details.append((("\(workload) \(cost.name)", cost.figure), cost.name)) }
+        details.append((("\(workload) resident memory", .residentMemory), nil))
     }
 
     /// The command line of one side, without what differs from sample to sample.
@@ -99,7 +119,8 @@ struct SampledWorkload: Sendable {
     }
 
     func work(_ name: String, _ sides: [ComparisonSide], _ size: MeasurementSize) -> ComparedWork {
-        let marked = rows.enumerated().map { ComparedRow($1.name, $1.figure.quantity, isPrimary: $0 == 0) }
+        var marked = rows.enumerated().map { ComparedRow($1.name, $1.figure.quantity, isPrimary: $0 == 0) }
+        marked += details.map { ComparedRow($0.row.name, $0.row.figure.quantity, detail: RowDetail(cause: $0.cause)) }
         let knowsServers = sides.allSatisfy { RunWords.value(of: "endpoints", in: options + $0.options) == nil }
         return ComparedWork(name: name, sides: sides.map(\.name), rows: marked, knowsServers: knowsServers) {
             index, folder, seed throws(LoadGenError) in
@@ -133,7 +154,7 @@ struct SampledWorkload: Sendable {
             throw .failed("\(side.name): \(report.failure?.split(separator: "\n").first ?? "the run was stopped")")
         }
         var outcome = SideOutcome(
-            figures: rows.map { $0.figure.value(in: report) },
+            figures: (rows + details.map(\.row)).map { $0.figure.value(in: report) },
             checks: report.checks + [rows[0].figure.check(in: report)].compactMap(\.self))
         guard workload != Self.skipList else { return outcome }
         for (option, wanted) in side.changed where option.value(in: report.identity) != wanted {

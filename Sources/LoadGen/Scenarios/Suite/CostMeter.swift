@@ -57,6 +57,7 @@ extension Target {
                 deviceBytes: ProcessFacts.deviceBytes(of: pid))
             counters.cpuSeconds = ServerProcess.processorSeconds(of: pid)
             counters.memory = ServerProcess.memory(of: pid)
+            counters.kernel = ServerProcess.kernelCounts(of: pid, countsNetwork: index == 0)
             return counters
         }
     }
@@ -68,6 +69,7 @@ extension Target {
             let address = member.details.listeners["http"].flatMap { try? SocketAddress(parsing: $0) }
             probes.append(address.map { NodeProbe(address: $0) })
         }
+        if foreign == .etcd { probes = foreignEndpoints.map { NodeProbe(address: $0) } }
         var answers: [[UInt8]] = []
         for probe in probes {
             guard let body = probe?.get("/metrics", seconds: 1) else { return [] }
@@ -83,7 +85,8 @@ extension ServerCounters {
         func value(_ name: String) -> Double? { metricValue(name, in: metrics) }
         self.init(
             startSeconds: value("process_start_time_seconds"), cpuSeconds: value("process_cpu_seconds_total"),
-            deviceBytes: deviceBytes.map { Double($0) }, syncs: value("strata_log_syncs_total"))
+            deviceBytes: deviceBytes.map { Double($0) },
+            syncs: value("strata_log_syncs_total") ?? value("etcd_disk_wal_fsync_duration_seconds_count"))
     }
 }
 

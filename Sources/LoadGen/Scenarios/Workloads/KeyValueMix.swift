@@ -23,6 +23,8 @@ package struct KeyValueMix: Hashable, Sendable {
     /// Reads keys in order.
     var scan = 0
 
+    /// As the rows of a mix name their operations.
+    package static let kindNames: [String] = OperationKind.allCases.map { "\($0)" }
     /// The syntax of `--mix`.
     static let form = "read=80,update=10,insert=5,modify=5,scan=0, which make 100"
 
