@@ -7,13 +7,16 @@ public enum JUnitReport {
     public static func render(_ report: RunReport) -> String {
         let end = Check(
             "run_complete", passed: report.state == .complete, detail: report.failure ?? report.state.rawValue)
-        let checks = [end] + report.checks
+        return render([end] + report.checks, name: report.run, kind: report.suite, seconds: report.seconds)
+    }
+
+    package static func render(_ checks: [Check], name: String, kind: String, seconds: Double) -> String {
         var text = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n"
-        text += "  <testsuite name=\"\(escaped(report.run))\" tests=\"\(checks.count)\" "
+        text += "  <testsuite name=\"\(escaped(name))\" tests=\"\(checks.count)\" "
         text += "failures=\"\(checks.count(where: \.isFailure))\" errors=\"0\" "
-        text += "time=\"\(NumberText.fixed(report.seconds, 3))\">\n"
+        text += "time=\"\(NumberText.fixed(seconds, 3))\">\n"
         for check in checks {
-            text += "    <testcase classname=\"loadgen.\(escaped(report.suite))\" name=\"\(escaped(check.check))\">"
+            text += "    <testcase classname=\"loadgen.\(escaped(kind))\" name=\"\(escaped(check.check))\">"
             if check.isFailure {
                 let message = String(check.detail.prefix { !$0.isNewline })
                 text += "<failure message=\"\(escaped(message))\">\(escaped(check.detail))</failure>"
