@@ -48,6 +48,13 @@ package struct BlockOptions: ParsableArguments {
     @Option(help: "Folder for results.", typed: TypedOption.path)
     package var results: String = "Results"
 
+    @Option(
+        help: """
+            Exit with 99 if a side is slower than the first by more than this, such as 5%, and with 5 if the \
+            comparison can't tell. Also writes junit.xml and gate.md.
+            """, transform: BlockOptions.fraction)
+    var failIfSlower: Double?
+
     @Flag(help: "Exit with 4 if the comparison is not valid.")
     var strict = false
 
@@ -69,12 +76,16 @@ package struct BlockOptions: ParsableArguments {
     /// Whether an option is given that only makes sense if something is measured.
     var isAboutMeasuring: Bool {
         blocks != nil || budget != nil || precision != nil || quick || rows != nil || loadgen != nil
+            || failIfSlower != nil
     }
 
     func length(measurements: Int) -> ComparisonLength {
         if let blocks { return .blocks(blocks) }
         let usual = quick ? Self.quickBudget : Self.fullBudget
-        return .budget(seconds: budget ?? min(usual.each * Double(measurements), usual.total), precision: precision)
+        // A gate needs narrow intervals, so even one measurement may take the five minutes of a quick comparison.
+        let each = failIfSlower == nil ? usual.each : Self.quickBudget.total
+        let needed = failIfSlower.flatMap { $0 < VerdictRule.sameMax ? $0 : nil }
+        return .budget(seconds: budget ?? min(each * Double(measurements), usual.total), precision: precision ?? needed)
     }
 
     /// Parses `5%` or `5` as 0.05.
@@ -109,6 +120,9 @@ package struct BlockOptions: ParsableArguments {
         if let budget, !Self.budgetRange.contains(budget) { throw .usage("--budget must be between 1s and 24h") }
         if let precision, !Self.precisionRange.contains(precision) {
             throw .usage("--precision must be between 0.5% and 50%")
+        }
+        if let failIfSlower, !Self.precisionRange.contains(failIfSlower) {
+            throw .usage("--fail-if-slower must be between 0.5% and 50%")
         }
         if let loadgen { try Self.check(loadgen: loadgen) }
     }

@@ -27,7 +27,8 @@ package enum ComparisonPage {
         var text = style + "<h1>\(Page.escaped(title))</h1>\n"
         text += "<div class=\"verdict \(result.isValid ? "conclusion" : "bad")\">"
         text += "\(Page.escaped(result.conclusion))</div>\n"
-        text += paragraphs(ComparisonText.remarks(result)) + samples(result)
+        text += paragraphs([RegressionGate(result)?.summary].compactMap(\.self) + ComparisonText.remarks(result))
+        text += samples(result)
         if result.kind == .matrix { text += matrix(result.rows) }
         text += paragraphs(result.failures.map { "Not measured: \($0)" } + result.notes)
         text += "<h2>What was run</h2>\n" + paragraphs([ComparisonText.surroundings(result)])

@@ -59,6 +59,8 @@ package struct ComparisonReport: Codable, Sendable {
     var sides: [Side]?
     var untouched: [UntouchedRow]?
     var checks: [Check]?
+    /// `--fail-if-slower`, as a fraction.
+    var slowdownLimit: Double?
 
     /// Gives the rows their intervals and verdicts, from their samples alone.
     mutating func judge() {
@@ -157,6 +159,7 @@ package struct ComparisonReport: Codable, Sendable {
         let texts = [
             try encoded(), ComparisonText.markdown(self), ComparisonText.prometheus(self), ComparisonPage.render(self),
         ]
-        return zip(names, texts).map { ($0, $1) }
+        let gate = RegressionGate(self).map { [("gate.md", $0.markdown), ("junit.xml", $0.junit)] } ?? []
+        return zip(names + gate.map(\.0), texts + gate.map(\.1)).map { ($0, $1) }
     }
 }

@@ -13,6 +13,7 @@ extension ComparisonStage {
         var result = emptyResult(kind, seed: options.anySeed, quick: options.quick)
         result.command = arguments
         result.notes = notes
+        result.slowdownLimit = options.failIfSlower
         let measured = works.filter { $0.untouchedReason == nil }
         let length = options.length(measurements: measured.count)
         StandardError.write(announcement(measured, length) + "; seed \(result.seed); Ctrl-C keeps complete blocks\n")
@@ -76,6 +77,8 @@ extension ComparisonStage {
             throw .failed("\(NumberText.counted(result.failures.count, "measurement")) failed")
         }
         if isStrict, !result.isValid { return .invalid }
-        return failed.contains { $0.check == Check.threshold } ? .thresholdMissed : .success
+        let gate = RegressionGate(result)?.decision
+        if gate == .failed || failed.contains(where: { $0.check == Check.threshold }) { return .thresholdMissed }
+        return gate == .undecided ? .undecided : .success
     }
 }

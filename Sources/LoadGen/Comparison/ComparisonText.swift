@@ -98,6 +98,7 @@ enum ComparisonText {
         if result.kind == .matrix { parts.append(matrix(result.rows)) }
         parts += (result.failures.map { "Not measured: \($0)" } + remarks(result)).map(plain)
         parts += [failed.map(plain).joined(separator: "\n"), plain(result.conclusion)]
+        if let gate = RegressionGate(result) { parts.append(plain(gate.summary)) }
         return parts.filter { !$0.isEmpty }.joined(separator: "\n\n") + "\n"
     }
 

@@ -37,7 +37,9 @@ package enum ExitStatus: Int32 {
     case dataLost = 3
     /// The run is not valid and `--strict` was given.
     case invalid = 4
-    /// A --threshold was not kept.
+    /// With `--fail-if-slower`, the comparison is too noisy or not valid.
+    case undecided = 5
+    /// A --threshold was not kept, or a side is slower than `--fail-if-slower` allows.
     case thresholdMissed = 99
     case interrupted = 130
 }

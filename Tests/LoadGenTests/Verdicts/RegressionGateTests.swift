@@ -1,0 +1,71 @@
+// `--fail-if-slower` on a simulated machine: what passes, what fails, and what can't be told.
+import ArgumentParser
+import Foundation
+import LabKit
+import SuiteTraits
+import TestSupport
+import Testing
+
+@testable import LabComparison
+@testable import LoadCore
+
+private func compare(
+    ratio: Double, noise: Double = 0.1, seed: UInt64 = 1, checks: [Check] = []
+) throws -> ComparisonReport {
+    let machine = SimulatedMachine(seed: seed)
+    machine.checks = { _ in checks }
+    let work = machine.work("a|b", ratios: [ratio], noise: noise, runSeconds: 2, hasDetails: true)
+    var result = machine.compare([work], try .of("--quick", "--fail-if-slower", "5%"))
+    result.slowdownLimit = 0.05
+    return result
+}
+
+private func status(_ result: ComparisonReport) throws -> LoadCore.ExitStatus {
+    try ComparisonStage.status(of: result, isStrict: false)
+}
+
+@Suite(.shared) struct RegressionGateTests {
+    /// Each run varies by a tenth.
+    @Test func aSlowdownOfAFifthFailsAndEqualSidesPass() throws {
+        for seed: UInt64 in 1...5 {
+            let (slow, equal) = (try compare(ratio: 0.8, seed: seed), try compare(ratio: 1, seed: seed))
+            #expect(try status(slow) == .thresholdMissed && status(equal) == .success, "seed \(seed)")
+            #expect(slow.seconds <= 280 && equal.seconds <= 280)
+        }
+    }
+
+    @Test(arguments: [(0.97, 0), (0.93, 99), (2, 0)] as [(Double, Int32)])
+    func onAQuietMachineTheLimitDecides(ratio: Double, expected: Int32) throws {
+        #expect(try status(compare(ratio: ratio, noise: 0.005)).rawValue == expected)
+    }
+
+    @Test func noiseAndAVoidedComparisonAreNoVerdict() throws {
+        #expect(try status(compare(ratio: 1, noise: 1.5)) == .undecided)
+        for ratio in [1, 0.5] {
+            let voided = try compare(ratio: ratio, checks: [Check("no_steal", passed: false, detail: "stolen")])
+            #expect(try status(voided) == .undecided && RegressionGate(voided)?.summary.contains("stolen") == true)
+        }
+        var short = try compare(ratio: 1)
+        short.rows[0].samples = ComparisonRow.Samples(baseline: [1, 1], side: [1, 1])
+        short.judge()
+        #expect(try status(short) == .undecided)
+    }
+
+    @Test func aGateWritesJUnitAndATable() throws {
+        let folder = try TemporaryFolder()
+        defer { withExtendedLifetime(folder) {} }
+        let written = try compare(ratio: 0.5, noise: 0).write(results: folder.path)
+        let (junit, table) = (
+            try String(contentsOfFile: written + "/junit.xml", encoding: .utf8),
+            try String(contentsOfFile: written + "/gate.md", encoding: .utf8)
+        )
+        #expect(junit.contains("failures=\"1\"") && junit.contains("name=\"a|b: B against A\"><failure"))
+        #expect(table.hasPrefix("**Gate FAILED, slower by more than 5.0 %: B in “a\\|b”.**\n"))
+        #expect(table.hasSuffix("| FAILED |\n") && table.split(separator: "\n").count == 4)
+    }
+
+    @Test func aSmallLimitNeedsNarrowIntervals() throws {
+        #expect(try ComparisonLength.of("--fail-if-slower", "2") == .budget(seconds: 280, precision: 0.02))
+        #expect(throws: LoadGenError.self) { try ComparisonLength.of("--fail-if-slower", "0.05") }
+    }
+}
