@@ -3,7 +3,7 @@
 
 enum LoadLabel {
     private static let ignoredFlags: Set<String> = [
-        "--no-write", "--json", "--details", "--keep-data", "--strict", "--debug-ok",
+        "--no-write", "--json", "--details", "--verbose", "--keep-data", "--strict", "--debug-ok",
     ]
     private static let ignoredOptions: Set<Substring> = [
         "--seed", "--name", "--results", "--progress", "--threshold", "--meet", "--sample", "--server-processes",

@@ -242,8 +242,7 @@ enum LabRun {
             }
         }
         let json = options.json ? try? JSONReport.encode(report) : nil
-        let isBrief = StandardOutput.isTerminal && !options.details
-        StandardOutput.write(json ?? closingText(report, files: files, isBrief: isBrief))
+        StandardOutput.write(json ?? closingText(report, files: files, isBrief: options.isBrief))
     }
 
     /// Only a complete suite with a page can be brief: of any other run, the details are the answer.
@@ -251,7 +250,7 @@ enum LabRun {
         guard isBrief, report.isSuite, report.state == .complete, !report.dataCheckFailed, let page = files.first
         else { return ConsoleReport.render(report, files: files) }
         return ConsoleReport.summary(report)
-            + "\nEvery scenario, with charts (--details prints the table):\n  \(page)\n"
+            + "\nEvery scenario, with charts (--verbose prints the table):\n  \(page)\n"
     }
 
     /// Returns the exit status of a finished run. Data loss has the highest priority.

@@ -50,6 +50,7 @@ package final class Progress: Sendable {
         guard style != .silent else { return }
         let interval = self.style == .tty ? Progress.terminalInterval : Progress.lineInterval
         say(self.header)
+        guard style != .steps else { return }
         // Not joined: it only reads, and ends by itself after `stop`.
         WorkerThread(name: "progress") { [self] in
             while !state.withLock({ $0.isStopped }) {
@@ -71,7 +72,9 @@ package final class Progress: Sendable {
             state.scenario = Scenario(
                 number: number, name: name, note: note, seconds: seconds, started: now, live: live, lastOK: 0,
                 lastTime: now)
-            if style == .lines { StandardError.write("[\(number)/\(total)] \(name): \(note)\(timeLeft)\n") }
+            if style == .lines || style == .steps {
+                StandardError.write("[\(number)/\(total)] \(name): \(note)\(timeLeft)\n")
+            }
             guard style == .json else { return }
             let event = ProgressEvent(
                 event: .begin, seconds: elapsed, scenario: name, text: note, step: number, steps: total)

@@ -7,6 +7,8 @@ import UserInput
 /// The values of `--progress`.
 package enum ProgressStyle: String, ExpressibleByArgument, CaseIterable, Sendable {
     case auto, tty, lines, json
+    /// Messages, and a line when a step begins.
+    case steps
     /// Messages only.
     case silent = "none"
 

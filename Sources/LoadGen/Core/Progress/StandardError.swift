@@ -2,7 +2,7 @@
 import Glibc
 
 package enum StandardError {
-    static var isTerminal: Bool { isatty(2) == 1 }
+    package static var isTerminal: Bool { isatty(2) == 1 }
 
     /// Columns of the terminal; 80 when it does not say.
     package static var columns: Int {

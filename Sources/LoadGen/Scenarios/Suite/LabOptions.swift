@@ -106,8 +106,15 @@ package struct LabOptions: ParsableArguments {
     @Flag(help: "Print the results as JSON, as in run.json, in place of the table.")
     package var json = false
 
-    @Flag(help: "On a terminal, print every scenario of a suite below its headline figures, as into a pipe.")
+    @Flag(
+        name: [.customLong("verbose"), .customLong("details")],
+        help: "Print every scenario of a suite below its headline figures, as into a pipe.")
     package var details: Bool = false
+
+    /// Scripts/run sets the variable, because people read its output also in a log.
+    package var isBrief: Bool {
+        !details && (StandardOutput.isTerminal || ProcessInfo.processInfo.environment["LOADGEN_BRIEF"] == "1")
+    }
 
     @Flag(help: "Shorter windows: about half a minute.")
     package var quick = false
@@ -202,7 +209,7 @@ package struct LabOptions: ParsableArguments {
         plan.partitions = partitions ?? plan.partitions
         plan.injectsFaults = !noFailover
         plan.keepData = keepData
-        plan.progress = progress
+        plan.progress = progress == .auto && isBrief && !StandardError.isTerminal ? .steps : progress
         if endpoints != nil, kind == .failover { plan.fault = .transfer }
         plan.name = name
         plan.isHeadlineOnly = headlineOnly
