@@ -49,6 +49,10 @@ public enum ConsoleReport {
     static func details(_ report: RunReport) -> String {
         var text = ""
         if let curve = report.curve { text += "\n" + curve.text(isSearch: report.isSearch) }
+        if let profile = report.profile {
+            text += "\nthe servers' hottest functions, without what they call:\n"
+            for (function, share) in profile.hottest(5) { text += "  \(share)  \(function.printable)\n" }
+        }
         if let failover = report.failover {
             text += "\n" + self.failover(failover, longestWaitSeconds: report.longestFailoverWaitSeconds)
         }

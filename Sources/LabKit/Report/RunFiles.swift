@@ -49,7 +49,7 @@ public enum RunFiles {
             ("run.prom", metrics), ("run.om", OpenMetricsReport.render(report)),
             ("run.hlog", HistogramLog.render(report)), ("bench.txt", BenchmarkText.render(report)),
             ("report.md", MarkdownReport.render(report)), ("run.csv", CSVReport.render(report)),
-            ("junit.xml", JUnitReport.render(report)),
+            ("junit.xml", JUnitReport.render(report)), ("profile.folded", report.profile?.folded),
         ]
         var paths: [String] = []
         for file in files where !kept.contains(file.name) {

@@ -13,6 +13,7 @@ public enum RunPage {
         if !report.scenarios.isEmpty { text += "<h2>Results</h2>\n" + scenarios(report) }
         text += figures([RunFigures.latencies(report), RunFigures.curve(report)].compactMap(\.self))
         if let curve = report.curve, !curve.points.isEmpty { text += points(curve, isSearch: report.isSearch) }
+        if let profile = report.profile { text += FlameGraph.section(profile) }
         let course = RunFigures.scenarios(report)
         if !course.isEmpty {
             text += "<h2>Over time</h2>\n<p>Each figure is one scenario, warm-up included: operations per second, and "

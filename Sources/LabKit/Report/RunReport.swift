@@ -66,6 +66,8 @@ public struct RunReport: Codable, Hashable, Sendable {
     public var series: RunSeries?
     /// The rates that a search or a sweep measured.
     public var curve: RateCurve?
+    /// The servers' call stacks during the window; nil without `--profile`.
+    package var profile: Profile?
     /// The meeting with other generators, if this was one of several.
     public var meeting: GeneratorMeeting?
 

@@ -40,6 +40,8 @@ struct SideOutcome {
     var checks: [Check] = []
     /// What the side ran with.
     var settings: [String: String] = [:]
+    /// With `--profile`: the microseconds that each function took for an operation.
+    var functionTimes: [String: Double] = [:]
 }
 
 /// Something that a block measures on every side.

@@ -30,6 +30,11 @@ package enum ComparisonPage {
         text += paragraphs([RegressionGate(result)?.summary].compactMap(\.self) + ComparisonText.remarks(result))
         text += samples(result)
         if result.kind == .matrix { text += matrix(result.rows) }
+        if let differences = result.profileDifferences, !differences.isEmpty {
+            text += "<h2>\(ProfileDifference.heading)</h2>\n" + paragraphs([ProfileDifference.explanation])
+            let columns = [Page.Column("change")] + ["function", "µs"].map { Page.Column($0, isText: true) }
+            text += Page.table(columns, differences.map { $0.cells.map(Page.escaped) })
+        }
         text += paragraphs(result.failures.map { "Not measured: \($0)" } + result.notes)
         text += "<h2>What was run</h2>\n" + paragraphs([ComparisonText.surroundings(result)])
         if let command = ComparisonText.command(result) { text += "<p><code>\(Page.escaped(command))</code></p>\n" }

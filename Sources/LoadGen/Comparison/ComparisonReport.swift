@@ -61,6 +61,8 @@ package struct ComparisonReport: Codable, Sendable {
     var checks: [Check]?
     /// `--fail-if-slower`, as a fraction.
     var slowdownLimit: Double?
+    /// Nil without `--profile`.
+    var profileDifferences: [ProfileDifference]?
 
     /// Gives the rows their intervals and verdicts, from their samples alone.
     mutating func judge() {

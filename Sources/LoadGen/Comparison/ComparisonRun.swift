@@ -59,6 +59,8 @@ final class ComparisonRun {
     private var tallies: [Tally]
     private var checks = ComparisonChecks()
     private var sides: [ComparisonReport.Side] = []
+    /// By side, for each run with a profile. Only `compare run`, which has one measurement, takes profiles.
+    private var functionTimes: [String: [[String: Double]]] = [:]
 
     init(_ works: [ComparedWork], length: ComparisonLength, seed: UInt64, machine: any ComparisonMachine) {
         func count(isPrimary: Bool) -> Int {
@@ -97,6 +99,12 @@ final class ComparisonRun {
         result.blocks = tallies.map(\.figures.count).max() ?? 0
         result.seconds = machine.seconds
         result.sides = sides
+        if !functionTimes.isEmpty, let names = tallies.first?.work.sides {
+            result.profileDifferences = names.dropFirst().flatMap {
+                ProfileDifference.largest(
+                    baseline: functionTimes[names[0]] ?? [], other: functionTimes[$0] ?? [], side: $0)
+            }
+        }
         result.checks = checks.summary
         if case .budget(let seconds, _) = length { result.budgetSeconds = seconds }
         result.judge()
@@ -141,6 +149,7 @@ final class ComparisonRun {
         let name = work.sides[side]
         let outcome = try work.measure(side, machine.prepareRun(block: block), (seed &+ UInt64(block)) % 1_000_000_000)
         checks.add(outcome.checks, of: "\(work.name) on \(name)", unit: "run")
+        if !outcome.functionTimes.isEmpty { functionTimes[name, default: []].append(outcome.functionTimes) }
         if let known = sides.firstIndex(where: { $0.name == name }) {
             sides[known].settings.merge(outcome.settings) { first, _ in first }
         } else {

@@ -96,6 +96,11 @@ enum ComparisonText {
         var parts = ["# Compared: \(plain(result.sidesText))", line ?? "", plain(surroundings(result))]
         parts += [settings.map(plain).joined(separator: "\n")] + result.notes.map(plain) + [table(result, plain)]
         if result.kind == .matrix { parts.append(matrix(result.rows)) }
+        if let differences = result.profileDifferences, !differences.isEmpty {
+            parts.append("\(ProfileDifference.heading). \(ProfileDifference.explanation)")
+            let lines = differences.map(\.cells).map { plain("- \($0[0]) in \($0[1]) (\($0[2]))") }
+            parts.append(lines.joined(separator: "\n"))
+        }
         parts += (result.failures.map { "Not measured: \($0)" } + remarks(result)).map(plain)
         parts += [failed.map(plain).joined(separator: "\n"), plain(result.conclusion)]
         if let gate = RegressionGate(result) { parts.append(plain(gate.summary)) }

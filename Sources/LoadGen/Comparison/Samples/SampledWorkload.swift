@@ -161,6 +161,7 @@ struct SampledWorkload: Sendable {
             throw .failed("ran on \(option.value(in: report.identity)), not on \(wanted)")
         }
         outcome.settings = ComparisonReport.Side.settings(of: report, options: side.options)
+        outcome.functionTimes = ProfileDifference.times(in: report)
         return outcome
     }
 }

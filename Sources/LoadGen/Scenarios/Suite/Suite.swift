@@ -37,6 +37,8 @@ package final class Suite {
     var foreignData: ForeignData?
     /// Runs from the preparation of a workload with `--page-cache cold` until its end.
     var eviction: PageEviction?
+    /// Runs from the beginning of a workload with `--profile` until its row is added.
+    var profiler: Profiler?
     /// Counts elections until faults begin.
     private var elections: ElectionWatch?
     private let startedAt: UInt64
@@ -97,6 +99,7 @@ package final class Suite {
         }
         closeWatch()
         eviction?.stop()
+        profiler = nil
         let probed = disk?.stop()
         if let probed { report.checks.append(probed.check) }
         report.checks += noise.checks(knowsServers: target.cluster != nil || !plan.serverProcesses.isEmpty)
@@ -241,7 +244,8 @@ package final class Suite {
     private func keyValuePlan(_ route: Route, _ name: String, _ seconds: Double) -> KeyValuePlan {
         KeyValuePlan(
             route: route, target: route.language == .swiftClient ? "the leader, by the Swift client" : name,
-            clients: plan.clients, threads: max(1, report.environment.processors / 2), warmupSeconds: plan.warmupSeconds,
+            clients: plan.clients, threads: max(1, report.environment.processors / 2),
+            warmupSeconds: plan.warmupSeconds,
             windowSeconds: seconds, seed: codec.seed)
     }
 
@@ -411,6 +415,7 @@ package final class Suite {
         result.cost = costs.lap()
         report.scenarios.append(result)
         checkOutcomes(result, firstError)
+        finishProfile()
         guard let reads = result.reads, reads.missedShare > Self.missedShareMax else { return }
         report.checks.append(Check("\(result.scenario)_misses", passed: false, detail: reads.text, voidsRun: false))
     }

@@ -84,6 +84,8 @@ extension Suite {
     }
 
     private func begin(_ workload: WorkloadPlan, _ note: String, loop: ScenarioResult.Loop = .closed) -> LiveCounters {
+        // Reading a topic has no warm-up.
+        if workload.isProfiled { startProfile(afterSeconds: workload.workload.reads ? 0 : plan.warmupSeconds) }
         let live = LiveCounters()
         progress.begin(
             workload.workload.row, note, seconds: plan.warmupSeconds + plan.writeSeconds, live: live, loop: loop)

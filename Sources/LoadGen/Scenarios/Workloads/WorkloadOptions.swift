@@ -126,6 +126,9 @@ package struct WorkloadOptions: ParsableArguments {
             """)
     var meet: String?
 
+    @Flag(help: "Sample the servers with Linux's perf during the window, for a flame graph in the report.")
+    var profile: Bool = false
+
     @Flag(help: "Print the workload with all its values, and start nothing.")
     var dryRun: Bool = false
 
@@ -168,7 +171,7 @@ package struct WorkloadOptions: ParsableArguments {
         if let warmup, !(0...600).contains(warmup) { throw .usage("--warmup must be between 0 and 600 seconds") }
         suite.warmupSeconds = warmup ?? suite.warmupSeconds
         var plan = WorkloadPlan(workload: workload, wireProtocol: wireProtocol)
-        plan.isDryRun = dryRun
+        (plan.isDryRun, plan.isProfiled) = (dryRun, profile)
         if let rate { plan.rate = try RateOptions.rate(rate, of: "rate") }
         if workload.needsRate { plan.rate = plan.rate ?? WorkloadPlan.rateUsual }
         if workload.mix != nil { try describeKeys(&plan, suite, options) }
@@ -382,6 +385,7 @@ package struct WorkloadOptions: ParsableArguments {
             ("protocol", wireProtocol != nil, hasServers), ("endpoints", options.endpoints != nil, hasServers),
             ("threshold", !threshold.isEmpty, hasServers), ("workers", workers != 1, hasServers && !variesRate),
             ("meet", meet != nil, hasServers && !variesRate),
+            ("profile", profile, hasServers && !variesRate && workers == 1),
         ]
         // A released search or sweep takes these with any workload.
         if !variesRate {

@@ -30,6 +30,7 @@ package struct WorkloadPlan: Hashable, Sendable {
     package var meeting: GeneratorMeetingPoint?
     package var isDryRun: Bool = false
     var pageCache: PageCache = .warm
+    var isProfiled: Bool = false
 
     package var mix = KeyValueMix()
     var distribution = KeyDistribution.uniform
