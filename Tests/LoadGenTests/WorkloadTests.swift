@@ -36,7 +36,7 @@ import Testing
     @Test(arguments: [
         ["kv-a", "--batch", "10"], ["produce", "--mix", "read=100"], ["consume", "--rate", "1k"],
         ["e2e", "--readers", "2"],
-        ["kv-a", "--mix", "read=50"], ["kv-a", "--mix", "read=50,drop=50"], ["get", "--distribution", "zipf:1"],
+        ["kv-a", "--mix", "read=50"], ["kv-a", "--mix", "read=50,drop=50"], ["get", "--distribution", "zipf:4"],
         ["get", "--distribution", "normal"], ["get", "--keys", "1"], ["produce", "--record-size", "4"],
         ["produce", "--record-size", "1000000", "--batch", "100"], ["produce", "--rate", "fast"],
         ["consume", "--threshold", "p99<5ms"], ["put", "--warmup", "601"], ["fanout", "--readers", "65"],
@@ -159,6 +159,26 @@ import Testing
         #expect(latest.last == latest.max() && latest[..<200].allSatisfy { $0 == 0 })
         let hot = try counts("hotspot:20/80")
         #expect((79_000...81_000).contains(hot[..<200].reduce(0, +)))
+    }
+
+    @Test(arguments: [1, 1.2, 3]) func ranksFollowAnyExponent(skew: Double) throws {
+        let chooser = KeyChooser(try #require(KeyDistribution(parsing: "latest:\(skew)")), count: 1000)
+        var random = SeededRandom(seed: 3)
+        let ranks = (0..<20_000).map { _ in 1000 - chooser.next(&random, present: 1000) }
+        func weight(_ count: Int) -> Double { (1...count).reduce(0) { $0 + pow(Double($1), -skew) } }
+        for top in [1, 10, 100] {
+            #expect(abs(Double(ranks.count { $0 <= top }) / 20_000 - weight(top) / weight(1000)) < 0.03)
+        }
+    }
+
+    @Test func sharesMayHaveDecimals() throws {
+        let mix = try #require(KeyValueMix(parsing: "read=99.5,update=0.5"))
+        #expect(mix.text == "99.5 % read, 0.5 % update" && KeyValueMix(read: 100).text == "100 % read")
+        var clients = MixedClients(codec: codec, keys: 0..<1, capacity: 0, clients: 0..<1, seed: 1)
+        _ = (clients.begin(0, due: 1), clients.complete(0, .stored()))
+        try clients.start(mix, .uniform)
+        let updates = (0..<20_000).count { _ in clients.begin(0, due: 1) == OperationKind.update.rawValue }
+        #expect((70...130).contains(updates))
     }
 
     /// Loads forty keys, then runs the mix for 300 ms. Answers take 1 to 7 ms.

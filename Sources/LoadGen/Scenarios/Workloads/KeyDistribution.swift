@@ -8,7 +8,7 @@ import UserInput
 enum KeyDistribution: Hashable, Sendable {
     /// Every key as often as the others.
     case uniform
-    /// A few scattered keys get most operations. `skew` is above 0 and below 1; YCSB uses 0.99.
+    /// A few scattered keys get most operations. `skew`, the exponent, is above 0 and at most 3; YCSB uses 0.99.
     case zipf(skew: Double)
     /// As zipf, but the keys that were written last are the popular ones.
     case latest(skew: Double)
@@ -26,7 +26,7 @@ enum KeyDistribution: Hashable, Sendable {
         }
         let number = parts.count > 1 ? parts[1] : nil
         let skew = number.map { Double($0) ?? 0 } ?? Self.usualSkew
-        let isSkew = skew > 0 && skew < 1
+        let isSkew = skew > 0 && skew <= 3
         switch parts[0] {
         case "uniform" where number == nil: self = .uniform
         case "zipf" where isSkew, "zipfian" where isSkew: self = .zipf(skew: skew)
@@ -72,6 +72,8 @@ struct KeyChooser: Sendable {
         let eta: Double
 
         init(count: Int, skew: Double) {
+            // The formula divides by 1 - skew.
+            let skew = skew == 1 ? 0.999_999 : skew
             self.count = Double(count)
             self.skew = skew
             var zeta = 0.0
@@ -86,7 +88,8 @@ struct KeyChooser: Sendable {
             let share = Double(random.next() >> 11) / 0x1p53
             if share * zeta < 1 { return 0 }
             if share * zeta < 1 + pow(0.5, skew) { return 1 }
-            return Int(count * pow(eta * share - eta + 1, 1 / (1 - skew)))
+            let rank = count * pow(eta * share - eta + 1, 1 / (1 - skew))
+            return Int(rank < count ? rank : count)
         }
     }
 

@@ -13,22 +13,22 @@ enum OperationKind: Int, CaseIterable, Sendable {
 
 /// How many of a hundred operations are of each kind.
 package struct KeyValueMix: Hashable, Sendable {
-    package var read = 0
+    package var read: Double = 0
     /// Writes a key that is there.
-    var update = 0
+    var update: Double = 0
     /// Writes a new key.
-    package var insert = 0
+    package var insert: Double = 0
     /// Reads a key and then writes it: one operation.
-    var modify = 0
+    var modify: Double = 0
     /// Reads keys in order.
-    var scan = 0
+    var scan: Double = 0
 
     /// As the rows of a mix name their operations.
     package static let kindNames: [String] = OperationKind.allCases.map { "\($0)" }
     /// The syntax of `--mix`.
     static let form = "read=80,update=10,insert=5,modify=5,scan=0, which make 100"
 
-    init(read: Int = 0, update: Int = 0, insert: Int = 0, modify: Int = 0, scan: Int = 0) {
+    init(read: Double = 0, update: Double = 0, insert: Double = 0, modify: Double = 0, scan: Double = 0) {
         self.read = read
         self.update = update
         self.insert = insert
@@ -44,7 +44,7 @@ package struct KeyValueMix: Hashable, Sendable {
             }
             guard words.count == 2 else { return nil }
             let number: Substring = words[1].dropLast(words[1].hasSuffix("%") ? 1 : 0)
-            guard let share = Int(number), (0...100).contains(share) else { return nil }
+            guard let share = Double(number), (0...100).contains(share) else { return nil }
             switch words[0] {
             case "read": read = share
             case "update": update = share
@@ -54,16 +54,16 @@ package struct KeyValueMix: Hashable, Sendable {
             default: return nil
             }
         }
-        guard read + update + insert + modify + scan == 100 else { return nil }
+        guard abs(read + update + insert + modify + scan - 100) < 0.001 else { return nil }
     }
 
     /// The share of each kind, in the order of `OperationKind`.
-    var shares: [(kind: OperationKind, percent: Int)] {
+    var shares: [(kind: OperationKind, percent: Double)] {
         Array(zip(OperationKind.allCases, [read, update, insert, modify, scan]))
     }
 
     /// The kinds that get rows of their own: none unless there are several.
-    var separateKinds: [(kind: OperationKind, percent: Int)] {
+    var separateKinds: [(kind: OperationKind, percent: Double)] {
         let used = shares.filter { $0.percent > 0 }
         return used.count > 1 ? used : []
     }
@@ -74,8 +74,11 @@ package struct KeyValueMix: Hashable, Sendable {
     /// For the title of a result.
     package var text: String {
         [("read", read), ("update", update), ("insert", insert), ("read and update", modify), ("scan", scan)]
-            .filter { $0.1 > 0 }.map { "\($0.1) % \($0.0)" }.joined(separator: ", ")
+            .filter { $0.1 > 0 }.map { "\(Self.text(percent: $0.1)) % \($0.0)" }.joined(separator: ", ")
     }
+
+    /// `5`, `99.9`: as many of four decimals as are needed.
+    package static func text(percent: Double) -> String { NumberText.fixed(percent, 4).replacing(/\.?0*$/, with: "") }
 }
 
 /// The clients of one thread and its keys. If the mix reads, they first write each initial key once.
@@ -148,7 +151,7 @@ struct MixedClients: LoopWorkload, Sendable {
     private var present: Int { mix.reads ? ledger.written.count : Int(nextKey - ledger.keys.lowerBound) }
 
     mutating func begin(_ client: Int, due: UInt64) -> Int {
-        let draw = random.below(100)
+        let draw = Double(random.below(1_000_000)) / 10_000
         let inserts = chooser == nil || draw >= 100 - mix.insert
         if inserts, nextKey < ledger.keys.upperBound {
             write(client, nextKey, due: due)

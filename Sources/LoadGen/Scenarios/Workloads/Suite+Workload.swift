@@ -35,11 +35,11 @@ enum PreparedLoad {
             plan.rate = rate
             var rows = [plan.row(result.all, scenario: name, operation: "mixed", title: title, clients[0].codec)]
             for (kind, percent) in workload.mix.separateKinds {
-                plan.rate = rate.map { $0 * Double(percent) / 100 }
+                plan.rate = rate.map { $0 * percent / 100 }
                 rows.append(
                     plan.row(
                         result.kinds[kind.rawValue], scenario: "\(name)_\(kind)", operation: "\(kind)",
-                        title: "the \(percent) % of \(name) that \(kind)", clients[0].codec))
+                        title: "the \(KeyValueMix.text(percent: percent)) % of \(name) that \(kind)", clients[0].codec))
             }
             return rows
         }
@@ -64,7 +64,8 @@ extension Suite {
         try meetOthers()
         let note = workload.rate.map { "\(NumberText.rate($0))/s" } ?? "closed loop"
         let live = begin(workload, note, loop: workload.rate == nil ? .closed : .open)
-        let result = try load.run(rate: workload.rate, seconds: plan.writeSeconds, onInterruption: .endWindow, live: live)
+        let result = try load.run(
+            rate: workload.rate, seconds: plan.writeSeconds, onInterruption: .endWindow, live: live)
         let rows = load.rows(result, named: workload.workload.row, of: workload, rate: workload.rate)
         add(rows[0], result)
         report.scenarios += rows.dropFirst()
@@ -251,7 +252,7 @@ extension Suite {
     /// New keys that each thread may write.
     static func insertCapacity(_ workload: WorkloadPlan, seconds: Double, threads: Int) -> UInt32 {
         guard workload.mix.insert > 0 else { return 0 }
-        let perSecond = (workload.rate ?? operationsPerSecondMax) * Double(workload.mix.insert) / 100
+        let perSecond = (workload.rate ?? operationsPerSecondMax) * workload.mix.insert / 100
         let due = perSecond * seconds / Double(threads)
         let capacityMax = Double(KeyValueCodec.firstOfferedKey - workload.keys) / Double(threads)
         return UInt32(min(due * (1 + spareKeys.share) + spareKeys.count, capacityMax))

@@ -89,7 +89,8 @@ package struct WorkloadPlan: Hashable, Sendable {
             ]
         }
         if workload.mix != nil {
-            let shares = mix.shares.filter { $0.percent > 0 }.map { "\($0.kind)=\($0.percent)" }
+            let shares = mix.shares.filter { $0.percent > 0 }
+                .map { "\($0.kind)=\(KeyValueMix.text(percent: $0.percent))" }
             values += [
                 ("mix", shares.joined(separator: ",")), ("distribution", distribution.argument), ("keys", "\(keys)"),
                 ("value-size", size(suite.valueSizes)), ("ttl", expirySeconds > 0 ? "\(expirySeconds)s" : nil),
