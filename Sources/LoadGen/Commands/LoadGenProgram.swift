@@ -26,6 +26,7 @@ package enum LoadGenProgram {
         do throws(LoadGenError) {
             let expanded = try ExpandedLine(arguments)
             line = expanded
+            for note in expanded.notes { StandardError.write("note: \(note)\n") }
             return try run(expanded)
         } catch {
             let located = error.exitCode == .usage ? line?.located(error.description) : nil

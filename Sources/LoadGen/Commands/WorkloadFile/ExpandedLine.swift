@@ -23,6 +23,9 @@ struct ExpandedLine {
         self.file = file
     }
 
+    /// What the file asks for and does not get.
+    var notes: [String] { file?.notes ?? [] }
+
     /// Puts the file and the line before a usage error about an option from the file. Returns nil for any other.
     func located(_ message: String) -> String? { file?.located(message) }
 

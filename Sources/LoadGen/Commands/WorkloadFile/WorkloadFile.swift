@@ -33,6 +33,8 @@ struct WorkloadFile {
     private let path: String
     /// The workload comes first.
     private(set) var entries: [Entry] = []
+    /// What another benchmark's file asks for and does not get, each after the path and the line.
+    private(set) var notes: [String] = []
 
     /// - Throws: a usage error that begins with the path and, if the file could be read, the line.
     init(path: String) throws(LoadGenError) {
@@ -43,10 +45,15 @@ struct WorkloadFile {
         } catch {
             throw .usage(error.description)
         }
+        let text = PastedYAML.cleaned(String(decoding: bytes, as: UTF8.self))
+        if let properties = ForeignWorkload.properties(in: text) {
+            adopt(try ForeignWorkload(ycsb: properties, path: path))
+            return
+        }
         let document: YAMLDocument
         let root: JSONValue
         do throws(JSONFailure) {
-            document = try YAMLDocument(PastedYAML.cleaned(String(decoding: bytes, as: UTF8.self)))
+            document = try YAMLDocument(text)
             root = try document.value()
         } catch {
             throw failure("this can't be read as YAML: \(error.what)", at: error.line)
@@ -54,6 +61,14 @@ struct WorkloadFile {
         guard case .object(let fields) = root else {
             let found = root == .null ? "is empty" : "holds \(root.kind), not keys with values"
             throw failure("the file \(found); \(Self.example)", at: document.line(of: []) ?? 1)
+        }
+        if fields.contains(where: { $0.name == "partitionsPerTopic" }) {
+            var settings: [Entry] = []
+            for field in fields where field.value != .null {
+                settings.append(try entry(field.name, field.value, at: document.line(of: [field.name]) ?? 1))
+            }
+            adopt(try ForeignWorkload(openMessaging: settings, path: path))
+            return
         }
         for field in fields { try add(field, of: document) }
         guard let index = entries.firstIndex(where: { $0.key == Self.workloadKey }) else {
@@ -75,6 +90,11 @@ struct WorkloadFile {
             return failure(message, at: entry.line).description
         }
         return nil
+    }
+
+    private mutating func adopt(_ foreign: ForeignWorkload) {
+        entries = foreign.entries
+        notes = foreign.notes.sorted { $0.line < $1.line }.map { failure($0.text, at: $0.line).description }
     }
 
     private mutating func add(_ field: JSONValue.Field, of document: YAMLDocument) throws(LoadGenError) {
