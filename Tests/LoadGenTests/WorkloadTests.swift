@@ -81,6 +81,12 @@ import Testing
         #expect(try objective("--threshold", "p99<200ms", "--slo", "p50<1ms") == "p50<1ms")
     }
 
+    @Test func keysThatCannotFitTheDiskAreRefused() throws {
+        let suite = try plan(["kv_c", "--keys", "1m", "--value-size", "984"])
+        try suite.workload?.checkSpace(in: suite, freeBytes: 3.1e9)
+        #expect(throws: LoadGenError.self) { try suite.workload?.checkSpace(in: suite, freeBytes: 2.9e9) }
+    }
+
     @Test func generatorsGetTheOptionsOfTheirWorkload() throws {
         let line = [
             "LoadGen", "run", "kv-a", "--workers", "2", "--clients=8", "--rate", "1k", "--quick", "--io", "uring",
@@ -202,7 +208,7 @@ import Testing
         let (servers, workload, outcome) = try run(KeyValueMix(read: 30, update: 40, insert: 10, modify: 20)) { _ in
             .honest
         }
-        #expect(outcome.kinds.map { $0.counts.ok > 0 } == [true, true, true, true, false])
+        #expect(outcome.kinds.map { $0.counts.ok > 0 } == [true, true, true, true, false, false])
         #expect(outcome.kinds.reduce(0) { $0 + $1.counts.ok } == outcome.all.counts.ok)
         #expect(outcome.kinds[3].latencies.mean > outcome.kinds[0].latencies.mean, "a read and a write take longer")
         #expect(outcome.all.counts.ok > 0 && outcome.all.counts.error == 0 && outcome.all.counts.unknown == 0)

@@ -105,6 +105,12 @@ enum LabRun {
     ) throws(LoadGenError) -> [[String]: [ServerSetting]] {
         var settings: [[String]: [ServerSetting]] = [:]
         guard let external else {
+            // A comparison may put its samples' data on another disk.
+            let folder = options.sample.map { URL(fileURLWithPath: $0).deletingLastPathComponent().path } ?? "."
+            let disk = options.checkOnly ? nil : try? FileManager.default.attributesOfFileSystem(forPath: folder)
+            if let free = disk?[.systemFreeSize] as? NSNumber {
+                for plan in plans { try plan.workload?.checkSpace(in: plan, freeBytes: free.doubleValue) }
+            }
             let server = try options.servers.program()
             for plan in plans where settings[plan.serverArguments] == nil {
                 // With --security, LoadGen gives each node its own certificate and token.

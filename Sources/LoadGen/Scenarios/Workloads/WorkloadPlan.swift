@@ -1,7 +1,7 @@
 // One workload with all its options resolved. `run`, `search` and `sweep` differ only in the rates that they offer.
 package import LabCluster
 import LabKit
-import LoadCore
+package import LoadCore
 import Records
 
 package struct WorkloadPlan: Hashable, Sendable {
@@ -72,6 +72,16 @@ package struct WorkloadPlan: Hashable, Sendable {
 
     /// Whether a step comes before the measured one, which writes keys or fills topics.
     var prepares: Bool { workload.reads || mix.reads }
+
+    /// Refuses initial keys that can't fit a disk that all nodes share. Their values don't compress.
+    package func checkSpace(in suite: SuitePlan, freeBytes: Double) throws(LoadGenError) {
+        let each = KeyValueCodec.keyBytes + (suite.valueSizes.lowerBound + suite.valueSizes.upperBound) / 2
+        let needed = Double(keys) * Double(each) * Double(min(suite.nodes, 3))
+        guard mix.reads, needed > freeBytes else { return }
+        throw .usage(
+            "the nodes need \(NumberText.fixed(needed / 1e9, 1)) GB or more for the keys, and this disk "
+                + "has \(NumberText.fixed(freeBytes / 1e9, 1)) GB free; lower --keys or --value-size")
+    }
 
     /// What `--dry-run` prints: a workload file with every value.
     package func text(in suite: SuitePlan) -> String {
