@@ -42,6 +42,64 @@ extension ProcessTests {
             #expect(run.output.contains("0 unknown (0 read)") && run.output.contains("no anomaly"), "\(run.output)")
         }
 
+        /// A Redis that stores 50 keys and refuses further ones. It prints its port, and a line at its 300th GET.
+        private static let smallRedis = #"""
+            import itertools, socketserver
+            store, reads = {}, itertools.count(1)
+            def answer(words):
+                if words[0] == b"SET" and words[1] not in store and len(store) >= 50: return b"-OOM no room"
+                if words[0] == b"SET": store[words[1]] = words[2]
+                if words[0] != b"GET": return b"+OK"
+                if next(reads) == 300: print("read", flush=True)
+                return b"$%d\r\n%s" % (len(store[words[1]]), store[words[1]]) if words[1] in store else b"$-1"
+            class Client(socketserver.StreamRequestHandler):
+                def word(self): return self.rfile.read(int(self.rfile.readline()[1:]) + 2)[:-2]
+                def handle(self):
+                    for line in self.rfile:
+                        self.wfile.write(answer([self.word() for _ in range(int(line[1:]))]) + b"\r\n")
+            server = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Client)
+            print(server.server_address[1], flush=True)
+            server.serve_forever()
+            """#
+
+        /// - Parameter script: has `$run`, which lacks its `--endpoints`, and the addresses `$a` and `$b`.
+        private func againstSmallRedis(_ script: String) throws -> ProgramResult {
+            let folder = try TemporaryFolder()
+            defer { withExtendedLifetime(folder) {} }
+            try Self.smallRedis.write(toFile: folder.path + "/redis.py", atomically: false, encoding: .utf8)
+            return try Program.shell(
+                """
+                mkfifo a b; python3 redis.py >a 2>&1 & one=$!; python3 redis.py >b 2>&1 & two=$!
+                trap 'kill -9 $one $two' EXIT; exec 3<a 4<b; read a <&3; read b <&4
+                a=redis://127.0.0.1:$a b=valkey://127.0.0.1:$b
+                run='LoadGen run kv_c --clients 2 --warmup 0 --no-write --debug-ok'
+                \(script)
+                """, folder: folder.path)
+        }
+
+        @Test(arguments: [
+            ("--keys 60 --endpoints $a", "refused 10 of the 60 keys"), ("--keys 9 --endpoints $a,$b", "not one store"),
+        ])
+        func aStoreThatLacksTheKeysFailsTheRun(options: String, reason: String) throws {
+            let run = try againstSmallRedis("$run --duration 0.5 \(options)")
+            #expect(run.status == 1 && run.output.contains(reason), "\(run.output)\(run.errors)")
+        }
+
+        @Test func anInterruptedRunKeepsItsRow() throws {
+            let run = try againstSmallRedis(
+                "$run --keys 10 --duration 1h --endpoints $a --json & load=$!; read _ <&3; kill $load; wait $load")
+            let report = try JSONSerialization.jsonObject(with: Data(run.output.utf8)) as? [String: Any]
+            let row = try #require((report?["scenarios"] as? [[String: Any]])?.first, "\(run.output)\(run.errors)")
+            #expect(run.status == 130 && (row["counts"] as? [String: Int])?["ok"] ?? 0 >= 298)
+            #expect(row["window_seconds"] as? Double ?? 3600 < 3600)
+        }
+
+        @Test func aRunWithoutPerfSaysHowToGetItAndMeasures() throws {
+            let failing = "printf '#!/bin/sh\\necho No permission; exit 1' >perf; chmod +x perf; PATH=$PWD:$PATH; "
+            let run = try loadGen("run kv_write --keys 200 --profile", before: failing)
+            #expect(run.status == 0 && run.output.contains("No permission; install perf"), "\(run.output)\(run.errors)")
+        }
+
         @Test func moreClientsThanDescriptorsAreRefused() throws {
             let run = try loadGen("run kv_write --clients 300", before: "ulimit -n 128; ")
             #expect(run.status == 2 && run.errors.contains("ulimit -n"), "\(run.output)\(run.errors)")
