@@ -44,6 +44,7 @@ extension ReplicatedBroker {
         _ batch: [UInt8], for topic: TopicRecord?, acks: Acks, timeout: UInt64,
         _ completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
     ) -> CheckedBatch? {
+        let arrival = acks == .none ? 0 : inbox.timer?.now() ?? 0
         let settings = topic?.settings ?? TopicSettings()
         let time = settings.usesAppendTime ? wallClock() : nil
         do {
@@ -56,7 +57,7 @@ extension ReplicatedBroker {
             return CheckedBatch(
                 bytes: try admitted.rewritten(codec: settings.codec, appendTime: time), records: UInt32(admitted.count),
                 appendTime: time, acks: admitted.isTransactional && acks == .leader ? .quorum : acks,
-                leaderTimeout: timeout, completion: completion)
+                leaderTimeout: timeout, arrival: arrival, completion: completion)
         } catch {
             completion(.failure(error as? RequestError ?? .invalid(.invalidRecord, "\(error)")))
             return nil
@@ -88,6 +89,8 @@ extension ReplicatedBroker {
         let acks: Acks
         /// In nanoseconds.
         let leaderTimeout: UInt64
+        /// See `Proposal.arrival`.
+        let arrival: UInt64
         let completion: @Sendable (Result<ProduceReceipt, RequestError>) -> Void
     }
 
@@ -135,7 +138,7 @@ extension ReplicatedBroker {
             }
             budget.leave(bytes: count)
         }
-        proposal.isChecked = true
+        (proposal.isChecked, proposal.arrival) = (true, batch.arrival)
         inbox.post(.propose(group, proposal))
         // The answer may release the producer's next batch, which must not overtake this one.
         if acks == .none { completion(.success(ProduceReceipt(baseOffset: 0, recordCount: records))) }

@@ -40,6 +40,8 @@ package struct WriteRun: Sendable {
     let requiredLevel: UInt32
     /// Whether the answer is ``RunAnswer/each(_:)``.
     package private(set) var isAnsweredEach: Bool = false
+    /// When its writes reached this node, on average; 0 if their stages are not timed.
+    package var arrival: UInt64 = 0
 
     init(_ batch: WriteBatch) { (payload, count, requiredLevel) = (batch.bytes, batch.count, 0) }
 

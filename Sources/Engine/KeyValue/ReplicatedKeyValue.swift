@@ -269,7 +269,7 @@ extension WriteRun {
     }
 
     private func checked(_ proposal: consuming Proposal) -> Proposal {
-        proposal.isChecked = true
+        (proposal.isChecked, proposal.arrival) = (true, arrival)
         // A client learns at once that a member is too old, and can fall back to the commands that it knows.
         proposal.waitsForLevel = requiredLevel < FeatureLevel.keyspace
         return proposal

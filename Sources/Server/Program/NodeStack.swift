@@ -38,7 +38,7 @@ struct NodeStack {
         let gate = ServiceGate(directory: directory, needsUsers: configuration.access.mode != .off)
         let authenticator = try Authenticator.ofNode(
             configuration, gate: gate, inbox: runtime.inbox, connections: connections, logger: logger)
-        let layer = RequestLayer { gate.keyValue }
+        let layer = RequestLayer(timer: metrics.requests.stages) { gate.keyValue }
         let etcd = Self.etcd(configuration, gate, layer, runtime.inbox, metrics, authenticator)
         let fatal = FatalSignal(logger: logger)
         let group = MultiThreadedEventLoopGroup.singleton

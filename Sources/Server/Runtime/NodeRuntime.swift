@@ -7,6 +7,7 @@ package import Cluster
 import Dispatch
 package import FileIO
 import Foundation
+import FrontEndKit
 import GroupService
 import KeyValue
 package import Logging
@@ -64,8 +65,8 @@ package final class NodeRuntime: Sendable {
     package init(logger: Logger, metrics: NodeMetrics, fileSystem: any FileSystem) {
         let runner = HostRunner()
         let inbox = HostInbox(
-            diagnostics: DiagnosticsLog(logger: logger).diagnostics, wake: { runner.wake() },
-            takeTurn: { runner.takeTurn() })
+            diagnostics: DiagnosticsLog(logger: logger).diagnostics, timer: metrics.requests.stages,
+            wake: { runner.wake() }, takeTurn: { runner.takeTurn() })
         self.runner = runner
         self.inbox = inbox
         self.logger = logger

@@ -79,6 +79,7 @@ final class StorageThread: @unchecked Sendable {
         var receipts = StorageTurn.performTogether(runs)
         busySinceOrZero.store(0, ordering: .relaxed)
         let taken = MonotonicClock.now() - start
+        for place in receipts.indices { receipts[place].writtenAt = start + taken }
         if taken > Self.slowTime {
             inbox.diagnostics.report(
                 .slowSync, "a write of \(runs.count) logs with its sync took \(taken / 1_000_000) ms")

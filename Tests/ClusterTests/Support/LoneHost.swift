@@ -65,9 +65,9 @@ final class LoneHost: HostEnvironment {
     var reaches: () -> Bool = { true }
     private(set) var sent: [(lane: PeerLane, peer: NodeID, messages: [PeerMessage])] = []
 
-    init(size: Int = 1) throws {
+    init(size: Int = 1, timer: (any WriteTimer)? = nil) throws {
         members = (1...size).map { Member(name: "node\($0)", incarnation: "\($0)", address: "host:\($0)") }
-        inbox = HostInbox {}
+        inbox = HostInbox(diagnostics: Diagnostics(), timer: timer, wake: {}, takeTurn: {})
         try fileSystem.createDirectory("data")
         host = ClusterHost(
             member: members[0], members: MembershipTable(ClusterMembership(founders: members)), founders: members,
@@ -104,10 +104,15 @@ final class LoneHost: HostEnvironment {
         return answer
     }
 
-    func releaseStorage() {
+    /// - Parameter writtenAt: when the disk is said to have finished.
+    func releaseStorage(writtenAt: UInt64? = nil) {
         let requests = submitted
         submitted = []
-        for request in requests { inbox.post(.stored(request.perform()), lane: .control) }
+        for request in requests {
+            var receipt = request.perform()
+            receipt.writtenAt = writtenAt
+            inbox.post(.stored(receipt), lane: .control)
+        }
     }
 
     func submit(_ request: StorageRequest) {

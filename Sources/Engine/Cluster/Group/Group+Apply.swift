@@ -64,6 +64,12 @@ extension Group {
 
     private func answer(_ entry: AppliedEntry) {
         for pending in writes.drain(through: entry.index) {
+            if let timer = context.timer, pending.index == entry.index, pending.term == entry.term {
+                let end = timer.now()
+                for place in pending.proposals.indices {
+                    timer.record(pending.proposals[place].proposal, of: id, pending.times, end: end)
+                }
+            }
             HostCounters.add(pending.answer(entry), to: context.counters.committedCommands)
         }
         for pending in writes.drainOverwritten(by: entry.term) { pending.failAsOverwritten() }

@@ -239,11 +239,14 @@ extension Group {
             }
             let base = offset
             for (_, proposal) in entry.proposals where proposal.wait == .appended {
-                log.whenDurable(answer: proposal, with: base)
+                log.whenDurable(answer: proposal, with: base, proposed: context.now)
             }
             let allWait = entry.proposals.allSatisfy { $0.proposal.wait == .applied }
             let waiting = allWait ? entry.proposals : entry.proposals.filter { $0.proposal.wait == .applied }
-            if !waiting.isEmpty { writes.append(PendingWrites.Entry(index: index, term: term, proposals: waiting)) }
+            if !waiting.isEmpty {
+                let times = EntryTimes(proposed: context.now)
+                writes.append(PendingWrites.Entry(index: index, term: term, proposals: waiting, times: times))
+            }
             offset += UInt64(records)
         }
         return frames

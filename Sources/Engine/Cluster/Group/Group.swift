@@ -188,17 +188,30 @@ final class Group {
     /// - Returns: whether the receipt covered entries or a hard state.
     func stored(_ receipt: StorageReceipt) -> Bool {
         let releases = log.complete(through: receipt.sequence)
+        let written = receipt.writtenAt ?? context.now
         for release in releases {
             if let hardState = release.hardState { step(.hardStateDurable(hardState)) }
-            if let last = release.last { step(.appendDurable(index: last.index, term: last.term)) }
+            if let last = release.last {
+                writes.noteDurable(through: last.index, at: written)
+                step(.appendDurable(index: last.index, term: last.term))
+                noteCommits(at: written)
+            }
             if let point = release.installed { finishInstalling(point) }
             for message in release.messages { send(message) }
-            for (proposal, base) in release.answers { proposal.answer(.success(base)) }
+            for (proposal, base, proposed) in release.answers {
+                if let timer = context.timer {
+                    timer.record(proposal, of: id, EntryTimes(proposed: proposed, durable: written), end: timer.now())
+                }
+                proposal.answer(.success(base))
+            }
         }
         for message in receipt.answers { send(message) }
         evict()
         return releases.contains { $0.last != nil || $0.hardState != nil }
     }
+
+    /// Dates the commits that the last input has caused, for the stages of their writes.
+    func noteCommits(at time: UInt64) { writes.noteCommitted(through: applier.committed, at: time) }
 
     func evict() {
         guard log.memoryBytes > LogTail.spareBytes else { return }

@@ -134,6 +134,8 @@ extension ClusterHost {
             }
         }
         proposal.isUnordered = true
+        // What peers forward to other groups is the cluster's own work.
+        if id == .keyValue { proposal.arrival = now }
         if forward.isRelayed, let leader = leaderOf(id), leader != peer { proposal.addressee = leader }
         guard group(id) != nil || proposal.addressee ?? member.id != member.id else {
             return proposal.answer(.failure(.notLeader(leader: nil)))
@@ -178,7 +180,7 @@ extension ClusterHost {
             return held.applied <= group.applier.applied || held.deadline <= now || lacksEntries(group)
                 || handover != nil || membership.isDeparting
         }
-        for answer in due { answer.deliver() }
+        for answer in due { answer.deliver(timedBy: context.timer) }
     }
 
     /// Answers "unknown" to forwarded proposals whose result will never arrive.

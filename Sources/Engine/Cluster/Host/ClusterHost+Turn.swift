@@ -209,6 +209,7 @@ extension ClusterHost {
                 group.stepRoutinely(.receive(message))
             } else {
                 group.step(.receive(message), frames: frames)
+                group.noteCommits(at: now)
             }
         } else {
             receiveGrantedPart(of: message, frames, in: group)

@@ -11,6 +11,7 @@ final class HostContext {
     let snapshotCounters = SnapshotCounters()
     let diagnostics: Diagnostics
     let diskBudget: DiskBudget
+    let timer: (any WriteTimer)?
     /// The members whose disks were nearly full at the last tick.
     private(set) var lowMembers: Set<NodeID> = []
     private let inbox: HostInbox
@@ -25,6 +26,7 @@ final class HostContext {
         counters = inbox.counters
         diagnostics = inbox.diagnostics
         diskBudget = inbox.diskBudget
+        timer = inbox.timer
     }
 
     /// See ``HostInbox/isDiskLow``.

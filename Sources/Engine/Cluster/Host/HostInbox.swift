@@ -142,6 +142,8 @@ public final class HostInbox: Sendable {
     }
     /// Where the host and all that belongs to its node report trouble.
     public let diagnostics: Diagnostics
+    /// Nil if the stages of writes are not timed.
+    package let timer: (any WriteTimer)?
     private let content = Mutex(Content())
     private let wake: @Sendable () -> Void
     private let takeTurn: @Sendable () -> Void
@@ -156,8 +158,10 @@ public final class HostInbox: Sendable {
 
     /// - Parameter takeTurn: called in place of `wake` on a thread that may run the host's turn.
     package init(
-        diagnostics: Diagnostics, wake: @escaping @Sendable () -> Void, takeTurn: @escaping @Sendable () -> Void
+        diagnostics: Diagnostics, timer: (any WriteTimer)? = nil, wake: @escaping @Sendable () -> Void,
+        takeTurn: @escaping @Sendable () -> Void
     ) {
+        self.timer = timer
         self.diagnostics = diagnostics
         self.wake = wake
         self.takeTurn = takeTurn

@@ -182,8 +182,8 @@ final class LogPipeline: LogReader {
     }
 
     /// Answers a proposal with `base` once the current request is durable.
-    func whenDurable(answer proposal: Proposal, with base: UInt64) {
-        release.answers.append((proposal, base))
+    func whenDurable(answer proposal: Proposal, with base: UInt64, proposed: UInt64) {
+        release.answers.append((proposal, base, proposed))
     }
 
     /// Delays messages that reveal durable state until all requests so far are durable.
@@ -255,8 +255,8 @@ struct StorageRelease {
     fileprivate(set) var last: (index: LogIndex, term: Term)?
     fileprivate(set) var hardState: HardState?
     fileprivate(set) var messages: [Message] = []
-    /// Proposals that wait for no quorum, with their answers.
-    fileprivate(set) var answers: [(proposal: Proposal, base: UInt64)] = []
+    /// Proposals that wait for no quorum, with their answers and the time at which they were proposed.
+    fileprivate(set) var answers: [(proposal: Proposal, base: UInt64, proposed: UInt64)] = []
     fileprivate(set) var installed: SnapshotPoint?
 
     /// Whether more than the entries' durability follows from it.

@@ -173,6 +173,9 @@ public struct StorageReceipt: Sendable {
     var scope = FailureScope.node
     /// Whether the entries shared a write of the journal.
     package internal(set) var isJournaled: Bool = false
+    /// When the write ended, on the host's clock; nil if the log writer does not tell. The host may learn of it much
+    /// later, because not every receipt wakes it.
+    package var writtenAt: UInt64?
     /// The messages that waited for the requests. The host sends them unless `drainAnswers(of:)` removed them.
     private(set) var answers: [Message] = []
     /// Bytes that the log writer sent to each peer on the host's behalf.

@@ -30,7 +30,11 @@ struct HeldAnswer {
 
     var applied: LogIndex { result.applied }
 
-    func deliver() {
+    func deliver(timedBy timer: (any WriteTimer)? = nil) {
+        if let timer, proposal.arrival > 0, case .success = result.result {
+            let nanoseconds = max(timer.now(), proposal.arrival) - proposal.arrival
+            timer.record(.forward, of: .keys, nanoseconds: nanoseconds, writes: proposal.commandCount)
+        }
         if let each = result.each { proposal.answer(each: each) } else { proposal.answer(result.result) }
     }
 }

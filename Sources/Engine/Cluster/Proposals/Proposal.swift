@@ -40,6 +40,8 @@ public struct Proposal: Sendable {
     package var addressee: NodeID?
     /// Whether it goes to the group's leader as with ``addressee``, and by a third node if the direct link has failed.
     package var findsLeader: Bool = false
+    /// When the client's write reached this node, by the ``WriteTimer``; 0 if its stages are not timed.
+    package var arrival: UInt64 = 0
     /// The ``FeatureLevel`` that the cluster must reach before the command is proposed.
     public var requiredLevel: UInt32
     /// Whether the proposal waits for the required level. If false, it fails with ``RequestError/Invalid/unsupported``
@@ -175,6 +177,7 @@ struct PendingWrites {
         var index: LogIndex
         var term: Term
         var proposals: [(offset: UInt64, proposal: Proposal)]
+        var times: EntryTimes = EntryTimes()
 
         var commandCount: Int { proposals.indices.reduce(0) { $0 + proposals[$1].proposal.commandCount } }
     }
@@ -193,6 +196,22 @@ struct PendingWrites {
         entries.append(entry)
         count += entry.commandCount
         if !isBehind { entries.sort { ($0.index, $0.term) < ($1.index, $1.term) } }
+    }
+
+    /// Notes when the entries up to an index reached this node's disk. Earlier notes stay.
+    mutating func noteDurable(through index: LogIndex, at time: UInt64) {
+        for place in entries.indices.reversed() where entries[place].index <= index {
+            guard entries[place].times.durable == 0 else { return }
+            entries[place].times.durable = time
+        }
+    }
+
+    /// Notes when the entries up to an index were committed. Earlier notes stay.
+    mutating func noteCommitted(through index: LogIndex, at time: UInt64) {
+        for place in entries.indices.reversed() where entries[place].index <= index {
+            guard entries[place].times.committed == 0 else { return }
+            entries[place].times.committed = time
+        }
     }
 
     /// Takes out the entries up to an index, all of them by default.

@@ -15,11 +15,14 @@ package final class KeyDispatcher {
     let findStore: RequestLayer.Store
     private let open: OpenRequests
     private let users: UsersWait
+    private let timer: WriteStageMetrics?
     /// Nil until the node has started.
     private var reads: ConfirmedReads?
 
     private var writes = KeyValueWrites()
     private var writers: RequestBatch?
+    /// The sum of the writers' times of arrival. Integers would overflow.
+    private var arrivalSum: Double = 0
     /// Those of `writes` that an entry may defer.
     private var deferrable: [DeferrableWrite] = []
     /// The connections that have such writes in flight.
@@ -31,8 +34,9 @@ package final class KeyDispatcher {
     private var readers: [(consistency: ReadConsistency, batch: RequestBatch)] = []
     private var isHandOverDue = false
 
-    init(on loop: any EventLoop, store: @escaping RequestLayer.Store) {
+    init(on loop: any EventLoop, timer: WriteStageMetrics?, store: @escaping RequestLayer.Store) {
         self.loop = loop
+        self.timer = timer
         findStore = store
         open = OpenRequests(on: loop)
         users = UsersWait(open)
@@ -165,6 +169,7 @@ package final class KeyDispatcher {
 
     private func addWriter(_ write: consuming OpenRequest) {
         if writers == nil { writers = beginBatch() }
+        arrivalSum += Double(write.request.begun)
         writers?.append(write)
     }
 
@@ -293,7 +298,9 @@ package final class KeyDispatcher {
     }
 
     private func propose(_ batch: RequestBatch, to store: any KeyValueBatchService) {
-        let runs = writes.drain()
+        var runs = writes.drain()
+        let arrival = UInt64(exchange(&arrivalSum, with: 0) / Double(max(1, batch.count)))
+        for place in runs.indices { runs[place].arrival = arrival }
         let sent = exchange(&deferrable, with: [])
         deferrable.reserveCapacity(sent.count)
         // Where each run begins in `batch` and in `sent`.
@@ -302,7 +309,8 @@ package final class KeyDispatcher {
             let last = starts[starts.count - 1]
             starts.append((last.batch + run.count, last.sent + (run.isAnsweredEach ? run.count : 0)))
         }
-        let answered = open.mailbox.callback { [self, starts] (run: Int, result: Result<RunAnswer, RequestError>) in
+        let answered = open.mailbox.callback {
+            [self, runs, starts] (run: Int, result: Result<RunAnswer, RequestError>, applied: UInt64) in
             let (start, end) = (starts[run], starts[run + 1])
             var operations: [KeyOperation?]?
             for place in 0..<end.batch - start.batch {
@@ -319,8 +327,10 @@ package final class KeyDispatcher {
                     }
                 }
             }
+            guard let timer, case .success = result else { return }
+            timer.record(.answer, of: .keys, nanoseconds: timer.now() - applied, writes: end.batch - start.batch)
         }
-        store.propose(runs) { answered(($0, $1)) }
+        store.propose(runs) { answered(($0, $1, MonotonicClock.now())) }
     }
 }
 

@@ -11,15 +11,16 @@ package final class RequestLayer: Sendable {
     package typealias Store = @Sendable () -> Result<any KeyValueBatchService, RequestError>
 
     private let store: Store
+    private let timer: WriteStageMetrics?
     private let loops = Mutex<[ObjectIdentifier: NIOLoopBound<KeyDispatcher>]>([:])
 
-    package init(store: @escaping Store) { self.store = store }
+    package init(timer: WriteStageMetrics? = nil, store: @escaping Store) { (self.timer, self.store) = (timer, store) }
 
     /// Call it on `loop`, once for each connection.
     package func requests(on loop: any EventLoop) -> KeyDispatcher {
         let bound = loops.withLock { loops in
             if let known = loops[ObjectIdentifier(loop)] { return known }
-            let new = NIOLoopBound(KeyDispatcher(on: loop, store: store), eventLoop: loop)
+            let new = NIOLoopBound(KeyDispatcher(on: loop, timer: timer, store: store), eventLoop: loop)
             loops[ObjectIdentifier(loop)] = new
             return new
         }

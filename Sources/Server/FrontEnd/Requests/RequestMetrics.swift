@@ -216,6 +216,7 @@ package final class RequestMetrics: Sendable {
     package let resp = ConnectionMetrics()
     package let kafka: ConnectionMetrics = ConnectionMetrics()
     package let slow = SlowOperations()
+    package let stages: WriteStageMetrics = WriteStageMetrics()
     private let failures: FailedRequests
     /// Nil if tracing is off.
     package let tracer: TraceFile?
@@ -300,6 +301,7 @@ package final class RequestMetrics: Sendable {
         write("strata_sent_bytes_total", .counter, "Bytes that went out over these connections.") {
             $0.sentBytes.value
         }
+        stages.write(to: &text)
         tracer?.write(to: &text)
     }
 }

@@ -67,6 +67,13 @@ package final class ProduceRequests: @unchecked Sendable {
         var deadline: UInt64 = .max
     }
 
+    private struct Outcome {
+        let number: UInt64
+        let result: Result<ProduceReceipt, RequestError>
+        /// When the broker gave it; nil if the batch's stages are not timed.
+        var time: UInt64?
+    }
+
     /// A larger batch is left to the host's thread, so that the event loop can read the next one meanwhile.
     static let heldBytesMax: Int = 8 * 1024
     /// The batches that the broker has at a time. One request of Kafka could otherwise fill the node's queues.
@@ -78,7 +85,7 @@ package final class ProduceRequests: @unchecked Sendable {
     private let service: Service
     private let loop: any EventLoop
     private let isOrdered: Bool
-    private let results: Mutex<[(number: UInt64, result: Result<ProduceReceipt, RequestError>)]> = Mutex([])
+    private let results: Mutex<[Outcome]> = Mutex([])
     private var sent: SlotTable<Open> = SlotTable()
     private var waiting: CircularBuffer<(batch: BatchRequest, open: Open)> = CircularBuffer(initialCapacity: 1)
     /// A task hands batches over, and later ones must not overtake them.
@@ -154,12 +161,14 @@ package final class ProduceRequests: @unchecked Sendable {
     private func send(_ batch: BatchRequest, as number: UInt64) {
         // Stop waiting for a leader before the client's time-out, so that the client gets a definite "not written".
         let wait = min(batch.milliseconds - batch.milliseconds / 4, Int64(BrokerLimits.readyWaitMilliseconds))
+        let isTimed = batch.acks != .none
         service.broker.produce(
             topic: batch.topic, partition: batch.partition, batch: batch.bytes, acks: batch.acks,
             waitMilliseconds: UInt32(wait)
         ) { [self] result in
+            let outcome = Outcome(number: number, result: result, time: isTimed ? MonotonicClock.now() : nil)
             let isFirst = results.withLock { results in
-                results.append((number, result))
+                results.append(outcome)
                 return results.count == 1
             }
             if isFirst { loop.execute { self.collectResults() } }
@@ -167,15 +176,18 @@ package final class ProduceRequests: @unchecked Sendable {
     }
 
     private func collectResults() {
-        for (number, result) in results.withLock({ exchange(&$0, with: []) }) { answer(number, with: result) }
+        for outcome in results.withLock({ exchange(&$0, with: []) }) { answer(outcome) }
         sendWaiting()
     }
 
     /// Does nothing if the batch has had its answer.
-    private func answer(_ number: UInt64, with result: Result<ProduceReceipt, RequestError>) {
-        guard let open = sent.remove(number) else { return }
-        let outcome = RequestOutcome(result)
-        service.metrics.record(since: open.begun, outcome)
+    private func answer(_ end: Outcome) {
+        guard let open = sent.remove(end.number) else { return }
+        let (result, outcome, now) = (end.result, RequestOutcome(end.result), MonotonicClock.now())
+        service.metrics.record(since: open.begun, outcome, now: now)
+        if outcome == .ok, let time = end.time {
+            service.inbox?.timer?.record(.answer, of: .records, nanoseconds: now - time, writes: 1)
+        }
         service.metrics.count(received: open.byteCount, sent: 0)
         open.span?.end(outcome)
         var id: String?
@@ -196,7 +208,7 @@ package final class ProduceRequests: @unchecked Sendable {
     /// Answers the batches whose time is over.
     func sweep(now: UInt64) {
         for number in sent.numbers(where: { $0.deadline <= now }) {
-            answer(number, with: .failure(PendingRequests.Kind.write.timeout))
+            answer(Outcome(number: number, result: .failure(PendingRequests.Kind.write.timeout)))
         }
         sendWaiting()
         if sent.count + waiting.count > 0 { scheduleSweep() }
