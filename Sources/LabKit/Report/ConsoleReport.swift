@@ -10,7 +10,15 @@ public enum ConsoleReport {
     /// Returns the headline figures, and the verdict with its reason in one line.
     ///
     /// Headings are capitalised, so that a script that looks for a scenario's row finds only that row.
-    public static func summary(_ report: RunReport) -> String {
+    public static func summary(_ report: RunReport) -> String { summary(report, adding: "") }
+
+    /// The summary of a suite, with the stages of its main writes.
+    package static func brief(_ report: RunReport) -> String {
+        let main = report.scenarios.filter { ["ingest", "kv_write"].contains($0.scenario) }
+        return summary(report, adding: StageFigure.text(of: main))
+    }
+
+    private static func summary(_ report: RunReport, adding stages: String) -> String {
         var table = TextTable(["", "", "", "target", "", "this machine's floor"], rightAligned: [1])
         for (subject, figures) in report.headline {
             if figures.isEmpty { table.add([subject, "–", "not measured"]) }
@@ -18,7 +26,7 @@ public enum ConsoleReport {
             for (index, line) in lines.enumerated() { table.add([index == 0 ? subject : ""] + line) }
         }
         let figures = report.headline.isEmpty ? "" : "\n" + text(of: table) + HeadlineFigure.originOfTargets + "\n"
-        return figures + "\n" + RunVerdict(report).message.printable + "\n"
+        return figures + stages + "\n" + RunVerdict(report).message.printable + "\n"
     }
 
     private static func randomLine(_ figure: HeadlineFigure) -> [String]? {
@@ -45,9 +53,9 @@ public enum ConsoleReport {
         return text
     }
 
-    /// The curve, the faults and the check of the data, as far as the run has them.
+    /// The stages, the curve, the faults and the check of the data, as far as the run has them.
     static func details(_ report: RunReport) -> String {
-        var text = ""
+        var text = StageFigure.text(of: report.scenarios)
         if let curve = report.curve { text += "\n" + curve.text(isSearch: report.isSearch) }
         if let profile = report.profile {
             text += "\nthe servers' hottest functions, without what they call:\n"

@@ -16,6 +16,7 @@ public enum PrometheusReport {
         operations(report, identity, &text)
         latencies(report, identity, &text)
         costs(report, identity, &text)
+        stages(report, identity, &text)
         if let failover = report.failover {
             self.failover(failover, identity, &text)
         }
@@ -174,6 +175,20 @@ public enum PrometheusReport {
         gauge("loadgen_server_resident_bytes", "Memory of all servers that is in RAM after a scenario.") {
             $0.memory.map { Double($0.residentBytes) }
         }
+    }
+
+    private static func stages(_ report: RunReport, _ identity: Labels, _ text: inout PrometheusText) {
+        func gauge(_ name: String, _ help: String, _ value: (WriteStages.Part) -> Double?) {
+            for result in report.scenarios {
+                for part in result.stages?.parts ?? [] {
+                    guard let seconds = value(part) else { continue }
+                    text.family(name, .gauge, help)
+                    text.sample(name, labels(result, identity) + [("stage", part.stage)], seconds)
+                }
+            }
+        }
+        gauge("loadgen_write_stage_mean_seconds", "Mean time of one write in a stage.", \.meanSeconds)
+        gauge("loadgen_write_stage_p99_bound_seconds", "99 % of the writes pass a stage within it.", \.p99BoundSeconds)
     }
 
     private static func failover(_ result: FailoverResult, _ identity: Labels, _ text: inout PrometheusText) {

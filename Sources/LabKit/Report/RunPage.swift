@@ -13,6 +13,7 @@ public enum RunPage {
         if !report.scenarios.isEmpty { text += "<h2>Results</h2>\n" + scenarios(report) }
         text += figures([RunFigures.latencies(report), RunFigures.curve(report)].compactMap(\.self))
         if let curve = report.curve, !curve.points.isEmpty { text += points(curve, isSearch: report.isSearch) }
+        text += stages(report)
         if let profile = report.profile { text += FlameGraph.section(profile) }
         let course = RunFigures.scenarios(report)
         if !course.isEmpty {
@@ -24,6 +25,14 @@ public enum RunPage {
         text += "<h2>Checks</h2>\n" + readBack(report) + checks(report)
         text += "<h2>Environment</h2>\n" + environment(report)
         return Page.html(title: "\(report.run): \(word(report))", body: text)
+    }
+
+    private static func stages(_ report: RunReport) -> String {
+        let bars = StageFigure.all(of: report.scenarios).map(\.figure)
+        guard !bars.isEmpty else { return "" }
+        return "<h2>Where one write's time goes</h2>\n<p>A write is one key, or one batch of records. The servers time "
+            + "their stages. The rest of the client's time is outside: in the client, the network and the sockets' "
+            + "buffers.</p>\n" + figures(bars)
     }
 
     static func figures(_ figures: [RunFigure]) -> String {

@@ -241,6 +241,8 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
     package var generatorSecondsPerOperation: Double?
     /// The hits and misses among the successes; nil without reads of single keys.
     package var reads: ReadCounts?
+    /// Where the time of one write went; nil without writes, and for servers that don't tell.
+    package var stages: WriteStages?
     /// The resident memory that one full memtable added to the process; only in `skiplist_free`.
     package var residentBytes: UInt64?
 

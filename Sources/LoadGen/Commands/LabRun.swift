@@ -255,7 +255,7 @@ enum LabRun {
     static func closingText(_ report: RunReport, files: [String], isBrief: Bool) -> String {
         guard isBrief, report.isSuite, report.state == .complete, !report.dataCheckFailed, let page = files.first
         else { return ConsoleReport.render(report, files: files) }
-        return ConsoleReport.summary(report)
+        return ConsoleReport.brief(report)
             + "\nEvery scenario, with charts (--verbose prints the table):\n  \(page)\n"
     }
 

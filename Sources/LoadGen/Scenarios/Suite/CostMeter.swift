@@ -63,16 +63,24 @@ extension Target {
     }
 
     /// Returns each server's `/metrics`; empty if one has no HTTP listener or does not answer within a second.
-    func scrape() -> [[UInt8]] {
-        var probes: [NodeProbe?] = cluster?.nodes.map(\.probe) ?? []
-        for member in running?.members ?? [] {
-            let address = member.details.listeners["http"].flatMap { try? SocketAddress(parsing: $0) }
-            probes.append(address.map { NodeProbe(address: $0) })
-        }
-        if foreign == .etcd { probes = foreignEndpoints.map { NodeProbe(address: $0) } }
+    func scrape() -> [[UInt8]] { NodeProbe.scrape(probes, seconds: 1) }
+
+    /// One for each server; empty if one has no HTTP listener.
+    var probes: [NodeProbe] {
+        if let cluster { return cluster.nodes.map(\.probe) }
+        if foreign == .etcd { return foreignEndpoints.map { NodeProbe(address: $0) } }
+        let members = running?.members ?? []
+        let addresses = members.compactMap { $0.details.listeners["http"].flatMap { try? SocketAddress(parsing: $0) } }
+        return addresses.count == members.count ? addresses.map { NodeProbe(address: $0) } : []
+    }
+}
+
+extension NodeProbe {
+    /// Returns each server's `/metrics`; empty if one does not answer in time.
+    static func scrape(_ probes: [NodeProbe], seconds: Double) -> [[UInt8]] {
         var answers: [[UInt8]] = []
         for probe in probes {
-            guard let body = probe?.get("/metrics", seconds: 1) else { return [] }
+            guard let body = probe.get("/metrics", seconds: seconds) else { return [] }
             answers.append(body)
         }
         return answers

@@ -53,7 +53,8 @@ extension Suite {
     private func produce(_ row: String, _ note: String, _ plan: IngestPlan, rate: Double? = nil) throws(LoadGenError) {
         var load = try TopicLoad(plan)
         let result = try load.run(rate: rate, live: begin(row, note, loop: rate == nil ? .closed : .open))
-        add(load.row(result.all, scenario: row, rate: rate), result)
+        let seconds = plan.readers == 0 ? result.writeSeconds() : nil
+        add(load.row(result.all, scenario: row, rate: rate), result, writeSeconds: seconds)
     }
 
     private func ingestAtTargetRate(capacity: Double) throws(LoadGenError) {
@@ -66,15 +67,17 @@ extension Suite {
         try produce("ingest_100k", "100 000 records/s in batches of 100", plan, rate: Self.pacedRate)
     }
 
-    private func begin(_ row: String, _ note: String, loop: ScenarioResult.Loop = .closed) -> LiveCounters {
+    private func begin(
+        _ row: String, _ note: String, loop: ScenarioResult.Loop = .closed, writes: Bool = true
+    ) -> LiveCounters {
         let live = LiveCounters()
         progress.begin(row, note, seconds: plan.rowWarmupSeconds + plan.rowSeconds, live: live, loop: loop)
-        costs.begin(live)
+        if writes { beginWrites(of: "records", live, warmupSeconds: plan.rowWarmupSeconds) } else { costs.begin(live) }
         return live
     }
 
     private func read(_ form: ReadScenarioPlan.Form, of ingest: IngestPlan) throws(LoadGenError) {
-        let live = begin("consume_\(form.rawValue)", "what ingest wrote, from its beginning")
+        let live = begin("consume_\(form.rawValue)", "what ingest wrote, from its beginning", writes: false)
         let plan = ReadScenarioPlan(ingest: ingest, form: form, secondsMax: plan.rowSeconds)
         let result = try Blocking.run { try await ReadScenario.run(plan, live: live) }
         add(result, nil)

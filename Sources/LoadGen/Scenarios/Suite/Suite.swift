@@ -24,6 +24,8 @@ package final class Suite {
     let target: Target
     let scenarios: [Scenario]
     var costs: CostMeter
+    /// Runs from the beginning of a load that writes until its row is added.
+    var stages: StageMeter?
     package let codec: KeyValueCodec
     var ledgers: [KeyValueLedger] = []
     var ingest: (plan: IngestPlan, ledgers: [IngestLedger])?
@@ -100,6 +102,7 @@ package final class Suite {
         closeWatch()
         eviction?.stop()
         profiler = nil
+        _ = stages.take()?.finish(clientSeconds: nil)
         let probed = disk?.stop()
         if let probed { report.checks.append(probed.check) }
         report.checks += noise.checks(knowsServers: target.cluster != nil || !plan.serverProcesses.isEmpty)
@@ -235,10 +238,10 @@ package final class Suite {
             "ingest", "100 B records, batches of 1000, acks=quorum",
             seconds: plan.warmupSeconds + plan.windowSeconds,
             live: live)
-        costs.begin(live)
+        beginWrites(of: "records", live, warmupSeconds: plan.warmupSeconds)
         let result = try load.run(onInterruption: .endWindow, live: live)
         ingest = (plan, load.ledgers)
-        add(load.row(result.all, scenario: "ingest"), result)
+        add(load.row(result.all, scenario: "ingest"), result, writeSeconds: result.writeSeconds())
     }
 
     private func keyValuePlan(_ route: Route, _ name: String, _ seconds: Double) -> KeyValuePlan {
@@ -264,10 +267,11 @@ package final class Suite {
             "kv_write", "\(NumberText.counted(plan.clients, "client")), closed loop",
             seconds: plan.warmupSeconds + plan.writeSeconds,
             live: live)
-        costs.begin(live)
-        let written = try KeyValueScenario.write(try leaderPlan(plan.writeSeconds), codec: codec, live: live)
+        let writes = try leaderPlan(plan.writeSeconds)
+        beginWrites(of: "keys", live, warmupSeconds: plan.warmupSeconds)
+        let written = try KeyValueScenario.write(writes, codec: codec, live: live)
         ledgers += written.ledgers
-        add(written.result, written.loop)
+        add(written.result, written.loop, writeSeconds: written.loop.writeSeconds())
         if let check = report.scenarios.last?.cost?.syncCheck(durability: report.identity.durability) {
             report.checks.append(check)
         }
@@ -409,20 +413,23 @@ package final class Suite {
     }
 
     /// Adds a finished row with its cost, and checks whether its outcomes allow a valid run.
-    package func add(_ result: ScenarioResult, firstError: String?) {
+    /// - Parameter writeSeconds: the mean time of one write for its client, if that is known.
+    package func add(_ result: ScenarioResult, firstError: String?, writeSeconds: Double? = nil) {
         var result = result
         result.generatorSecondsPerOperation = costs.generatorSecondsPerOperation
         result.cost = costs.lap()
+        result.stages = stages.take()?.finish(clientSeconds: writeSeconds)
         report.scenarios.append(result)
         checkOutcomes(result, firstError)
+        if let check = result.stages?.check(scenario: result.scenario) { report.checks.append(check) }
         finishProfile()
         guard let reads = result.reads, reads.missedShare > Self.missedShareMax else { return }
         report.checks.append(Check("\(result.scenario)_misses", passed: false, detail: reads.text, voidsRun: false))
     }
 
     /// The same for the row of a loop, with the checks of its connections and its longest stall.
-    func add(_ result: ScenarioResult, _ loop: LoopResult?) {
-        add(result, firstError: loop?.firstError)
+    func add(_ result: ScenarioResult, _ loop: LoopResult?, writeSeconds: Double? = nil) {
+        add(result, firstError: loop?.firstError, writeSeconds: writeSeconds)
         guard let loop else { return }
         checkConnections(result.scenario, loop)
         if let check = result.offeredPerSecond.flatMap(loop.clientCheck) { report.checks.append(check) }

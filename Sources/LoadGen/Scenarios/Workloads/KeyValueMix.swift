@@ -9,6 +9,9 @@ import UserInput
 /// What an operation of a mix does.
 enum OperationKind: Int, CaseIterable, Sendable {
     case read, update, insert, modify, scan
+
+    /// The kinds that are one write and nothing else.
+    static let writes: [OperationKind] = [.update, .insert]
 }
 
 /// How many of a hundred operations are of each kind.

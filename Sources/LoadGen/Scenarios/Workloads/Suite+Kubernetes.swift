@@ -26,7 +26,7 @@ extension Suite {
             "kubernetes_update",
             "\(NumberText.counted(plan.clients, "client")), \(NumberText.counted(workload.watchers, "watcher"))",
             seconds: plan.warmupSeconds + plan.writeSeconds, live: live, loop: workload.rate == nil ? .closed : .open)
-        costs.begin(live)
+        beginWrites(of: "keys", live, warmupSeconds: plan.warmupSeconds)
         // Also if the load fails: a wrong answer may be why.
         defer {
             check("kubernetes_answers", load.wrongAnswers, "every answer agreed with the acknowledged writes")

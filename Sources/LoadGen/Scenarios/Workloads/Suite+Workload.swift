@@ -67,7 +67,8 @@ extension Suite {
         let result = try load.run(
             rate: workload.rate, seconds: plan.writeSeconds, onInterruption: .endWindow, live: live)
         let rows = load.rows(result, named: workload.workload.row, of: workload, rate: workload.rate)
-        add(rows[0], result)
+        let mix = workload.workload.mix == nil ? nil : workload.mix
+        add(rows[0], result, writeSeconds: workload.readers == 0 ? result.writeSeconds(of: mix) : nil)
         report.scenarios += rows.dropFirst()
         guard !Interruption.isRequested else { return finish(load, of: workload) }
         if let rate = workload.rate {
@@ -90,7 +91,11 @@ extension Suite {
         let live = LiveCounters()
         progress.begin(
             workload.workload.row, note, seconds: plan.warmupSeconds + plan.writeSeconds, live: live, loop: loop)
-        costs.begin(live)
+        if let kind = workload.writtenKind {
+            beginWrites(of: kind, live, warmupSeconds: plan.warmupSeconds)
+        } else {
+            costs.begin(live)
+        }
         return live
     }
 
