@@ -1,16 +1,19 @@
 // Each protocol of a workload against a real node: what is acknowledged is read back, and the report says what ran.
 import Foundation
+import LabKit
 import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
     @Suite(.exclusive) struct WorkloadProcessTests {
-        private func loadGen(_ line: String, before: String = "") throws -> ProgramResult {
+        private func loadGen(
+            _ line: String, before: String = "", nodes: Int = 1, seconds: Double = 0.5
+        ) throws -> ProgramResult {
             let cluster = try TestCluster(size: 1)
             defer { withExtendedLifetime(cluster) {} }
             return try Program.shell(
-                "\(before)LoadGen \(line) --nodes 1 --warmup 0 --duration 0.5 --no-write --debug-ok",
+                "\(before)LoadGen \(line) --nodes \(nodes) --warmup 0 --duration \(seconds) --no-write --debug-ok",
                 folder: cluster.folder.path)
         }
 
@@ -40,6 +43,20 @@ extension ProcessTests {
             let run = try loadGen("run transact --protocol \(name) \(shape) --json")
             #expect(run.status == 0 && run.output.contains("no transaction is left open"), "\(run.output)\(run.errors)")
             #expect(run.output.contains("0 unknown (0 read)") && run.output.contains("no anomaly"), "\(run.output)")
+        }
+
+        /// A delay is a lower bound, which holds on a machine of any speed.
+        @Test(arguments: ["kv_write --keys 200", "produce --partitions 1 --batch 5"])
+        func aPlantedDelayShowsInTheStages(workload: String) throws {
+            func milliseconds(_ options: String, nodes: Int) throws -> [String: Double] {
+                let run = try loadGen("run \(workload) --clients 1 --json \(options)", nodes: nodes, seconds: 2)
+                let stages = try #require(try JSONReport.decode(run.output).scenarios[0].stages, "\(run.output)")
+                return Dictionary(uniqueKeysWithValues: stages.parts.map { ($0.stage, 1000 * $0.meanSeconds) })
+            }
+            let disk = try milliseconds("--fault disk-slow=40", nodes: 1)
+            #expect(disk["log"] ?? 0 > 5 && disk["replication"] == 0 && disk["answer"] ?? 0 > 0, "\(disk)")
+            let link = try milliseconds("--link-delay 20ms", nodes: 3)
+            #expect(link["replication"] ?? 0 > 0 && link["log", default: 0] + link["replication", default: 0] >= 40)
         }
 
         /// A Redis that stores 50 keys and refuses further ones. It prints its port, and a line at its 300th GET.

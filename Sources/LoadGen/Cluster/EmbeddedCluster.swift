@@ -46,6 +46,8 @@ package final class EmbeddedCluster {
         package var security: SecurityLevel
         /// The share of the time in which the nodes are stopped.
         package var stoppedShare: Double = 0
+        /// The delay in each direction of each link; needs the proxy.
+        package var linkDelayMilliseconds: Int = 0
 
         package init(
             nodes: Int = 3, folder: String, keepData: Bool = false, seed: UInt64, serverArguments: [String] = [],
@@ -92,8 +94,10 @@ package final class EmbeddedCluster {
         switch options.network {
         case .loopback: break
         case .proxy:
-            network = .proxy(
-                try FaultProxy(try EmbeddedCluster.links(ports, options), nodes: options.nodes, seed: options.seed))
+            let proxy = try FaultProxy(try Self.links(ports, options), nodes: options.nodes, seed: options.seed)
+            let rules = LinkRules(delayNanoseconds: UInt64(options.linkDelayMilliseconds) * 1_000_000)
+            proxy.change { $0 = $0.map { $0.map { _ in rules } } }
+            network = .proxy(proxy)
         case .namespaces: network = .namespaces(try NamespaceNetwork(nodes: options.nodes))
         }
         if options.security != .off {

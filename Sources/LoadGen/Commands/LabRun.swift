@@ -218,6 +218,7 @@ enum LabRun {
             serverArguments: plan.serverArguments, network: plan.network)
         options.security = plan.security
         options.stoppedShare = servers.stoppedShare
+        options.linkDelayMilliseconds = servers.linkDelay ?? 0
         options.hasFalseClocks =
             plan.kind == .chaos && plan.chaosFaults.contains(where: \.needsFalseClock) && ClockShift.isPossible
         return .embedded(try EmbeddedCluster(options, serverExecutable: server))

@@ -183,7 +183,7 @@ package struct LabOptions: ParsableArguments {
 
     /// Returns the requested network, or by default the simplest one that is sufficient.
     private func network(needsPartitions: Bool) throws(LoadGenError) -> NetworkKind {
-        guard let network else { return needsPartitions ? .proxy : .loopback }
+        guard let network else { return needsPartitions || servers.linkDelay != nil ? .proxy : .loopback }
         guard let kind = NetworkKind(rawValue: network) else {
             let words = NetworkKind.allCases.map(\.rawValue).joined(separator: ", ")
             throw LoadGenError.usage("'\(network)' is not a --network; use one of \(words)")
@@ -191,6 +191,7 @@ package struct LabOptions: ParsableArguments {
         guard !needsPartitions || kind != .loopback else {
             throw LoadGenError.usage("--network loopback can't be cut, and this needs partitions; leave it out")
         }
+        guard kind == .proxy || servers.linkDelay == nil else { throw .usage("--link-delay needs --network proxy") }
         guard kind != .namespaces || NamespaceNetwork.isPossible else {
             throw LoadGenError.usage("--network namespaces needs root and iproute2; --network proxy needs neither")
         }
@@ -299,6 +300,8 @@ package struct LabOptions: ParsableArguments {
         if endpoints == nil, serverProcesses != nil { throw .usage("--server-processes needs --endpoints") }
         // It would continue a node that a fault has paused.
         if servers.stoppedShare > 0, plan.isAboutFaults { throw .usage("--slow-down can't be combined with faults") }
+        // The end of a fault takes every rule of the links back.
+        if servers.linkDelay != nil, plan.isAboutFaults { throw .usage("--link-delay can't be combined with faults") }
     }
 
     /// Returns the processes behind `--endpoints`; none if one of them is unknown.

@@ -1,5 +1,5 @@
 // The options that choose the build and the flags of the servers that LoadGen starts. The server judges its own flags.
-import ArgumentParser
+package import ArgumentParser
 import Foundation
 package import LabCluster
 package import LoadCore
@@ -17,13 +17,22 @@ package struct ServerOptions: ParsableArguments {
     @Option(help: "To check the lab: percent of the time in which the servers are stopped, 1 to 80.")
     var slowDown: Int?
 
+    @Option(
+        help: "Delays what each node sends to another by this time, such as 2ms; at most 1s.",
+        transform: TypedOption.milliseconds)
+    package var linkDelay: Int?
+
     private static let slowDownRange: ClosedRange<Int> = 1...80
 
     package init() {}
 
     /// The first of these options that was given.
     var given: String? {
-        !flags.isEmpty ? "--server-options" : server != nil ? "--server" : slowDown != nil ? "--slow-down" : nil
+        let options = [
+            ("--server-options", !flags.isEmpty), ("--server", server != nil), ("--slow-down", slowDown != nil),
+            ("--link-delay", linkDelay != nil),
+        ]
+        return options.first(where: \.1)?.0
     }
 
     /// Whether the servers are not those that were built with this program.
@@ -35,6 +44,7 @@ package struct ServerOptions: ParsableArguments {
     /// Returns the words of `--server-options`, after it has checked all options.
     package func arguments() throws(LoadGenError) -> [String] {
         if let slowDown { try LabOptions.check("slow-down", slowDown, Self.slowDownRange) }
+        if let linkDelay, !(0...1000).contains(linkDelay) { throw .usage("--link-delay must be between 0 and 1s") }
         var words: [String] = []
         for text in flags { words += try ShellWords.split(text, of: "--server-options") }
         for word in words where word.hasPrefix("-") {
