@@ -4,7 +4,7 @@ import LoadCore
 
 /// Marks a row that explains the others, and does not count for the advice.
 struct RowDetail: Codable, Hashable, Sendable {
-    /// What the conclusion calls this cost when it gives it as a reason; nil for a figure that is no reason.
+    /// What the conclusion calls this cost or stage when it gives it as a reason; nil for a figure that is no reason.
     var cause: String?
 }
 

@@ -57,7 +57,7 @@ extension ComparisonReport {
     package var conclusion: String {
         guard !rows.isEmpty else { return "Nothing was measured." }
         guard isInterleaved else { return "Stored runs can't prove a difference; for that, compare commits." }
-        let sentences = isValid ? [inequality, findings, causes, advice] : [validity, inequality, findings]
+        let sentences = isValid ? [inequality, findings, stages, causes, advice] : [validity, inequality, findings]
         return sentences.compactMap(\.self).joined(separator: " ")
     }
 
@@ -68,11 +68,29 @@ extension ComparisonReport {
     /// What the generator costs says nothing about a side, and details only explain.
     private var sideRows: [ComparisonRow] { rows.filter { !$0.row.hasSuffix("generator CPU") && $0.detail == nil } }
 
-    /// The costs that differ in the same direction as the first proven difference; nil if there are none.
-    private var causes: String? {
-        guard let main = sideRows.first(where: { $0.leads && $0.differs }) ?? sideRows.first(where: \.differs) else {
-            return nil
+    /// The proven difference that the conclusion explains.
+    private var mainRow: ComparisonRow? {
+        sideRows.first { $0.leads && $0.differs } ?? sideRows.first(where: \.differs)
+    }
+
+    /// The stages of a write that account for most of the main difference; nil if no such stage is proven to differ.
+    private var stages: String? {
+        guard let main = mainRow else { return nil }
+        let all = rows.filter { $0.otherSide == main.otherSide && $0.isStage }.sorted { $0.change > $1.change }
+        // A small stage can double without any effect.
+        let least = (all.first?.change ?? 0) / 2
+        let clauses = all.filter { $0.verdict == main.verdict && $0.change >= least }.prefix(Self.causesMax).map {
+            row in
+            "\(NumberText.milliseconds(row.change / 1000)) ms \(main.verdict == .worse ? "more" : "less") "
+                + (row.detail?.cause ?? "")
         }
+        guard !clauses.isEmpty else { return nil }
+        return "With \(main.otherSide), a write spends " + clauses.joined(separator: ", and ") + "."
+    }
+
+    /// The costs that differ in the same direction as the main difference; nil if there are none.
+    private var causes: String? {
+        guard let main = mainRow else { return nil }
         let costs = rows.filter { $0.otherSide == main.otherSide && $0.verdict == main.verdict && $0.canBeCause }
         let clauses = costs.sorted { $0.factor > $1.factor }.prefix(Self.causesMax).map { row in
             "\(row.detail?.cause ?? "") from \(ComparisonText.figure(row.baseline)) to "

@@ -98,7 +98,8 @@ final class ComparisonRun {
         }
         result.blocks = tallies.map(\.figures.count).max() ?? 0
         result.seconds = machine.seconds
-        result.sides = sides
+        let order = tallies.flatMap(\.work.sides)
+        result.sides = sides.sorted { order.firstIndex(of: $0.name) ?? 0 < order.firstIndex(of: $1.name) ?? 0 }
         if !functionTimes.isEmpty, let names = tallies.first?.work.sides {
             result.profileDifferences = names.dropFirst().flatMap {
                 ProfileDifference.largest(

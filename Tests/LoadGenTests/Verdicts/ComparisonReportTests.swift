@@ -66,6 +66,19 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
         #expect(conclusion(open, cost("syncs", .worse, from: 1, to: 2)) == conclusion(open))
     }
 
+    @Test func theConclusionNamesTheStagesThatAccountForTheDifference() {
+        func stage(_ place: String, _ verdict: Verdict, from: Double, to: Double) -> ComparisonRow {
+            var stage = loss
+            (stage.row, stage.quantity, stage.isPrimary, stage.verdict) = (place, .latency, false, verdict)
+            (stage.baseline, stage.other, stage.detail) = (from, to, RowDetail(cause: place))
+            return stage
+        }
+        let tripled = stage("in apply", .worse, from: 0.01, to: 0.03)
+        let text = conclusion(loss, tripled, stage("in the log's write and sync", .worse, from: 1, to: 1.4))
+        #expect(text.contains(". With uring, a write spends 0.400 ms more in the log's write and sync. Choose"))
+        #expect(conclusion(loss, tripled, stage("in replication", .unclear, from: 1, to: 2)) == conclusion(loss))
+    }
+
     @Test func noiseDoesNotChooseAmongBetterSides() {
         let smaller = row("reads", .better, 1.05, 1.1, 1.2, side: "auto")
         let lucky = row("scans", .unclear, 0.98, 1.5, 2.2, side: "auto")

@@ -8,6 +8,8 @@ enum RunFigure: Equatable, Sendable {
     case userTime, kernelTime, contextSwitches, pageFaults, syncs, diskBytes, networkBytes
     /// A quantile of the latencies of one kind of operation in a mix.
     case latency(of: String, quantile: Double)
+    /// The mean time of one write in a stage.
+    case stage(String)
     /// The processor time of LoadGen and its client library for one operation.
     case generatorProcessor
     /// The median time without an acknowledged write around a fault.
@@ -18,7 +20,7 @@ enum RunFigure: Equatable, Sendable {
     var quantity: Quantity {
         switch self {
         case .rate, .memtablePuts, .memtableGets: .rate
-        case .p50, .p99, .p999, .meanLatency, .latency, .gap, .memtableFree: .latency
+        case .p50, .p99, .p999, .meanLatency, .latency, .stage, .gap, .memtableFree: .latency
         case .processor, .userTime, .kernelTime, .generatorProcessor: .cost
         case .contextSwitches, .pageFaults, .syncs: .count
         case .diskBytes, .networkBytes: .bytes
@@ -48,6 +50,8 @@ enum RunFigure: Equatable, Sendable {
         case .latency(let kind, let quantile):
             let row = report.scenarios.dropFirst().first { $0.operation == kind }
             return Self.milliseconds(at: quantile, of: row?.response ?? row?.service)
+        case .stage(let name):
+            return report.scenarios.first?.stages?.parts.first { $0.stage == name }.map { $0.meanSeconds * 1000 }
         case .generatorProcessor: return report.scenarios.first?.generatorSecondsPerOperation.map { $0 * 1e6 }
         case .residentMemory: return mebibytes(cost?.memory?.residentBytes)
         case .anonymousMemory: return mebibytes(cost?.memory?.anonymousBytes)
