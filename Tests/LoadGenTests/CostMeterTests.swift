@@ -3,6 +3,7 @@ import LabKit
 import SuiteTraits
 import Testing
 
+@testable import LabCluster
 @testable import LabScenarios
 @testable import LoadCore
 
@@ -24,5 +25,11 @@ import Testing
         }
         #expect(laps.map { $0?.syncs } == [0.5, 0.25, nil])
         #expect(laps[0]?.cpuSeconds == nil)
+    }
+
+    @Test func flushesAreThoseOfAllDisks() {
+        let counts = "1 2 3 4 5 6 7 8 9 10 11 12 13 14 15"
+        #expect(ServerProcess.flushes(diskstats: " 254 0 vda \(counts) 40 9\n 8 0 sda \(counts) 2 9\n") == 42)
+        #expect(ServerProcess.flushes(diskstats: " 254 0 vda \(counts)\n") == nil, "before Linux 5.5")
     }
 }

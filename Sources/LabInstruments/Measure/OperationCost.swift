@@ -44,13 +44,18 @@ package struct KernelCounts: Codable, Hashable, Sendable {
     package var pageFaults: Double?
     /// All that went over loopback, with its headers: from and to clients, and between nodes.
     package var networkBytes: Double?
+    /// Flushes of the caches of all disks of the machine. They show the syncs of a server that does not count its own.
+    package var diskFlushes: Double?
+    /// Known only where `perf` counts them.
+    package var systemCalls: Double?
 
     package init() {}
 
     /// Computes each count from the same one of others.
     fileprivate init(each value: (WritableKeyPath<KernelCounts, Double?>) -> Double?) {
         let all: [WritableKeyPath<KernelCounts, Double?>] = [
-            \.userSeconds, \.kernelSeconds, \.contextSwitches, \.pageFaults, \.networkBytes,
+            \.userSeconds, \.kernelSeconds, \.contextSwitches, \.pageFaults, \.networkBytes, \.diskFlushes,
+            \.systemCalls,
         ]
         for count in all { self[keyPath: count] = value(count) }
     }

@@ -172,6 +172,8 @@ public enum PrometheusReport {
         gauge("loadgen_operation_context_switches", "Context switches per operation.", \.kernel?.contextSwitches)
         gauge("loadgen_operation_page_faults", "Page faults of all servers per operation.", \.kernel?.pageFaults)
         gauge("loadgen_operation_network_bytes", "Bytes on loopback per operation.", \.kernel?.networkBytes)
+        gauge("loadgen_operation_disk_flushes", "Flushes of the machine's disks per operation.", \.kernel?.diskFlushes)
+        gauge("loadgen_operation_system_calls", "System calls of all servers per operation.", \.kernel?.systemCalls)
         gauge("loadgen_server_resident_bytes", "Memory of all servers that is in RAM after a scenario.") {
             $0.memory.map { Double($0.residentBytes) }
         }

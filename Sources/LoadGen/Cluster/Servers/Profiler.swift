@@ -15,6 +15,8 @@ package final class Profiler {
 
     private let folder: String
     private let recording: ChildProcess
+    /// Counts system calls. It ends at once without access to the kernel's tracepoints.
+    private let counting: ChildProcess
 
     /// Starts sampling. Must be called on the main thread.
     /// - Parameters:
@@ -31,13 +33,15 @@ package final class Profiler {
         guard let made else { throw .failed("can't create a folder in \(NSTemporaryDirectory())") }
         folder = made
         let hertz = Int(max(1, min(Self.hertzMax, Self.samplesMax / busySeconds)))
-        let line =
-            "perf record --no-buildid --no-bpf-event -e cpu-clock -g -F \(hertz) -D \(Int(delaySeconds * 1000) + 1) "
-            + "-p \(processes.map(String.init).joined(separator: ","))"
-        recording = try ChildProcess(
-            executable: "/usr/bin/env",
-            arguments: line.split(separator: " ").map(String.init) + ["-o", made + "/data"],
-            logPath: made + "/log")
+        let span = "-D \(Int(delaySeconds * 1000) + 1) -p \(processes.map(String.init).joined(separator: ","))"
+        func perf(_ line: String, output: String, log: String) throws(LoadGenError) -> ChildProcess {
+            let words = "perf \(line) \(span)".split(separator: " ").map(String.init)
+            return try ChildProcess(
+                executable: "/usr/bin/env", arguments: words + ["-o", made + output], logPath: made + log)
+        }
+        recording = try perf(
+            "record --no-buildid --no-bpf-event -e cpu-clock -g -F \(hertz)", output: "/data", log: "/log")
+        counting = try perf("stat -x , -e raw_syscalls:sys_enter", output: "/calls", log: "/calls.log")
         // perf reads the servers' mappings first, and then says that its delay has begun.
         let deadline = MonotonicClock.now() + 5_000_000_000
         while recording.status == .running, MonotonicClock.now() < deadline, !Interruption.isRequested,
@@ -49,7 +53,17 @@ package final class Profiler {
 
     deinit {
         recording.killNow()
+        counting.killNow()
         try? FileManager.default.removeItem(atPath: folder)
+    }
+
+    /// Ends the counting, and returns the system calls of all servers since the warm-up; nil if they are unknown.
+    package func finishSystemCalls() -> Double? {
+        counting.send(SIGINT)
+        guard counting.waitForExit(seconds: 5) else { return nil }
+        let text = String(decoding: FileManager.default.contents(atPath: folder + "/calls") ?? Data(), as: UTF8.self)
+        let line = text.split(separator: "\n").first { $0.contains("raw_syscalls") }
+        return line.flatMap { UInt64($0.prefix { $0 != "," }) }.map { Double($0) }
     }
 
     /// Ends the sampling. The servers must still run, because perf finds their symbols through /proc.

@@ -83,14 +83,21 @@ package enum ServerProcess {
             anonymousBytes: bytes("RssAnon"))
     }
 
-    /// - Parameter countsNetwork: Linux counts the bytes of an interface, not of a process, so one server reports all.
-    package static func kernelCounts(of pid: pid_t, countsNetwork: Bool) -> KernelCounts {
+    /// - Parameter countsMachine: Linux counts network bytes and flushes for no process, so one server reports all.
+    package static func kernelCounts(of pid: pid_t, countsMachine: Bool) -> KernelCounts {
         let threads = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/\(pid)/task")) ?? []
         var counts = kernelCounts(
             stat: text("/proc/\(pid)/stat"), threads: threads.map { text("/proc/\(pid)/task/\($0)/status") },
             interfaces: text("/proc/self/net/dev"))
-        if !countsNetwork { counts.networkBytes = 0 }
+        counts.diskFlushes = countsMachine ? flushes(diskstats: text("/proc/diskstats")) : 0
+        if !countsMachine { counts.networkBytes = 0 }
         return counts
+    }
+
+    /// Linux has counted flushes since 5.5, in the 19th field, and only for whole disks.
+    static func flushes(diskstats: String) -> Double? {
+        let counts = diskstats.split(separator: "\n").compactMap { $0.split(separator: " ").dropFirst(18).first }
+        return counts.isEmpty ? nil : counts.reduce(0) { $0 + Double(UInt64($1) ?? 0) }
     }
 
     /// Parses the files of proc(5). Fields of `stat` count from the last `)`, because a name may hold any character.
@@ -102,12 +109,12 @@ package enum ServerProcess {
             (counts.userSeconds, counts.kernelSeconds) = (fields[11] / ticks, fields[12] / ticks)
             counts.pageFaults = fields[7] + fields[9]
         }
-        let switches = threads.flatMap { $0.utf8.split(separator: UInt8(ascii: "\n")).suffix(8) }.compactMap { bytes in
+        let counted = threads.flatMap { $0.utf8.split(separator: UInt8(ascii: "\n")).suffix(8) }.compactMap { bytes in
             let line = String(decoding: bytes, as: UTF8.self)
             return ProcessFacts.value(of: "voluntary_ctxt_switches", line: line)
                 ?? ProcessFacts.value(of: "nonvoluntary_ctxt_switches", line: line)
         }
-        if !switches.isEmpty { counts.contextSwitches = switches.reduce(0) { $0 + Double($1) } }
+        if !counted.isEmpty { counts.contextSwitches = counted.reduce(0) { $0 + Double($1) } }
         counts.networkBytes = interfaces.split(separator: "\n").lazy
             .compactMap { ProcessFacts.value(of: "lo", line: String($0)) }.first.map { Double($0) }
         return counts

@@ -5,7 +5,7 @@ enum RunFigure: Equatable, Sendable {
     // Of the run's first scenario. Processor time and memory are those of all servers together.
     case rate, p50, p99, p999, meanLatency, processor, residentMemory, anonymousMemory
     // Of one operation, for all servers together.
-    case userTime, kernelTime, contextSwitches, pageFaults, syncs, diskBytes, networkBytes
+    case userTime, kernelTime, contextSwitches, pageFaults, systemCalls, syncs, diskFlushes, diskBytes, networkBytes
     /// A quantile of the latencies of one kind of operation in a mix.
     case latency(of: String, quantile: Double)
     /// The mean time of one write in a stage.
@@ -22,7 +22,7 @@ enum RunFigure: Equatable, Sendable {
         case .rate, .memtablePuts, .memtableGets: .rate
         case .p50, .p99, .p999, .meanLatency, .latency, .stage, .gap, .memtableFree: .latency
         case .processor, .userTime, .kernelTime, .generatorProcessor: .cost
-        case .contextSwitches, .pageFaults, .syncs: .count
+        case .contextSwitches, .pageFaults, .systemCalls, .syncs, .diskFlushes: .count
         case .diskBytes, .networkBytes: .bytes
         case .residentMemory, .anonymousMemory, .memtableMemory: .memory
         }
@@ -44,7 +44,9 @@ enum RunFigure: Equatable, Sendable {
         case .kernelTime: return cost?.kernel?.kernelSeconds.map { $0 * 1e6 }
         case .contextSwitches: return cost?.kernel?.contextSwitches
         case .pageFaults: return cost?.kernel?.pageFaults
+        case .systemCalls: return cost?.kernel?.systemCalls
         case .syncs: return cost?.syncs
+        case .diskFlushes: return cost?.kernel?.diskFlushes
         case .diskBytes: return cost?.deviceBytes
         case .networkBytes: return cost?.kernel?.networkBytes
         case .latency(let kind, let quantile):

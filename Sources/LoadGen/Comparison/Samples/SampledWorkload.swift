@@ -76,11 +76,13 @@ struct SampledWorkload: Sendable {
                 details.append((("\(workload) \(kind) \(name)", .latency(of: kind, quantile: quantile)), nil))
             }
         }
-        for (stage, place) in WriteStages.names { details.append((("\(workload) stage \(stage)", .stage(stage)), place)) }
+        for (stage, place) in WriteStages.names {
+            details.append((("\(workload) stage \(stage)", .stage(stage)), place))
+        }
         let costs: [Row] = [
             ("user time", .userTime), ("kernel time", .kernelTime), ("context switches", .contextSwitches),
-            ("page faults", .pageFaults), ("syncs", .syncs), ("disk bytes", .diskBytes),
-            ("network bytes", .networkBytes),
+            ("page faults", .pageFaults), ("system calls", .systemCalls), ("syncs", .syncs),
+            ("disk flushes", .diskFlushes), ("disk bytes", .diskBytes), ("network bytes", .networkBytes),
         ]
         // Most page faults of a young server don't depend on its load, so any slower side has more for an operation.
         for cost in costs {

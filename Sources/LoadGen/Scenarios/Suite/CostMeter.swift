@@ -57,7 +57,7 @@ extension Target {
                 deviceBytes: ProcessFacts.deviceBytes(of: pid))
             counters.cpuSeconds = ServerProcess.processorSeconds(of: pid)
             counters.memory = ServerProcess.memory(of: pid)
-            counters.kernel = ServerProcess.kernelCounts(of: pid, countsNetwork: index == 0)
+            counters.kernel = ServerProcess.kernelCounts(of: pid, countsMachine: index == 0)
             return counters
         }
     }

@@ -16,6 +16,10 @@ extension Suite {
 
     func finishProfile() {
         guard let profiler = profiler.take() else { return }
+        if let calls = profiler.finishSystemCalls(), let row = report.scenarios.indices.last {
+            let operations = report.scenarios[row].counts.ok
+            if operations > 0 { report.scenarios[row].cost?.kernel?.systemCalls = calls / Double(operations) }
+        }
         do throws(LoadGenError) {
             report.profile = try profiler.finish()
         } catch {
