@@ -77,6 +77,10 @@ package struct KeyValueCodec: Sendable {
         return .put(key: written(key, in: scratch), value: UnsafeRawBufferPointer(value), expirySeconds: expirySeconds)
     }
 
+    package func delete(_ key: UInt32, in scratch: UnsafeMutableRawBufferPointer) -> Request {
+        .delete(keys: written(key, in: scratch), keyBytes: Self.keyBytes)
+    }
+
     package func scan(_ keys: Range<UInt32>, limit: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
         let end = written(keys.upperBound, in: UnsafeMutableRawBufferPointer(rebasing: scratch[Self.keyBytes...]))
         return .scan(key: written(keys.lowerBound, in: scratch), end: end, limit: limit)

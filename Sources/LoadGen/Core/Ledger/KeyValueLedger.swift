@@ -15,6 +15,8 @@ package struct KeyValueLedger: Sendable {
     private var contended: [UInt32: UInt32] = [:]
     /// For keys that expire: the time before which each must still be there.
     private var expiries: [UInt64] = []
+    /// For keys that are deleted: the newest version of each that is a deletion, or 0.
+    private var deletions: [UInt32] = []
     /// Keys in the order of their first acknowledgement.
     package private(set) var written: [UInt32] = []
 
@@ -64,6 +66,16 @@ package struct KeyValueLedger: Sendable {
     /// The time before which the key must still be there.
     package func expiry(of key: UInt32) -> UInt64 { expiries.isEmpty ? .max : expiries[Int(key - keys.lowerBound)] }
 
+    /// Notes that a version is a deletion. The key may be absent until a newer version is acknowledged.
+    package mutating func allowAbsence(_ key: UInt32, since version: UInt32) {
+        if deletions.isEmpty { deletions = Array(repeating: 0, count: keys.count) }
+        deletions[Int(key - keys.lowerBound)] = max(deletion(of: key), version)
+    }
+
+    package func wasDeleted(_ key: UInt32) -> Bool { deletion(of: key) > 0 }
+
+    private func deletion(of key: UInt32) -> UInt32 { deletions.isEmpty ? 0 : deletions[Int(key - keys.lowerBound)] }
+
     /// The write may or may not have been applied, now or later.
     package mutating func markUnknown(_ key: UInt32, version: UInt32) {
         unknown[key, default: []].append(version)
@@ -94,7 +106,7 @@ package struct KeyValueLedger: Sendable {
     ///   - version: the version that the value turned out to be; nil when it is no value of this key.
     package func judge(_ key: UInt32, present: Bool, version: UInt32?) -> Finding {
         let promised = acknowledgedVersion(key)
-        guard present else { return promised == 0 ? .expected : .lost }
+        guard present else { return promised <= deletion(of: key) ? .expected : .lost }
         guard let version, version > 0, version <= issued[Int(key - keys.lowerBound)] else { return .corrupt }
         if version >= promised, version <= max(promised, contended[key] ?? 0) { return .expected }
         if unknown[key]?.contains(version) == true { return .unknownApplied }
@@ -104,7 +116,7 @@ package struct KeyValueLedger: Sendable {
     /// Judges a read that went on while others wrote.
     /// - Parameter promised: the key's acknowledged version when the read began.
     package func judge(_ key: UInt32, present: Bool, version: UInt32?, since promised: UInt32) -> Finding {
-        guard present else { return promised == 0 ? .expected : .lost }
+        guard present else { return promised <= deletion(of: key) ? .expected : .lost }
         guard let version, version > 0, version <= issued[Int(key - keys.lowerBound)] else { return .corrupt }
         if version >= promised { return .expected }
         return unknown[key]?.contains(version) == true ? .unknownApplied : .lost

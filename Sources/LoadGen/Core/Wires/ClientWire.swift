@@ -73,19 +73,27 @@ final class ClientWire: Wire {
     func now() -> UInt64 { MonotonicClock.now() }
 
     func send(_ request: Request, of client: Int, isRetry: Bool) throws {
-        let (key, value): ([UInt8], [UInt8]?) =
-            switch request {
-            case .get(let key): (Array(key), nil)
-            case .put(let key, let value, 0): (Array(key), Array(value))
-            default: throw LoadGenError.usage("this operation needs the servers' RESP listener")
+        let perform: @Sendable (StrataClient) async throws(ClientError) -> Outcome
+        switch request {
+        case .get(let bytes):
+            perform = { [key = Array(bytes)] strata throws(ClientError) in .read(try await strata.get(key)) }
+        case .put(let bytes, let content, 0):
+            perform = { [key = Array(bytes), value = Array(content)] strata throws(ClientError) in
+                _ = try await strata.put(key, value)
+                return .stored
             }
+        case .delete(let bytes, let keyBytes) where bytes.count == keyBytes:
+            perform = { [key = Array(bytes)] strata throws(ClientError) in
+                _ = try await strata.delete(key)
+                return .stored
+            }
+        default: throw LoadGenError.usage("this operation needs the servers' RESP listener")
+        }
         nextTicket += 1
         tickets[client] = nextTicket
         Task { [strata, mailbox, ticket = nextTicket] in
             do throws(ClientError) {
-                guard let value else { return mailbox.post((client, ticket, .read(try await strata.get(key)))) }
-                _ = try await strata.put(key, value)
-                mailbox.post((client, ticket, .stored))
+                mailbox.post((client, ticket, try await perform(strata)))
             } catch {
                 mailbox.post((client, ticket, .failed(error)))
             }

@@ -39,6 +39,8 @@ package final class GRPCDialect: Dialect {
             var range = message(key, end)
             range.write(3, number: UInt64(limit))
             return ("/etcdserverpb.KV/Range", range.bytes)
+        case .delete(let key, let keyBytes) where key.count == keyBytes:
+            return (isEtcd ? "/etcdserverpb.KV/DeleteRange" : "/strata.v1.KeyValue/Delete", message(key).bytes)
         case .delete(let keys, let keyBytes) where isEtcd:
             let first = UnsafeRawBufferPointer(rebasing: keys.prefix(keyBytes))
             let end = Array(keys.suffix(keyBytes)) + [0]

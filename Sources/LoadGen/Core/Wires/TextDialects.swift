@@ -146,6 +146,9 @@ final class HTTPDialect: Dialect {
         case .get(let key):
             (path, json) = (isEtcd ? "/v3/kv/range" : "/get", "{\(field("key", key))}")
             requests.add(client, .read)
+        case .delete(let key, let keyBytes) where key.count == keyBytes:
+            (path, json) = (isEtcd ? "/v3/kv/deleterange" : "/delete", "{\(field("key", key))}")
+            requests.add(client, .write)
         default: throw unsupported(by: "HTTP")
         }
         connection.write(PeerRequest.post(path, json: json, authorization: authorization).bytes)

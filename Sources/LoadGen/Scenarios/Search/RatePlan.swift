@@ -50,7 +50,7 @@ package struct RateOptions: ParsableArguments {
         let objective = try Self.objective(isGiven ? slo : slo.replacing("p99<10ms", with: p99 ?? "p99<10ms"))
         if options.duration == nil { suite.writeSeconds = 2 }
         suite.warmupSeconds = min(0.5, suite.writeSeconds)
-        if options.clients == nil, workload.workload.mix?.reads == false { suite.clients = 128 }
+        if options.clients == nil, workload.workload.mix?.needsKeys == false { suite.clients = 128 }
         try workload.adjust(&suite, options, variesRate: true)
         let usual: Double = workload.workload.mix == nil ? 10_000 : 1000
         var plan = RatePlan(

@@ -107,7 +107,7 @@ package struct SuitePlan: Hashable, Sendable {
         // What was ingested is read back.
         let topics = 1.5 * (warmupSeconds + ingestSeconds) + rows
         let faults = Double(trials) * (settleSeconds + 1.2)
-        let preparation = workload.map { $0.mix.reads ? Double($0.keys) / 20_000 : 2 } ?? 0
+        let preparation = workload.map { $0.mix.needsKeys ? Double($0.keys) / 20_000 : 2 } ?? 0
         switch kind {
         case .main, .quick:
             let reads: Double = (kind == .main ? 2 : 1) * (warmupSeconds + readSeconds)

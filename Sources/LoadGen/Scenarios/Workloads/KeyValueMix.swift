@@ -1,6 +1,6 @@
-// Clients that read, scan, overwrite and add keys in given shares, as the core workloads of YCSB do (Cooper et al.,
-// SoCC 2010). Several clients may write one key at once. Every value that is read is checked, also against what had
-// been acknowledged when the read began.
+// Clients that read, scan, overwrite, add and delete keys in given shares, as the core workloads of YCSB do (Cooper et
+// al., SoCC 2010). Several clients may write one key at once. Every value that is read is checked, also against what
+// had been acknowledged when the read began.
 import Base
 import LabKit
 import LoadCore
@@ -8,10 +8,10 @@ import UserInput
 
 /// What an operation of a mix does.
 enum OperationKind: Int, CaseIterable, Sendable {
-    case read, update, insert, modify, scan
+    case read, update, insert, modify, scan, delete
 
     /// The kinds that are one write and nothing else.
-    static let writes: [OperationKind] = [.update, .insert]
+    static let writes: [OperationKind] = [.update, .insert, .delete]
 }
 
 /// How many of a hundred operations are of each kind.
@@ -25,18 +25,21 @@ package struct KeyValueMix: Hashable, Sendable {
     var modify: Double = 0
     /// Reads keys in order.
     var scan: Double = 0
+    /// Deletes a key, which a later update writes again.
+    var delete: Double = 0
 
     /// As the rows of a mix name their operations.
     package static let kindNames: [String] = OperationKind.allCases.map { "\($0)" }
     /// The syntax of `--mix`.
-    static let form = "read=80,update=10,insert=5,modify=5,scan=0, which make 100"
+    static let form = "read=80,update=10,insert=5,modify=5,scan=0,delete=0, which make 100"
 
-    init(read: Double = 0, update: Double = 0, insert: Double = 0, modify: Double = 0, scan: Double = 0) {
+    init(read: Double = 0, update: Double = 0, insert: Double = 0, modify: Double = 0, scan: Double = 0, delete: Double = 0) {
         self.read = read
         self.update = update
         self.insert = insert
         self.modify = modify
         self.scan = scan
+        self.delete = delete
     }
 
     /// Nil for anything but ``form``.
@@ -50,19 +53,20 @@ package struct KeyValueMix: Hashable, Sendable {
             guard let share = Double(number), (0...100).contains(share) else { return nil }
             switch words[0] {
             case "read": read = share
-            case "update": update = share
+            case "update", "write": update = share
             case "insert": insert = share
             case "modify": modify = share
             case "scan": scan = share
+            case "delete": delete = share
             default: return nil
             }
         }
-        guard abs(read + update + insert + modify + scan - 100) < 0.001 else { return nil }
+        guard abs(read + update + insert + modify + scan + delete - 100) < 0.001 else { return nil }
     }
 
     /// The share of each kind, in the order of `OperationKind`.
     var shares: [(kind: OperationKind, percent: Double)] {
-        Array(zip(OperationKind.allCases, [read, update, insert, modify, scan]))
+        Array(zip(OperationKind.allCases, [read, update, insert, modify, scan, delete]))
     }
 
     /// The kinds that get rows of their own: none unless there are several.
@@ -72,12 +76,13 @@ package struct KeyValueMix: Hashable, Sendable {
     }
 
     /// Whether keys must be written first.
-    var reads: Bool { read + modify + scan > 0 }
+    var needsKeys: Bool { read + modify + scan + delete > 0 }
 
     /// For the title of a result.
     package var text: String {
-        [("read", read), ("update", update), ("insert", insert), ("read and update", modify), ("scan", scan)]
-            .filter { $0.1 > 0 }.map { "\(Self.text(percent: $0.1)) % \($0.0)" }.joined(separator: ", ")
+        shares.filter { $0.percent > 0 }
+            .map { "\(Self.text(percent: $0.percent)) % \($0.kind == .modify ? "read and update" : "\($0.kind)")" }
+            .joined(separator: ", ")
     }
 
     /// `5`, `99.9`: as many of four decimals as are needed.
@@ -98,6 +103,8 @@ struct MixedClients: LoopWorkload, Sendable {
         var limit: Int32 = 0
         /// A write follows the read.
         var modifies: Bool = false
+        /// The version being written is the key's absence.
+        var deletes: Bool = false
         var due: UInt64 = 0
         /// Of a read: the key's expiry when it began. Of a write: its own, or the earliest of a concurrent one.
         var expiry: UInt64 = .max
@@ -151,7 +158,7 @@ struct MixedClients: LoopWorkload, Sendable {
     var isExhausted: Bool { chooser == nil && nextKey == loadedEnd }
 
     /// The number of keys to choose from. Reads choose only among those that were acknowledged.
-    private var present: Int { mix.reads ? ledger.written.count : Int(nextKey - ledger.keys.lowerBound) }
+    private var present: Int { mix.needsKeys ? ledger.written.count : Int(nextKey - ledger.keys.lowerBound) }
 
     mutating func begin(_ client: Int, due: UInt64) -> Int {
         let draw = Double(random.below(1_000_000)) / 10_000
@@ -164,10 +171,13 @@ struct MixedClients: LoopWorkload, Sendable {
         ranOut = ranOut || inserts
         let present = present
         let index = chooser?.next(&random, present: present) ?? 0
-        let key = mix.reads ? ledger.written[index] : ledger.keys.lowerBound + UInt32(index)
+        let key = mix.needsKeys ? ledger.written[index] : ledger.keys.lowerBound + UInt32(index)
         guard draw < mix.read + mix.modify + mix.scan else {
             write(client, key, due: due)
-            return OperationKind.update.rawValue
+            guard draw < mix.read + mix.modify + mix.scan + mix.delete else { return OperationKind.update.rawValue }
+            operations[client].deletes = true
+            ledger.allowAbsence(key, since: operations[client].version)
+            return OperationKind.delete.rawValue
         }
         let kind: OperationKind = draw < mix.read ? .read : draw < mix.read + mix.modify ? .modify : .scan
         operations[client] = Operation(
@@ -191,6 +201,7 @@ struct MixedClients: LoopWorkload, Sendable {
 
     func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
         let operation = operations[client]
+        if operation.deletes { return codec.delete(operation.key, in: scratch) }
         if operation.version > 0 {
             return codec.put(operation.key, version: operation.version, expirySeconds: expirySeconds, in: scratch)
         }
@@ -225,7 +236,9 @@ struct MixedClients: LoopWorkload, Sendable {
         var next = scan.key
         func pass(before end: UInt32) {
             let skipped = (next..<max(next, min(end, max(loadedEnd, scan.key + 1))))
-            guard let key = skipped.first(where: { ledger.acknowledgedVersion($0) > 0 }) else { return }
+            // A deleted key may have been written again since the scan passed it.
+            guard let key = skipped.first(where: { ledger.acknowledgedVersion($0) > 0 && !ledger.wasDeleted($0) })
+            else { return }
             _ = findings.judge(key, .missing, ledger, codec, since: ledger.acknowledgedVersion(key))
         }
         for value in values {
@@ -244,6 +257,8 @@ struct MixedClients: LoopWorkload, Sendable {
         operations[client] = Operation()
         guard mayBeApplied, operation.version > 0 else { return }
         ledger.markUnknown(operation.key, version: operation.version)
+        // It may be applied after any later write.
+        if operation.deletes { ledger.allowAbsence(operation.key, since: .max) }
         if expirySeconds > 0 { ledger.allowExpiry(operation.key, from: operation.expiry) }
     }
 }

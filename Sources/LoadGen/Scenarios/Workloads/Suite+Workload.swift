@@ -284,7 +284,7 @@ extension Suite {
             (mixed.expirySeconds, mixed.scanLength) = (workload.expirySeconds, workload.scanLength)
             return mixed
         }
-        if workload.mix.reads {
+        if workload.mix.needsKeys {
             let live = LiveCounters()
             progress.begin("load", "\(NumberText.grouped(UInt64(workload.keys))) keys", seconds: 5, live: live)
             let result = try loading.run(&clients, live: live)

@@ -39,7 +39,7 @@ package struct WorkloadOptions: ParsableArguments {
     var distribution: String?
 
     @Option(
-        help: "For keys: how many; a mix that reads writes them first (default: 200000).", transform: TypedOption.count)
+        help: "For keys: how many; a mix that reads or deletes writes them first (default: 200000).", transform: TypedOption.count)
     package var keys: UInt32?
 
     @Option(
@@ -231,7 +231,7 @@ package struct WorkloadOptions: ParsableArguments {
             }
             plan.mix = parsed
         }
-        plan.keys = keys ?? (options.quick && plan.mix.reads ? plan.keys / 10 : plan.keys)
+        plan.keys = keys ?? (options.quick && plan.mix.needsKeys ? plan.keys / 10 : plan.keys)
         (plan.connections, plan.expirySeconds, plan.scanLength) = (connections, ttl ?? 0, scanLength ?? plan.scanLength)
         try LabOptions.check("keys", Int(plan.keys), max(suite.clients, 2)...Int(WorkloadPlan.keysMax))
         try LabOptions.check("connections", connections ?? 1, 1...suite.clients)

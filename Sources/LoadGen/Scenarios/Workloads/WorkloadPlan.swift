@@ -71,7 +71,7 @@ package struct WorkloadPlan: Hashable, Sendable {
     static let rateUsual = 10_000.0
 
     /// Whether a step comes before the measured one, which writes keys or fills topics.
-    var prepares: Bool { workload.reads || mix.reads }
+    var prepares: Bool { workload.reads || mix.needsKeys }
 
     /// `keys` or `records`, as the servers name the stages of writes; nil if the measured step only reads.
     var writtenKind: String? {
@@ -84,7 +84,7 @@ package struct WorkloadPlan: Hashable, Sendable {
     package func checkSpace(in suite: SuitePlan, freeBytes: Double) throws(LoadGenError) {
         let each = KeyValueCodec.keyBytes + (suite.valueSizes.lowerBound + suite.valueSizes.upperBound) / 2
         let needed = Double(keys) * Double(each) * Double(min(suite.nodes, 3))
-        guard mix.reads, needed > freeBytes else { return }
+        guard mix.needsKeys, needed > freeBytes else { return }
         throw .usage(
             "the nodes need \(NumberText.fixed(needed / 1e9, 1)) GB or more for the keys, and this disk "
                 + "has \(NumberText.fixed(freeBytes / 1e9, 1)) GB free; lower --keys or --value-size")
