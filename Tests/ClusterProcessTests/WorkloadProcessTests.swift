@@ -28,6 +28,16 @@ extension ProcessTests {
             #expect(run.output.contains(": 0 lost, 0 corrupt") && !run.output.contains(" 0 keys and"), "\(run.output)")
         }
 
+        @Test(arguments: ["resp", "http", "grpc", "etcd"])
+        func longKeysAreDeletedByEachProtocol(name: String) throws {
+            let mix = "--mix read=30,update=30,delete=40 --key-size 300"
+            let run = try loadGen("run kv_a \(mix) --protocol \(name) --keys 20 --clients 8 --json")
+            let report = try JSONReport.decode(run.output)
+            #expect(run.status == 0 && report.verification?.keysChecked ?? 0 > 0, "\(run.output)\(run.errors)")
+            #expect(report.scenarios[0].counts.error == 0 && report.scenarios[0].title.contains("keys of 300 B"))
+            #expect(report.scenarios.map(\.operation) == ["mixed", "read", "update", "delete"])
+        }
+
         @Test(arguments: ["produce --protocol grpc --clients 4", "deliver --protocol kafka --rate 500"])
         func shapedRecordsGoByEachProtocol(workload: String) throws {
             let shape = "--topics 2 --partitions 2 --batch 10 --record-size 32..500 --record-keys 9 --compression zstd"

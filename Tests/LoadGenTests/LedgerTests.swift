@@ -46,7 +46,7 @@ import Testing
             damaged[index] ^= 0x10
             #expect(damaged.withUnsafeBytes { codec.version(of: 3, in: $0) } == nil, "byte \(index)")
         }
-        #expect(codec.keyText(3).utf8.count == KeyValueCodec.keyBytes)
+        #expect(codec.keyText(3).utf8.count == 16)
         #expect(codec.keyText(3) != KeyValueCodec(seed: 8, valueBytes: valueBytes).keyText(3))
     }
 

@@ -75,4 +75,11 @@ import Testing
             #expect(names == names.sorted() && Set(names).isSuperset(of: ["__name__", "job", "instance", "scenario"]))
         }
     }
+
+    @Test func aHeartbeatTellsTheSizeOfTheKeys() {
+        var keys = Footprint.Keys(written: 9)
+        keys.keyBytes = 300
+        #expect(Footprint.Keys(keys.text(heartbeats: 1)) == keys)
+        #expect(Footprint.Keys("1/99999999 9 16777216") == Footprint.Keys(written: 9))
+    }
 }

@@ -15,6 +15,7 @@ package final class Footprint: Sendable {
         package var written: UInt32 = 0
         /// One past the last key of `search`, `sweep` or `failover`.
         package var offeredEnd = KeyValueCodec.firstOfferedKey
+        package var keyBytes: Int = KeyValueCodec.keySizes.lowerBound
         /// The meeting of generators at which this run arrived first. The meeting's data is removed with this run's.
         package var meeting: String?
 
@@ -22,9 +23,11 @@ package final class Footprint: Sendable {
             [0..<written, KeyValueCodec.firstOfferedKey..<offeredEnd].filter { !$0.isEmpty }
         }
 
-        /// `<heartbeats> <written> <offeredEnd>[ <meeting>]`, as the run's key holds it.
+        /// `<heartbeats>[/<key bytes>] <written> <offeredEnd>[ <meeting>]`, as the run's key holds it. Older versions
+        /// don't parse the first word.
         package func text(heartbeats: UInt64) -> String {
-            "\(heartbeats) \(written) \(offeredEnd)" + (meeting.map { " \($0)" } ?? "")
+            let size = keyBytes > KeyValueCodec.keySizes.lowerBound ? "/\(keyBytes)" : ""
+            return "\(heartbeats)\(size) \(written) \(offeredEnd)" + (meeting.map { " \($0)" } ?? "")
         }
 
         init(written: UInt32 = 0) { self.written = written }
@@ -37,6 +40,8 @@ package final class Footprint: Sendable {
             else { return nil }
             self.written = written
             offeredEnd = end
+            let size = words[0].split(separator: "/").dropFirst().first.flatMap { Int($0) }
+            if let size, KeyValueCodec.keySizes.contains(size) { keyBytes = size }
             meeting = words.count > 3 ? String(words[3]) : nil
         }
     }
@@ -161,15 +166,17 @@ package final class Footprint: Sendable {
     }
 
     /// Deletes keys over gRPC, which has no request for several.
-    private func delete(tag: UInt32, numbers: some RandomAccessCollection<UInt32> & Sendable) throws(LoadGenError) {
+    private func delete(tag: UInt32, bytes: Int, numbers: some RandomAccessCollection<UInt32> & Sendable)
+        throws(LoadGenError)
+    {
         let deadline = MonotonicClock.now() + UInt64(Self.removeSeconds * 1e9)
         try Blocking.run { [client] in
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for (index, number) in numbers.enumerated() {
                     if index >= Self.deletesInFlight { try await group.next() }
                     guard MonotonicClock.now() < deadline else { throw LoadGenError.cluster("too many keys") }
-                    var key = [UInt8](repeating: 0, count: KeyValueCodec.keyBytes)
-                    key.withUnsafeMutableBytes { KeyValueCodec.writeKey(number, tag: tag, into: $0) }
+                    var key = [UInt8](repeating: 0, count: bytes)
+                    key.withUnsafeMutableBytes { KeyValueCodec.writeKey(number, tag: tag, bytes: bytes, into: $0) }
                     group.addTask { [key] in _ = try await client.delete(key, isIdempotent: true) }
                 }
                 try await group.waitForAll()
@@ -180,13 +187,13 @@ package final class Footprint: Sendable {
     private func remove(_ tag: String, _ keys: Keys, only written: [UInt32]? = nil) throws(LoadGenError) {
         if let number = UInt32(tag, radix: 16), cluster.respEndpoints.isEmpty {
             if let written {
-                try delete(tag: number, numbers: written)
+                try delete(tag: number, bytes: keys.keyBytes, numbers: written)
             } else {
-                for range in keys.ranges { try delete(tag: number, numbers: range) }
+                for range in keys.ranges { try delete(tag: number, bytes: keys.keyBytes, numbers: range) }
             }
         } else if !keys.ranges.isEmpty {
             let endpoints = try cluster.keyLeader().map { [$0] } ?? cluster.respEndpoints
-            try KeyRemoval.run(tag: tag, ranges: keys.ranges, by: Route(.resp, endpoints))
+            try KeyRemoval.run(tag: tag, ranges: keys.ranges, keyBytes: keys.keyBytes, by: Route(.resp, endpoints))
         }
         try Blocking.run { [client] in
             let own = Self.prefix + tag
@@ -224,27 +231,29 @@ package struct KeyRemoval: LoopWorkload {
     private static let keysPerRequest: Int = 1000
 
     private let tag: UInt32
+    private let keyBytes: Int
     private var pending: [Range<UInt32>]
     private var current: [Range<UInt32>] = Array(repeating: 0..<0, count: clients)
 
     /// Runs to its end, also after an interruption.
-    package static func run(tag: String, ranges: [Range<UInt32>], by route: Route) throws(LoadGenError) {
+    package static func run(tag: String, ranges: [Range<UInt32>], keyBytes: Int, by route: Route) throws(LoadGenError) {
         guard let number = UInt32(tag, radix: 16) else { return }
         var plan = LoopPlan(clients: clients, windowSeconds: Footprint.removeSeconds)
         (plan.onInterruption, plan.silenceSeconds) = (.ignore, 2 * plan.giveUpSeconds)
-        var removal = KeyRemoval(tag: number, pending: ranges)
+        var removal = KeyRemoval(tag: number, pending: ranges, keyBytes: keyBytes)
         let result = try LoadLoop.run(plan, &removal, to: route)
         guard removal.isExhausted, result.all.counts.error == 0 else {
             throw .cluster("the keys that begin with \(tag) are not all gone: \(result.firstError ?? "too many")")
         }
     }
 
-    init(tag: UInt32, pending: [Range<UInt32>]) {
+    init(tag: UInt32, pending: [Range<UInt32>], keyBytes: Int = KeyValueCodec.keySizes.lowerBound) {
         self.tag = tag
+        self.keyBytes = keyBytes
         self.pending = pending
     }
 
-    package var scratchBytes: Int { Self.keysPerRequest * KeyValueCodec.keyBytes }
+    package var scratchBytes: Int { Self.keysPerRequest * keyBytes }
     package var isExhausted: Bool { pending.isEmpty }
 
     package mutating func begin(_ client: Int, due: UInt64) -> Int {
@@ -256,10 +265,10 @@ package struct KeyRemoval: LoopWorkload {
     }
 
     package func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
-        let size = KeyValueCodec.keyBytes
+        let size = keyBytes
         for (index, key) in current[client].enumerated() {
             KeyValueCodec.writeKey(
-                key, tag: tag, into: UnsafeMutableRawBufferPointer(rebasing: scratch[(index * size)...]))
+                key, tag: tag, bytes: size, into: UnsafeMutableRawBufferPointer(rebasing: scratch[(index * size)...]))
         }
         return .delete(
             keys: UnsafeRawBufferPointer(rebasing: scratch[..<(current[client].count * size)]), keyBytes: size)

@@ -84,7 +84,7 @@ package struct KeyValuePlan: Sendable {
         row.reads = tally.reads
         // A miss moves only its key.
         let missesPerSecond = row.operationsPerSecond * Double(tally.reads.misses) / Double(tally.counts.ok)
-        row.payloadBytesPerSecond -= missesPerSecond * Double(codec.payloadBytes - KeyValueCodec.keyBytes)
+        row.payloadBytesPerSecond -= missesPerSecond * Double(codec.payloadBytes - codec.keyBytes)
         return row
     }
 }

@@ -160,7 +160,7 @@ package struct KeyValueReader: LoopWorkload, Sendable {
         current = Array(repeating: 0, count: clients.count)
     }
 
-    package var scratchBytes: Int { KeyValueCodec.keyBytes }
+    package var scratchBytes: Int { codec.keyBytes }
 
     package mutating func begin(_ client: Int, due: UInt64) -> Int {
         current[client] = ledger.written[random.below(ledger.written.count)]
@@ -194,7 +194,7 @@ struct KeyValueVerifier: LoopWorkload, Sendable {
         current = Array(repeating: (0, 0), count: clients)
     }
 
-    var scratchBytes: Int { KeyValueCodec.keyBytes }
+    var scratchBytes: Int { codec.keyBytes }
     var isExhausted: Bool { pending.isEmpty }
 
     mutating func begin(_ client: Int, due: UInt64) -> Int {

@@ -24,7 +24,7 @@ struct WorkloadFile {
         workloadKey, "name", "protocol", "clients", "connections", "rate", "duration", "warmup", "seed", "threshold",
         "mix", "distribution", "keys", "value-size", "ttl", "scan-length", "topics", "partitions", "replicas",
         "topic-setting", "record-size", "record-keys", "batch", "compression", "acks", "readers", "slo", "rates",
-        "page-cache", "tombstones", "commit-interval", "transaction-records", "aborts", "transactions",
+        "page-cache", "tombstones", "commit-interval", "transaction-records", "aborts", "transactions", "key-size",
     ]
     private static let workloadKey: String = "workload"
     private static let bytesMax: Int = 1 << 20

@@ -5,14 +5,15 @@ import LabKit
 
 /// Makes and recognises keys and values of one run.
 package struct KeyValueCodec: Sendable {
-    /// `<8 hex digits of the run><8 hex digits of the key's number>`
-    package static let keyBytes = 16
+    /// A key is `<8 hex digits of the run><8 hex digits of the key's number>`, and then zeros up to its size.
+    package static let keySizes: ClosedRange<Int> = 16...1024
     /// A value begins with the key's number and its version, 4 bytes each; below that a value can't be told apart.
     package static let valueBytesMin = 8
     /// The first key that is written at an offered rate. Lower key numbers belong to kv_write.
     package static let firstOfferedKey: UInt32 = 1 << 24
 
     package let seed: UInt64
+    package let keyBytes: Int
     /// The size of the largest value.
     package let valueBytes: Int
     /// Sizes are spread evenly from this to `valueBytes`.
@@ -21,38 +22,39 @@ package struct KeyValueCodec: Sendable {
 
     package init(seed: UInt64, valueBytes: Int) { self.init(seed: seed, sizes: valueBytes...valueBytes) }
 
-    package init(seed: UInt64, sizes: ClosedRange<Int>) {
+    package init(seed: UInt64, sizes: ClosedRange<Int>, keyBytes: Int = keySizes.lowerBound) {
         precondition(sizes.lowerBound >= Self.valueBytesMin, "a value holds at least its key's number and its version")
-        self.seed = seed
+        (self.seed, self.keyBytes) = (seed, keyBytes)
         (valueBytesLeast, valueBytes) = (sizes.lowerBound, sizes.upperBound)
         tag = UInt32(truncatingIfNeeded: SeededRandom.mix(seed))
     }
 
     package func writeKey(_ key: UInt32, into buffer: UnsafeMutableRawBufferPointer) {
-        KeyValueCodec.writeKey(key, tag: tag, into: buffer)
+        KeyValueCodec.writeKey(key, tag: tag, bytes: keyBytes, into: buffer)
     }
 
     /// - Parameter tag: of the run.
-    package static func writeKey(_ key: UInt32, tag: UInt32, into buffer: UnsafeMutableRawBufferPointer) {
+    package static func writeKey(_ key: UInt32, tag: UInt32, bytes: Int, into buffer: UnsafeMutableRawBufferPointer) {
         hexadecimal(tag, into: buffer, at: 0)
         hexadecimal(key, into: buffer, at: 8)
+        for place in keySizes.lowerBound..<bytes { buffer[place] = UInt8(ascii: "0") }
     }
 
     /// The prefix of the run's keys and the suffix of its topics: 8 hexadecimal digits.
     package var tagText: String { String(keyText(0).prefix(8)) }
 
     package func keyText(_ key: UInt32) -> String {
-        String(unsafeUninitializedCapacity: KeyValueCodec.keyBytes) { buffer in
+        String(unsafeUninitializedCapacity: keyBytes) { buffer in
             writeKey(key, into: UnsafeMutableRawBufferPointer(buffer))
-            return KeyValueCodec.keyBytes
+            return keyBytes
         }
     }
 
     package var sizes: ClosedRange<Int> { valueBytesLeast...valueBytes }
     /// The mean bytes of a key and its value.
-    package var payloadBytes: Int { Self.keyBytes + (valueBytesLeast + valueBytes) / 2 }
+    package var payloadBytes: Int { keyBytes + (valueBytesLeast + valueBytes) / 2 }
     /// The most bytes that a request needs.
-    package var scratchBytes: Int { 2 * Self.keyBytes + valueBytes }
+    package var scratchBytes: Int { 2 * keyBytes + valueBytes }
 
     private func size(key: UInt32, version: UInt32) -> Int {
         guard valueBytesLeast < valueBytes else { return valueBytes }
@@ -61,7 +63,7 @@ package struct KeyValueCodec: Sendable {
 
     private func written(_ key: UInt32, in scratch: UnsafeMutableRawBufferPointer) -> UnsafeRawBufferPointer {
         writeKey(key, into: scratch)
-        return UnsafeRawBufferPointer(rebasing: scratch[..<Self.keyBytes])
+        return UnsafeRawBufferPointer(rebasing: scratch[..<keyBytes])
     }
 
     package func get(_ key: UInt32, in scratch: UnsafeMutableRawBufferPointer) -> Request {
@@ -72,17 +74,17 @@ package struct KeyValueCodec: Sendable {
         _ key: UInt32, version: UInt32, expirySeconds: Int = 0, in scratch: UnsafeMutableRawBufferPointer
     ) -> Request {
         let value = UnsafeMutableRawBufferPointer(
-            rebasing: scratch[Self.keyBytes..<Self.keyBytes + size(key: key, version: version)])
+            rebasing: scratch[keyBytes..<keyBytes + size(key: key, version: version)])
         writeValue(key: key, version: version, into: value)
         return .put(key: written(key, in: scratch), value: UnsafeRawBufferPointer(value), expirySeconds: expirySeconds)
     }
 
     package func delete(_ key: UInt32, in scratch: UnsafeMutableRawBufferPointer) -> Request {
-        .delete(keys: written(key, in: scratch), keyBytes: Self.keyBytes)
+        .delete(keys: written(key, in: scratch), keyBytes: keyBytes)
     }
 
     package func scan(_ keys: Range<UInt32>, limit: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
-        let end = written(keys.upperBound, in: UnsafeMutableRawBufferPointer(rebasing: scratch[Self.keyBytes...]))
+        let end = written(keys.upperBound, in: UnsafeMutableRawBufferPointer(rebasing: scratch[keyBytes...]))
         return .scan(key: written(keys.lowerBound, in: scratch), end: end, limit: limit)
     }
 

@@ -27,7 +27,7 @@ extension KeyValuePlan {
         }
         let first = plan(at: route.endpoints[0])
         var writers = [NewKeyWriter(codec: codec, keys: 0..<1, clients: 1)]
-        defer { try? KeyRemoval.run(tag: codec.tagText, ranges: [0..<1], by: first.route) }
+        defer { try? KeyRemoval.run(tag: codec.tagText, ranges: [0..<1], keyBytes: codec.keyBytes, by: first.route) }
         _ = try first.run(&writers, live: LiveCounters())
         for endpoint in route.endpoints.dropFirst() {
             var readers = [KeyValueVerifier(codec: codec, ledgers: [writers[0].ledger], clients: 1)]
@@ -49,7 +49,8 @@ enum ForeignData {
     /// Also works after an interruption.
     func remove(from target: Target, codec: KeyValueCodec) throws(LoadGenError) {
         switch self {
-        case .keys(let count): try KeyRemoval.run(tag: codec.tagText, ranges: [0..<count], by: try target.keyRoute())
+        case .keys(let count):
+            try KeyRemoval.run(tag: codec.tagText, ranges: [0..<count], keyBytes: codec.keyBytes, by: try target.keyRoute())
         case .topics(let plan):
             try Blocking.run { for topic in plan.topics { try await plan.kafka().remove(topic) } }
         }

@@ -70,7 +70,8 @@ package final class Suite {
         self.started = started
         startedAt = MonotonicClock.now()
         codec = KeyValueCodec(
-            seed: Suite.keySeed(plan.seed, started: started, process: getpid()), sizes: plan.valueSizes)
+            seed: Suite.keySeed(plan.seed, started: started, process: getpid()), sizes: plan.valueSizes,
+            keyBytes: plan.workload?.keyBytes ?? KeyValueCodec.keySizes.lowerBound)
         let machine = report.environment
         let place = target.cluster == nil ? "running cluster" : "embedded \(NumberText.counted(plan.nodes, "node"))"
         progress = Progress(

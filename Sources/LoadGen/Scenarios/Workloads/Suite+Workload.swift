@@ -248,8 +248,9 @@ extension Suite {
         let shared = workload.connections.map { " on \(NumberText.counted($0, "connection"))" } ?? ""
         let scans = workload.mix.scan > 0 ? "; scans of 1 to \(workload.scanLength) keys" : ""
         let expiry = workload.expirySeconds > 0 ? "; keys expire after \(workload.expirySeconds) s" : ""
+        let size = codec.keyBytes > KeyValueCodec.keySizes.lowerBound ? " of \(codec.keyBytes) B" : ""
         return "\(workload.mix.text) over \(target.route.language.name)\(shared) to \(target.target); "
-            + "\(NumberText.grouped(UInt64(workload.keys))) keys, \(workload.distribution.text)\(parts); "
+            + "\(NumberText.grouped(UInt64(workload.keys))) keys\(size), \(workload.distribution.text)\(parts); "
             + "values of \(codec.sizes.sizeText), those read are checked" + scans + expiry
             + (workload.pageCache == .cold ? "; not in the page cache" : "")
     }
@@ -275,7 +276,7 @@ extension Suite {
         let shares = loading.shares
         let capacity = Self.insertCapacity(workload, seconds: seconds, threads: shares.count)
         let keys = workload.keys / UInt32(shares.count)
-        try footprint?.cover { $0.written = (keys + capacity) * UInt32(shares.count) }
+        try footprint?.cover { ($0.written, $0.keyBytes) = ((keys + capacity) * UInt32(shares.count), codec.keyBytes) }
         if self.target.foreign != nil { foreignData = .keys(count: (keys + capacity) * UInt32(shares.count)) }
         var clients = shares.enumerated().map { index, clients in
             let first = (keys + capacity) * UInt32(index)

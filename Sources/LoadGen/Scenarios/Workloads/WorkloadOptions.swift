@@ -42,6 +42,9 @@ package struct WorkloadOptions: ParsableArguments {
         help: "For keys: how many; a mix that reads or deletes writes them first (default: 200000).", transform: TypedOption.count)
     package var keys: UInt32?
 
+    @Option(help: "For keys: the bytes of each, from 16 to 1024 (default: 16).", transform: TypedOption.bytes)
+    var keySize: Int?
+
     @Option(
         help:
             "For keys: connections that the clients share (default: one each; by grpc and etcd, one for each thread).",
@@ -138,7 +141,7 @@ package struct WorkloadOptions: ParsableArguments {
     private static let sharedNames: Set<String> = [
         "warmup", "mix", "distribution", "keys", "record-size", "acks", "readers", "duration", "clients", "value-size",
         "partitions", "batch", "protocol", "connections", "ttl", "scan-length", "topics", "record-keys", "compression",
-        "replicas", "topic-setting", "tombstones",
+        "replicas", "topic-setting", "tombstones", "key-size",
     ]
 
     /// Parses `5` or `5%`.
@@ -234,6 +237,8 @@ package struct WorkloadOptions: ParsableArguments {
         plan.keys = keys ?? (options.quick && plan.mix.needsKeys ? plan.keys / 10 : plan.keys)
         (plan.connections, plan.expirySeconds, plan.scanLength) = (connections, ttl ?? 0, scanLength ?? plan.scanLength)
         try LabOptions.check("keys", Int(plan.keys), max(suite.clients, 2)...Int(WorkloadPlan.keysMax))
+        plan.keyBytes = keySize ?? plan.keyBytes
+        try LabOptions.check("key-size", plan.keyBytes, KeyValueCodec.keySizes)
         try LabOptions.check("connections", connections ?? 1, 1...suite.clients)
         try LabOptions.check("ttl", ttl ?? 1, 1...WorkloadPlan.expirySecondsMax)
         try LabOptions.check("scan-length", plan.scanLength, 1...WorkloadPlan.scanLengthMax)
@@ -369,7 +374,7 @@ package struct WorkloadOptions: ParsableArguments {
         let (hasServers, isOpen) = (workload != .skiplist, rate != nil || workload.needsRate)
         var given: [(name: String, isGiven: Bool, isOfUse: Bool)] = [
             ("mix", mix != nil, hasKeys), ("distribution", distribution != nil, hasKeys),
-            ("keys", keys != nil, hasKeys),
+            ("keys", keys != nil, hasKeys), ("key-size", keySize != nil, hasKeys),
             ("connections", connections != nil, hasKeys), ("ttl", ttl != nil, hasKeys),
             ("scan-length", scanLength != nil, hasKeys), ("topics", topics != nil, hasTopics),
             ("record-size", recordSize != nil, hasTopics), ("record-keys", recordKeys != nil, hasTopics),

@@ -36,6 +36,7 @@ package struct WorkloadPlan: Hashable, Sendable {
     var distribution = KeyDistribution.uniform
     /// The number of initial keys.
     package var keys = KeyValueScenario.keys
+    var keyBytes: Int = KeyValueCodec.keySizes.lowerBound
     /// Nil for the protocol's habit.
     var connections: Int?
     var expirySeconds: Int = 0
@@ -82,7 +83,7 @@ package struct WorkloadPlan: Hashable, Sendable {
 
     /// Refuses initial keys that can't fit a disk that all nodes share. Their values don't compress.
     package func checkSpace(in suite: SuitePlan, freeBytes: Double) throws(LoadGenError) {
-        let each = KeyValueCodec.keyBytes + (suite.valueSizes.lowerBound + suite.valueSizes.upperBound) / 2
+        let each = keyBytes + (suite.valueSizes.lowerBound + suite.valueSizes.upperBound) / 2
         let needed = Double(keys) * Double(each) * Double(min(suite.nodes, 3))
         guard mix.needsKeys, needed > freeBytes else { return }
         throw .usage(
@@ -110,6 +111,7 @@ package struct WorkloadPlan: Hashable, Sendable {
                 .map { "\($0.kind)=\(KeyValueMix.text(percent: $0.percent))" }
             values += [
                 ("mix", shares.joined(separator: ",")), ("distribution", distribution.argument), ("keys", "\(keys)"),
+                ("key-size", keyBytes > KeyValueCodec.keySizes.lowerBound ? "\(keyBytes)" : nil),
                 ("value-size", size(suite.valueSizes)), ("ttl", expirySeconds > 0 ? "\(expirySeconds)s" : nil),
                 ("scan-length", mix.scan > 0 ? "\(scanLength)" : nil), ("clients", "\(suite.clients)"),
                 ("connections", connections.map(String.init)),
