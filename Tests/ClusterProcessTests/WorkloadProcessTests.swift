@@ -55,6 +55,21 @@ extension ProcessTests {
             #expect(run.output.contains("0 unknown (0 read)") && run.output.contains("no anomaly"), "\(run.output)")
         }
 
+        @Test func aDataSetIsLoadedOnceAndNoRunChangesIt() throws {
+            let folder = try TemporaryFolder()
+            defer { withExtendedLifetime(folder) {} }
+            let line = "LoadGen run kv_a --clients 4 --warmup 0 --duration 0.3 --no-write --debug-ok --data-set sets"
+            let run = try Program.shell(
+                """
+                set -e; \(line) --keys 200; sum=$(find sets -type f -exec cat {} + | cksum)
+                \(line) --keys 200; [ "$sum" = "$(find sets -type f -exec cat {} + | cksum)" ]
+                \(line) --keys 100 --nodes 1; echo sets: $(ls sets | wc -l)
+                """, folder: folder.path)
+            #expect(run.status == 0 && run.output.hasSuffix("sets: 2\n"), "\(run.output)\(run.errors)")
+            #expect(run.output.ranges(of: ": 0 lost, 0 corrupt").count == 3)
+            #expect(run.errors.contains("a copy of the data set"))
+        }
+
         /// A delay is a lower bound, which holds on a machine of any speed.
         @Test(arguments: ["kv_write --keys 200", "produce --partitions 1 --batch 5"])
         func aPlantedDelayShowsInTheStages(workload: String) throws {

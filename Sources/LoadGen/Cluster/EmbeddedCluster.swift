@@ -48,6 +48,8 @@ package final class EmbeddedCluster {
         package var stoppedShare: Double = 0
         /// The delay in each direction of each link; needs the proxy.
         package var linkDelayMilliseconds: Int = 0
+        /// Those of an earlier cluster of the same size; nil for any free ones.
+        package var ports: [UInt16]?
 
         package init(
             nodes: Int = 3, folder: String, keepData: Bool = false, seed: UInt64, serverArguments: [String] = [],
@@ -69,6 +71,7 @@ package final class EmbeddedCluster {
     package private(set) var network = ClusterNetwork.loopback
     /// Nil without security.
     package private(set) var security: EmbeddedSecurity?
+    package let ports: [UInt16]
     /// Whether the data stays when the cluster is taken down.
     private var keepsData: Bool
     private let options: Options
@@ -84,7 +87,11 @@ package final class EmbeddedCluster {
         self.options = options
         keepsData = options.keepData
         executable = serverExecutable
-        let ports = try FreePorts.find(options.nodes * EmbeddedCluster.portsPerNode, seed: options.seed)
+        let count = options.nodes * EmbeddedCluster.portsPerNode
+        ports =
+            if let known = options.ports, known.count == count { known } else {
+                try FreePorts.find(count, seed: options.seed)
+            }
         do {
             try FileManager.default.createDirectory(atPath: options.folder, withIntermediateDirectories: true)
         } catch {

@@ -217,6 +217,7 @@ enum LabRun {
             nodes: plan.nodes, folder: folder, keepData: plan.keepData, seed: plan.seed ^ UInt64(getpid()),
             serverArguments: plan.serverArguments, network: plan.network)
         options.security = plan.security
+        options.ports = try plan.dataSet?.ports()
         options.stoppedShare = servers.stoppedShare
         options.linkDelayMilliseconds = servers.linkDelay ?? 0
         options.hasFalseClocks =

@@ -32,6 +32,9 @@ package struct KeyValuePlan: Sendable {
         self.seed = seed
     }
 
+    /// The load's threads on a machine: half of its processors.
+    static func threads(on machine: RunEnvironment) -> Int { max(1, machine.processors / 2) }
+
     /// Client numbers of each thread.
     package var shares: [Range<Int>] {
         let count = max(1, min(threads, clients, route.connections ?? .max))

@@ -3,6 +3,8 @@ import LabCluster
 import LoadCore
 
 enum Scenario: Hashable {
+    /// Fills the folders of the embedded cluster.
+    case dataSet(DataSet, WorkloadPlan)
     /// Starts the embedded cluster.
     case start
     case skipList, ingest, brokerRows, keyWrites, keyReads, followerReads
@@ -20,7 +22,8 @@ enum Scenario: Hashable {
         case .brokerRows: Suite.brokerSteps
         case .workload(let workload), .rates(_, let workload): workload.prepares && workload.generators == 1 ? 2 : 1
         case .kubernetes: 3
-        case .leftOut: 0
+        // The workload counts the loading of its keys.
+        case .leftOut, .dataSet: 0
         default: 1
         }
     }
@@ -31,7 +34,8 @@ extension SuitePlan {
     func scenarios(on target: Target) -> [Scenario] {
         if workload?.workload == .skiplist { return [.skipList] }
         let isEmbedded = target.cluster != nil
-        let start: [Scenario] = isEmbedded ? [.start] : []
+        var start: [Scenario] = isEmbedded ? [.start] : []
+        if let dataSet, let workload { start.insert(.dataSet(dataSet, workload), at: 0) }
         // Several generators each read back their own writes. A comparison throws its samples' clusters away.
         let verify: [Scenario] = workload?.generators ?? 1 > 1 || (isSample && isEmbedded) ? [] : [.verify]
         switch kind {
@@ -61,6 +65,7 @@ extension SuitePlan {
 extension Suite {
     func run(_ scenario: Scenario) throws(LoadGenError) {
         switch (scenario, target) {
+        case (.dataSet(let set, let workload), .embedded(let cluster)): try provide(set, for: workload, on: cluster)
         case (.start, .embedded(let cluster)): try start(cluster)
         case (.skipList, _): try skipList()
         case (.ingest, _): try ingestRecords()
@@ -79,7 +84,7 @@ extension Suite {
         case (.chaos, .embedded(let cluster)): try chaos(cluster)
         case (.leftOut(let reason), _): progress.say(reason)
         case (.verify, _): try verify()
-        case (.start, _), (.partitions, _), (.soak, _), (.failover, _), (.chaos, _):
+        case (.dataSet, _), (.start, _), (.partitions, _), (.soak, _), (.failover, _), (.chaos, _):
             throw .usage("\(plan.kind.rawValue) needs a cluster of Strata that LoadGen may disturb")
         }
     }

@@ -70,7 +70,8 @@ package final class Suite {
         self.started = started
         startedAt = MonotonicClock.now()
         codec = KeyValueCodec(
-            seed: Suite.keySeed(plan.seed, started: started, process: getpid()), sizes: plan.valueSizes,
+            seed: plan.dataSet?.seed ?? Suite.keySeed(plan.seed, started: started, process: getpid()),
+            sizes: plan.valueSizes,
             keyBytes: plan.workload?.keyBytes ?? KeyValueCodec.keySizes.lowerBound)
         let machine = report.environment
         let place = target.cluster == nil ? "running cluster" : "embedded \(NumberText.counted(plan.nodes, "node"))"
@@ -248,7 +249,7 @@ package final class Suite {
     private func keyValuePlan(_ route: Route, _ name: String, _ seconds: Double) -> KeyValuePlan {
         KeyValuePlan(
             route: route, target: route.language == .swiftClient ? "the leader, by the Swift client" : name,
-            clients: plan.clients, threads: max(1, report.environment.processors / 2),
+            clients: plan.clients, threads: KeyValuePlan.threads(on: report.environment),
             warmupSeconds: plan.warmupSeconds,
             windowSeconds: seconds, seed: codec.seed)
     }

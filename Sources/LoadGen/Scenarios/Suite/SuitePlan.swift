@@ -52,6 +52,8 @@ package struct SuitePlan: Hashable, Sendable {
     package var workload: WorkloadPlan?
     /// Set for `kubernetes`.
     var kubernetes: KubernetesPlan?
+    /// Where the workload's keys are kept between runs.
+    package var dataSet: DataSet?
     package var keepData = false
     package var progress = ProgressStyle.auto
     /// Extra command-line options for each server.

@@ -33,7 +33,10 @@ package struct KeyValueMix: Hashable, Sendable {
     /// The syntax of `--mix`.
     static let form = "read=80,update=10,insert=5,modify=5,scan=0,delete=0, which make 100"
 
-    init(read: Double = 0, update: Double = 0, insert: Double = 0, modify: Double = 0, scan: Double = 0, delete: Double = 0) {
+    init(
+        read: Double = 0, update: Double = 0, insert: Double = 0, modify: Double = 0, scan: Double = 0,
+        delete: Double = 0
+    ) {
         self.read = read
         self.update = update
         self.insert = insert
@@ -143,6 +146,11 @@ struct MixedClients: LoopWorkload, Sendable {
         nextKey = keys.lowerBound
         random = SeededRandom(seed: seed, stream: UInt64(clients.lowerBound))
         operations = Array(repeating: Operation(), count: clients.count)
+    }
+
+    /// Takes the initial keys as acknowledged, because an earlier run has written them.
+    mutating func adoptInitialKeys() {
+        for key in ledger.keys.lowerBound..<loadedEnd { ledger.acknowledge(key, version: ledger.issue(key)) }
     }
 
     /// Starts the mix. If it reads, call this after the initial keys are written.

@@ -49,7 +49,7 @@ enum PreparedLoad {
 extension Suite {
     /// Time limit for preloading keys or reading a topic to its end.
     private static let preparationSecondsMax = 600.0
-    private static let preparedCheck: String = "data_prepared"
+    static let preparedCheck: String = "data_prepared"
     /// The rate assumed when reserving insert keys for a closed loop. Each key takes 8 bytes in the ledger.
     private static let operationsPerSecondMax = 100_000.0
     /// Extra keys per thread, because random arrivals may exceed the average.
@@ -105,7 +105,13 @@ extension Suite {
         var keys = try leaderPlan(plan.writeSeconds, by: workload.wireProtocol)
         if target.foreignEndpoints.count > 1 { try keys.requireOneStore(codec) }
         keys.route.connections = workload.connections
-        let clients = try writeKeys(workload, keys, seconds: seconds)
+        var clients = try clients(of: workload, keys, seconds: seconds)
+        if plan.dataSet != nil {
+            for index in clients.indices { clients[index].adoptInitialKeys() }
+        } else if workload.isPreloaded {
+            try load(&clients, of: workload, keys)
+        }
+        for index in clients.indices { try clients[index].start(workload.mix, workload.distribution) }
         if workload.pageCache == .cold {
             try awaitQuietStores()
             eviction = PageEviction(tablesBelow: target.cluster?.nodes.map(\.dataFolder) ?? [])
@@ -115,7 +121,7 @@ extension Suite {
     }
 
     /// Waits until the compactions that the preparation has caused no longer change the stores, or for a minute.
-    private func awaitQuietStores() throws(LoadGenError) {
+    func awaitQuietStores() throws(LoadGenError) {
         var before: [Double] = []
         for _ in 0..<60 {
             let debts = target.scrape().compactMap { metricValue("strata_store_compaction_debt_bytes", in: $0) }
@@ -264,46 +270,44 @@ extension Suite {
         return UInt32(min(due * (1 + spareKeys.share) + spareKeys.count, capacityMax))
     }
 
-    /// Writes the initial keys if the mix reads. Their number is rounded down to a multiple of the number of threads.
-    /// - Parameter seconds: how long the clients may insert new keys afterwards.
-    /// - Returns: the clients of each thread, which know what they wrote.
-    private func writeKeys(
-        _ workload: WorkloadPlan, _ target: KeyValuePlan, seconds: Double
-    ) throws(LoadGenError) -> [MixedClients] {
-        var loading = target
-        (loading.warmupSeconds, loading.windowSeconds) = (0, Self.preparationSecondsMax)
-        loading.silenceSeconds = 2 * loading.giveUpSeconds
-        let shares = loading.shares
+    /// The clients of each thread. The number of initial keys is rounded down to a multiple of the number of threads.
+    /// - Parameter seconds: how long the clients may insert new keys.
+    func clients(of workload: WorkloadPlan, _ target: KeyValuePlan, seconds: Double) throws(LoadGenError) -> [MixedClients] {
+        let shares = target.shares
         let capacity = Self.insertCapacity(workload, seconds: seconds, threads: shares.count)
         let keys = workload.keys / UInt32(shares.count)
-        try footprint?.cover { ($0.written, $0.keyBytes) = ((keys + capacity) * UInt32(shares.count), codec.keyBytes) }
-        if self.target.foreign != nil { foreignData = .keys(count: (keys + capacity) * UInt32(shares.count)) }
-        var clients = shares.enumerated().map { index, clients in
+        let count = (keys + capacity) * UInt32(shares.count)
+        try footprint?.cover { ($0.written, $0.keyBytes) = (count, codec.keyBytes) }
+        if self.target.foreign != nil { foreignData = .keys(count: count) }
+        return shares.enumerated().map { index, clients in
             let first = (keys + capacity) * UInt32(index)
             var mixed = MixedClients(
                 codec: codec, keys: first..<first + keys, capacity: capacity, clients: clients, seed: plan.seed)
             (mixed.expirySeconds, mixed.scanLength) = (workload.expirySeconds, workload.scanLength)
             return mixed
         }
-        if workload.mix.needsKeys {
-            let live = LiveCounters()
-            progress.begin("load", "\(NumberText.grouped(UInt64(workload.keys))) keys", seconds: 5, live: live)
-            let result = try loading.run(&clients, live: live)
-            if let error = result.firstError, result.all.completed == 0 {
-                throw .cluster("no key could be written: \(error)")
-            }
-            guard result.all.counts.error == 0 else {
-                throw .cluster(
-                    "the servers refused \(NumberText.grouped(result.all.counts.error)) of the "
-                        + "\(NumberText.grouped(UInt64(workload.keys))) keys that the workload reads: "
-                        + (result.firstError ?? "no reason is known"))
-            }
-            checkPreparation(result, of: "keys")
-            guard clients.allSatisfy(\.isExhausted) else {
-                throw .cluster("the keys could not be written in \(NumberText.fixed(loading.windowSeconds, 0)) s")
-            }
+    }
+
+    /// Writes the initial keys.
+    func load(_ clients: inout [MixedClients], of workload: WorkloadPlan, _ target: KeyValuePlan) throws(LoadGenError) {
+        var loading = target
+        (loading.warmupSeconds, loading.windowSeconds) = (0, Self.preparationSecondsMax)
+        loading.silenceSeconds = 2 * loading.giveUpSeconds
+        let live = LiveCounters()
+        progress.begin("load", "\(NumberText.grouped(UInt64(workload.keys))) keys", seconds: 5, live: live)
+        let result = try loading.run(&clients, live: live)
+        if let error = result.firstError, result.all.completed == 0 {
+            throw .cluster("no key could be written: \(error)")
         }
-        for index in clients.indices { try clients[index].start(workload.mix, workload.distribution) }
-        return clients
+        guard result.all.counts.error == 0 else {
+            throw .cluster(
+                "the servers refused \(NumberText.grouped(result.all.counts.error)) of the "
+                    + "\(NumberText.grouped(UInt64(workload.keys))) keys that the workload reads: "
+                    + (result.firstError ?? "no reason is known"))
+        }
+        checkPreparation(result, of: "keys")
+        guard clients.allSatisfy(\.isExhausted) else {
+            throw .cluster("the keys could not be written in \(NumberText.fixed(loading.windowSeconds, 0)) s")
+        }
     }
 }

@@ -39,7 +39,8 @@ package struct WorkloadOptions: ParsableArguments {
     var distribution: String?
 
     @Option(
-        help: "For keys: how many; a mix that reads or deletes writes them first (default: 200000).", transform: TypedOption.count)
+        help: "For keys: how many; a mix that reads or deletes writes them first (default: 200000).",
+        transform: TypedOption.count)
     package var keys: UInt32?
 
     @Option(help: "For keys: the bytes of each, from 16 to 1024 (default: 16).", transform: TypedOption.bytes)
@@ -64,6 +65,12 @@ package struct WorkloadOptions: ParsableArguments {
             smallest --store-memory (default: warm).
             """, transform: TypedValue.word)
     var pageCache: String?
+
+    @Option(
+        help:
+            "For keys: a folder that keeps the loaded keys, so that later runs start from a copy.",
+        transform: TypedOption.path)
+    var dataSet: String?
 
     @Option(help: "For topics: how many, each with --partitions (default: 1).", transform: TypedOption.count)
     var topics: Int?
@@ -174,7 +181,7 @@ package struct WorkloadOptions: ParsableArguments {
         if let warmup, !(0...600).contains(warmup) { throw .usage("--warmup must be between 0 and 600 seconds") }
         suite.warmupSeconds = warmup ?? suite.warmupSeconds
         var plan = WorkloadPlan(workload: workload, wireProtocol: wireProtocol)
-        (plan.isDryRun, plan.isProfiled) = (dryRun, profile)
+        (plan.isDryRun, plan.isProfiled, plan.hasDataSet) = (dryRun, profile, dataSet != nil)
         if let rate { plan.rate = try RateOptions.rate(rate, of: "rate") }
         if workload.needsRate { plan.rate = plan.rate ?? WorkloadPlan.rateUsual }
         if workload.mix != nil { try describeKeys(&plan, suite, options) }
@@ -197,6 +204,7 @@ package struct WorkloadOptions: ParsableArguments {
             suite.serverArguments += ["--history", "on"]
         }
         suite.workload = plan
+        if let dataSet { suite.dataSet = try suite.dataSet(in: dataSet, for: plan, options) }
     }
 
     private func describePageCache(_ plan: inout WorkloadPlan, _ suite: inout SuitePlan, _ options: LabOptions)
@@ -390,6 +398,7 @@ package struct WorkloadOptions: ParsableArguments {
             ("protocol", wireProtocol != nil, hasServers), ("endpoints", options.endpoints != nil, hasServers),
             ("threshold", !threshold.isEmpty, hasServers), ("workers", workers != 1, hasServers && !variesRate),
             ("meet", meet != nil, hasServers && !variesRate),
+            ("data-set", dataSet != nil, hasKeys && !variesRate),
             ("profile", profile, hasServers && !variesRate && workers == 1),
         ]
         // A released search or sweep takes these with any workload.

@@ -36,6 +36,7 @@ package struct WorkloadPlan: Hashable, Sendable {
     var distribution = KeyDistribution.uniform
     /// The number of initial keys.
     package var keys = KeyValueScenario.keys
+    var hasDataSet: Bool = false
     var keyBytes: Int = KeyValueCodec.keySizes.lowerBound
     /// Nil for the protocol's habit.
     var connections: Int?
@@ -71,8 +72,11 @@ package struct WorkloadPlan: Hashable, Sendable {
     /// Records a second for workloads that need a rate.
     static let rateUsual = 10_000.0
 
+    /// Whether the initial keys are written before the measured step.
+    var isPreloaded: Bool { mix.needsKeys || hasDataSet }
+
     /// Whether a step comes before the measured one, which writes keys or fills topics.
-    var prepares: Bool { workload.reads || mix.needsKeys }
+    var prepares: Bool { workload.reads || isPreloaded }
 
     /// `keys` or `records`, as the servers name the stages of writes; nil if the measured step only reads.
     var writtenKind: String? {
@@ -84,8 +88,10 @@ package struct WorkloadPlan: Hashable, Sendable {
     /// Refuses initial keys that can't fit a disk that all nodes share. Their values don't compress.
     package func checkSpace(in suite: SuitePlan, freeBytes: Double) throws(LoadGenError) {
         let each = keyBytes + (suite.valueSizes.lowerBound + suite.valueSizes.upperBound) / 2
-        let needed = Double(keys) * Double(each) * Double(min(suite.nodes, 3))
-        guard mix.needsKeys, needed > freeBytes else { return }
+        let needed =
+            Double(keys) * Double(each) * Double(min(suite.nodes, 3))
+            * (suite.dataSet?.isStored == false ? 2 : 1)
+        guard isPreloaded, needed > freeBytes else { return }
         throw .usage(
             "the nodes need \(NumberText.fixed(needed / 1e9, 1)) GB or more for the keys, and this disk "
                 + "has \(NumberText.fixed(freeBytes / 1e9, 1)) GB free; lower --keys or --value-size")
