@@ -16,7 +16,7 @@ package enum TypedValue {
     ]
     private static let schemes: [(prefix: String, isTLS: Bool)] = [
         ("http://", false), ("https://", true), ("grpc://", false), ("grpcs://", true), ("redis://", false),
-        ("rediss://", true),
+        ("rediss://", true), ("valkey://", false), ("valkeys://", true),
     ]
 
     /// Parses a truth value: `true`, `yes`, `on` or `1`; `false`, `no`, `off` or `0`.

@@ -10,7 +10,7 @@ package enum ForeignSystem: String, CaseIterable, Sendable {
     static func named(in addresses: [String]) -> (ForeignSystem?, [String]) {
         let first = addresses.first?.lowercased() ?? ""
         guard let system = allCases.first(where: { first.hasPrefix("\($0.rawValue)://") }), system != .redis else {
-            return (first.hasPrefix("redis://") || first.hasPrefix("rediss://") ? .redis : nil, addresses)
+            return (first.starts(with: /(redis|valkey)s?:\/\//) ? .redis : nil, addresses)
         }
         let scheme = "\(system.rawValue)://"
         return (system, addresses.map { $0.lowercased().hasPrefix(scheme) ? String($0.dropFirst(scheme.count)) : $0 })
@@ -50,7 +50,8 @@ enum ForeignData {
     func remove(from target: Target, codec: KeyValueCodec) throws(LoadGenError) {
         switch self {
         case .keys(let count):
-            try KeyRemoval.run(tag: codec.tagText, ranges: [0..<count], keyBytes: codec.keyBytes, by: try target.keyRoute())
+            try KeyRemoval.run(
+                tag: codec.tagText, ranges: [0..<count], keyBytes: codec.keyBytes, by: try target.keyRoute())
         case .topics(let plan):
             try Blocking.run { for topic in plan.topics { try await plan.kafka().remove(topic) } }
         }
