@@ -246,7 +246,9 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
         case .stored, .value, .missing, .values:
             lastProgress = max(lastProgress, time)
             switch try workload.complete(client, reply) {
-            case .done: succeed(client, at: time, isHit: reply.isHit)
+            case .done: succeed(client, at: time, weight: weight, isHit: reply.isHit)
+            case .weighing(0): release(client)
+            case .weighing(let weight): succeed(client, at: time, weight: weight, isHit: nil)
             case .continues:
                 (clients[client].attempts, clients[client].resumeAt, clients[client].isInDoubt) = (0, 0, false)
                 waiting.append(client)
@@ -273,11 +275,11 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
         waiting.append(client)
     }
 
-    private mutating func succeed(_ client: Int, at time: UInt64, isHit: Bool?) {
+    private mutating func succeed(_ client: Int, at time: UInt64, weight: Int, isHit: Bool?) {
         let (due, kind) = (clients[client].due, clients[client].kind)
         release(client)
         guard client < plan.clients else { return result.beside?.succeed(from: due, at: time) ?? () }
-        result.all.succeed(from: due, at: time, isHit: isHit)
+        result.all.succeed(from: due, at: time, weight: weight, isHit: isHit)
         if plan.pace != nil {
             let busy = time - min(clients[client].begun, time)
             result.clientUse.succeed(after: busy, isInWindow: result.all.window.contains(due))

@@ -38,8 +38,10 @@ package struct LoopTally: Sendable {
 
     /// - Parameters:
     ///   - from: when it was due; in a closed loop, when it began.
+    ///   - weight: nil for the usual one.
     ///   - isHit: whether it found a value; nil unless it ended with a read.
-    package mutating func succeed(from: UInt64, at time: UInt64, isHit: Bool? = nil) {
+    package mutating func succeed(from: UInt64, at time: UInt64, weight: Int? = nil, isHit: Bool? = nil) {
+        let weight = weight ?? self.weight
         if window.contains(time) {
             completed += UInt64(weight)
             longestGap = max(longestGap, time - min(lastSuccess, time))

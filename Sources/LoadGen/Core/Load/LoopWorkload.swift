@@ -17,6 +17,8 @@ package enum Request {
     case call(path: String, message: [UInt8])
     /// Bytes in the server's own text protocol.
     case text([UInt8])
+    /// The next operation of the client's own task; see ``TaskWire``.
+    case step
 }
 
 /// The answer to a request. Unsafe: its pointers are valid only during the call that gets it.
@@ -48,6 +50,8 @@ package enum Reply {
 /// What a good reply means for its operation.
 package enum Completion: Hashable {
     case done
+    /// Done, and it counts for so many in place of the workload's weight. With 0 it is neither counted nor timed.
+    case weighing(Int)
     /// The operation goes on with another request.
     case continues
     /// The reply does not fit the request.

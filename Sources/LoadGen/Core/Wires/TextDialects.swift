@@ -70,7 +70,7 @@ final class RESPDialect: Dialect {
         case .text(let bytes):
             connection.write(bytes)
             requests.add(client, .anything)
-        case .scan, .produce, .call: throw unsupported(by: "RESP")
+        case .scan, .produce, .call, .step: throw unsupported(by: "RESP")
         }
     }
 

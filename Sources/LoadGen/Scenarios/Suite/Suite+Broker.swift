@@ -92,12 +92,13 @@ extension Suite {
     }
 
     private func produceRecords(_ inFlight: Int) throws(LoadGenError) {
-        let live = begin("produce_record_\(inFlight)", "\(inFlight) senders, each waits for its record")
-        let plan = RecordPlan(
+        let records = RecordScenario(
             endpoints: target.grpcEndpoints, topic: topic("records-\(inFlight)"), partitions: partitions,
-            inFlight: inFlight, warmupSeconds: plan.rowWarmupSeconds, windowSeconds: plan.rowSeconds)
-        let (result, error) = try Blocking.run { try await RecordScenario.run(plan, live: live) }
-        add(result, firstError: error)
+            loop: LoopPlan(clients: inFlight, warmupSeconds: plan.rowWarmupSeconds, windowSeconds: plan.rowSeconds))
+        try records.createTopic()
+        let result = try records.run(
+            live: begin("produce_record_\(inFlight)", "\(inFlight) senders, each waits for its record"))
+        add(records.row(result), result)
     }
 
     /// Measures without batching: each record has its own message, batch and log entry.

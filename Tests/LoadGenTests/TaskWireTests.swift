@@ -1,0 +1,42 @@
+// The tasks of an asynchronous client on the load loop: what counts, and how the load ends.
+import Base
+import LabKit
+import SuiteTraits
+import Testing
+
+@testable import LoadCore
+
+/// The loop blocks its thread, which must not be one of those that run the tasks.
+private func run(
+    clients: Int, seconds: Double = 3600, _ tasks: @escaping @Sendable (TaskWire.Turns) async throws -> Void
+) async throws -> (result: LoopResult, parts: LoopTally) {
+    try await withCheckedThrowingContinuation { continuation in
+        _ = WorkerThread(name: "load") {
+            var plan = LoopPlan(clients: clients, windowSeconds: seconds)
+            plan.giveUpSeconds = 600
+            continuation.resume(with: Result { try TaskWire.run(plan, live: LiveCounters(), tasks: tasks) })
+        }
+    }
+}
+
+@Suite(.shared) struct TaskWireTests {
+    @Test func operationsCountByTheirWeightsUntilATaskFails() async throws {
+        let (result, parts) = try await run(clients: 1) { turns in
+            for weight in [5, 0, 7] where await turns.next(0) {
+                if weight > 0 { turns.finishPart(0, since: MonotonicClock.now()) }
+                turns.finish(0, weight: weight)
+            }
+            if await turns.next(0) { turns.fail(0, LoadGenError.failed("refused"), mayBeApplied: false) }
+            if await turns.next(0) { throw LoadGenError.failed("gone") }
+        }
+        #expect(result.all.counts.ok == 12 && result.all.latencies.count == 4 && parts.counts.ok == 2)
+        #expect(result.all.counts.error == 1 && result.all.counts.unknown == 1 && result.firstError == "refused")
+    }
+
+    @Test func anOperationThatNoTaskHasBegunEndsWithTheWindow() async throws {
+        let (result, _) = try await run(clients: 2, seconds: 0.05) { turns in
+            while await turns.next(0) { turns.finish(0) }
+        }
+        #expect(result.firstError == nil && result.all.counts.unknown == 0)
+    }
+}
