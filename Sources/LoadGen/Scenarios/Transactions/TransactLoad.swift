@@ -30,7 +30,7 @@ struct TransactPlan: Hashable, Sendable {
     var text: String {
         let size = records.map { NumberText.counted($0, "record") }
         guard isTransactional else {
-            return "no transactions" + (size.map { ", \($0) at a time" } ?? "") + "; latency is a batch's"
+            return "no transactions" + (size.map { ", \($0) at a time; latency is theirs" } ?? "; latency is a batch's")
         }
         return (size.map { "transactions of \($0)" } ?? "a commit every \(commitMilliseconds) ms")
             + ", \(abortPercent) % aborted; latency is a transaction's"
@@ -39,51 +39,46 @@ struct TransactPlan: Hashable, Sendable {
 
 /// One run of `transact`.
 final class TransactLoad: TransactionalWorkload {
-    /// What ended inside the window.
-    struct Tally {
-        var counts: OperationCounts = OperationCounts()
-        var latencies: LatencyHistogram = LatencyHistogram()
-    }
-
-    struct Outcome {
-        var records: Tally = Tally()
-        /// Timed from when a transaction's last batch was sent.
-        var commits: Tally = Tally()
-        var firstError: String?
-    }
-
     let ledger: TransactionLedger
     let plan: TransactPlan
     let ingest: IngestPlan
-    let live: LiveCounters
-    let outcome: Mutex<Outcome> = Mutex(Outcome())
+    private let producers: Int
+    /// Whether an operation failed, or was left unfinished.
+    private let isBroken: Atomic<Bool> = Atomic(true)
 
-    init(_ plan: TransactPlan, ingest: IngestPlan, live: LiveCounters) {
+    init(_ plan: TransactPlan, ingest: IngestPlan, producers: Int) {
         self.plan = plan
         self.ingest = ingest
-        self.live = live
+        self.producers = producers
         ledger = TransactionLedger(topics: [ingest.topic], partitions: ingest.partitions)
     }
 
-    /// A producer ends at its first failure, which the outcome names.
-    func run(producers: Int) async throws {
-        let begin = MonotonicClock.now() + UInt64(ingest.warmupSeconds * 1e9)
-        let window = begin..<begin + UInt64(ingest.windowSeconds * 1e9)
-        await withDiscardingTaskGroup { group in
-            for number in 0..<producers {
-                group.addTask {
-                    do {
-                        try await TransactProducer(self, number: number, window: window).run()
-                    } catch {
-                        self.outcome.withLock {
-                            $0.firstError = $0.firstError ?? "\(error)"
-                            $0.records.counts.unknown += 1
+    /// The operations that one producer has in flight: batches if it never waits, else one transaction or its like.
+    var operationsInFlight: Int {
+        plan.isTransactional || plan.records != nil ? 1 : TransactPlan.batchesInFlight * Int(ingest.partitions)
+    }
+
+    /// Ends at the first failure, which the result names.
+    /// - Returns: the result, and the row of the records; with transactions then that of the commits.
+    func run(live: LiveCounters) throws(LoadGenError) -> (result: LoopResult, rows: [ScenarioResult]) {
+        var loop = LoopPlan(
+            clients: producers * operationsInFlight, warmupSeconds: ingest.warmupSeconds,
+            windowSeconds: ingest.windowSeconds)
+        loop.giveUpSeconds = max(ingest.giveUpSeconds, Double(plan.timeoutMilliseconds) / 1000)
+        loop.onInterruption = .endWindow
+        let (result, commits) = try TaskWire.run(loop, live: live) { turns in
+            await withDiscardingTaskGroup { group in
+                for number in 0..<self.producers {
+                    group.addTask {
+                        do { try await TransactProducer(self, number: number, turns: turns).run() } catch {
+                            turns.abort(error)
                         }
                     }
                 }
             }
         }
-        try Interruption.check()
+        isBroken.store(result.firstError != nil, ordering: .relaxed)
+        return (result, rows(result.all, commits: commits))
     }
 
     func readBack(_ client: StrataClient, live: LiveCounters) async throws -> String? {
@@ -91,32 +86,28 @@ final class TransactLoad: TransactionalWorkload {
         let open = try await ledger.waitForOpenTransactions(timeoutSeconds: timeout, client)
         try await ledger.readToEnd(topic: 0, by: 0, client, live: live)
         // Without transactions, a failure may leave a part of a batch.
-        if open == nil, plan.isTransactional || outcome.withLock({ $0.firstError == nil }) {
+        if open == nil, plan.isTransactional || !isBroken.load(ordering: .relaxed) {
             ledger.checker.withLock { $0.finish(0) }
         }
         return open
     }
 
-    /// The row of the records, and with transactions that of the commits.
-    func rows(producers: Int) -> [ScenarioResult] {
-        func row(_ tally: Tally, _ name: String, _ operation: String, _ title: String, bytes: Int) -> ScenarioResult {
-            let rate = Double(tally.counts.ok) / ingest.windowSeconds
-            var row = ScenarioResult(
-                scenario: name, operation: operation, title: title, loop: .closed, clients: producers,
-                windowSeconds: ingest.windowSeconds, counts: tally.counts, operationsPerSecond: rate,
-                payloadBytesPerSecond: rate * Double(bytes))
-            row.service = LatencySummary(tally.latencies)
-            return row
+    private func rows(_ all: LoopTally, commits: LoopTally) -> [ScenarioResult] {
+        func row(_ tally: LoopTally, _ name: String, _ operation: String, _ title: String, bytes: Int) -> ScenarioResult
+        {
+            ScenarioResult(
+                tally, scenario: name, operation: operation, title: title, clients: producers, offered: nil,
+                operationBytes: bytes, seconds: all.windowSeconds)
         }
-        let (outcome, shape) = (outcome.withLock { $0 }, ingest.shape)
+        let shape = ingest.shape
         let title =
             "\(shape.recordBytes.sizeText) records, batches of \(min(shape.records, plan.records ?? .max)), "
             + "\(NumberText.counted(Int(ingest.partitions), "partition")), "
             + (ingest.client == .grpc ? "the Swift client, " : "Kafka's protocol, ") + plan.text
-        let records = row(outcome.records, "transact", "produce", title, bytes: shape.meanRecordBytes)
+        let records = row(all, "transact", "produce", title, bytes: shape.meanRecordBytes)
         guard plan.isTransactional else { return [records] }
-        let commits = "the commits of transact; latency is from when the last batch was sent"
-        return [records, row(outcome.commits, "transact_commit", "commit", commits, bytes: 0)]
+        let caption = "the commits of transact; latency is from when the last batch was sent"
+        return [records, row(commits, "transact_commit", "commit", caption, bytes: 0)]
     }
 }
 
@@ -131,15 +122,18 @@ private final class TransactProducer {
     private let load: TransactLoad
     private let plan: TransactPlan
     private let id: String
-    private let window: Range<UInt64>
+    private let turns: TaskWire.Turns
+    /// The first of its clients in the loop.
+    private let client: Int
     private var random: SeededRandom
     private var nextPartition: UInt32
     /// The batches without an acknowledgement, the oldest first.
     private var inFlight: [Pending] = []
 
-    init(_ load: TransactLoad, number: Int, window: Range<UInt64>) {
+    init(_ load: TransactLoad, number: Int, turns: TaskWire.Turns) {
         self.load = load
-        self.window = window
+        self.turns = turns
+        client = number * load.operationsInFlight
         plan = load.plan
         id = load.ledger.transactionalID(number)
         random = SeededRandom(seed: load.ingest.seed, stream: 9300 + UInt64(number))
@@ -207,13 +201,11 @@ private final class TransactProducer {
         }
     }
 
-    private var isOver: Bool { MonotonicClock.now() >= window.upperBound || Interruption.isRequested }
-
     /// The interval counts from one transaction's last batch to the next one's, so it includes the commit. After a
     /// slow commit, a transaction still gets half of the interval.
     private func writeTransactions(_ transact: Transact) async throws {
         var lastSent = MonotonicClock.now()
-        while !isOver {
+        while await turns.next(client) {
             let (start, interval) = (MonotonicClock.now(), UInt64(plan.commitMilliseconds) * 1_000_000)
             let due = max(lastSent + interval, start + interval / 2)
             let transaction = load.ledger.checker.withLock { $0.begin() }
@@ -225,40 +217,46 @@ private final class TransactProducer {
                         let count = min(load.ingest.shape.records, (plan.records ?? .max) - records)
                         inFlight.append(try await write(count, in: transaction, send))
                         records += count
-                    } while plan.records.map({ records < $0 }) ?? (MonotonicClock.now() < due && !isOver)
+                    } while plan.records.map({ records < $0 }) ?? (MonotonicClock.now() < due && !turns.isEnding)
                     lastSent = MonotonicClock.now()
                     try await drain(to: 0)
                     if aborts { throw PlannedAbort() }
                     load.ledger.checker.withLock { $0.requestCommit(transaction) }
                 }
                 load.ledger.checker.withLock { $0.end(transaction, as: .committed) }
-                Self.count(records, from: start, commitFrom: lastSent, in: window, of: load)
+                turns.finishPart(client, since: lastSent)
+                turns.finish(client, weight: records)
             } catch is PlannedAbort {
                 load.ledger.checker.withLock { $0.end(transaction, as: .aborted) }
+                turns.finish(client, weight: 0)
             }
         }
     }
 
-    /// The checker takes each batch for a transaction, which its acknowledgement commits.
+    /// The checker takes each batch for a transaction, which its acknowledgement commits. The producer's clients take
+    /// turns, and the oldest acknowledgement frees the next of them.
     private func writePlainly(_ send: Send) async throws {
-        while !isOver {
-            var rest = plan.records ?? load.ingest.shape.records
+        let (records, clients) = (plan.records ?? load.ingest.shape.records, load.operationsInFlight)
+        var turn = 0
+        while true {
+            try await drain(to: clients - 1)
+            let current = client + turn
+            turn = (turn + 1) % clients
+            guard await turns.next(current) else { return try await drain(to: 0) }
+            var rest = records
             while rest > 0 {
                 let count = min(load.ingest.shape.records, rest)
                 rest -= count
-                try await drain(to: inFlightMax - 1)
-                let (start, batch) = (MonotonicClock.now(), load.ledger.checker.withLock { $0.begin() })
+                let batch = load.ledger.checker.withLock { $0.begin() }
                 load.ledger.checker.withLock { $0.requestCommit(batch) }
                 let pending = try await write(count, in: batch, send)
-                inFlight.append { [load, window] in
+                inFlight.append { [load, turns, isLast = rest == 0] in
                     try await pending()
                     load.ledger.checker.withLock { $0.end(batch, as: .committed) }
-                    Self.count(count, from: start, commitFrom: nil, in: window, of: load)
+                    if isLast { turns.finish(current, weight: records) }
                 }
             }
-            if plan.records != nil { try await drain(to: 0) }
         }
-        try await drain(to: 0)
     }
 
     private var inFlightMax: Int { TransactPlan.batchesInFlight * Int(load.ingest.partitions) }
@@ -285,25 +283,6 @@ private final class TransactProducer {
 
     private func drain(to count: Int) async throws {
         while inFlight.count > count { try await inFlight.removeFirst()() }
-    }
-
-    /// Counts records that were just committed or acknowledged.
-    private static func count(
-        _ records: Int, from start: UInt64, commitFrom: UInt64?, in window: Range<UInt64>, of load: TransactLoad
-    ) {
-        let now = MonotonicClock.now()
-        load.live.add(ok: UInt64(records))
-        load.live.record(now - start)
-        guard now >= window.lowerBound else { return }
-        load.outcome.withLock { outcome in
-            // A stall across the window's end must show in the latencies.
-            outcome.records.latencies.record(now - start)
-            if let commitFrom { outcome.commits.latencies.record(now - commitFrom) }
-            load.live.show(outcome.records.latencies)
-            guard window.contains(now) else { return }
-            outcome.records.counts.ok += UInt64(records)
-            outcome.commits.counts.ok += 1
-        }
     }
 }
 

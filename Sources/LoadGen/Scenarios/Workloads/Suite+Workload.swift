@@ -216,13 +216,12 @@ extension Suite {
         let (ingest, producers) = (ingestPlan(workload), plan.clients)
         if ingest.client != .grpc { try DescriptorLimit.require(connections: producers * (plan.partitions + 1)) }
         try Blocking.run { try await ingest.createTopics() }
-        let load = TransactLoad(transact, ingest: ingest, live: begin(workload, "closed loop"))
-        try Blocking.run { try await load.run(producers: producers) }
+        let load = TransactLoad(transact, ingest: ingest, producers: producers)
+        let (result, rows) = try load.run(live: begin(workload, "closed loop"))
         transactions = load
-        let rows = load.rows(producers: producers)
-        add(rows[0], firstError: load.outcome.withLock { $0.firstError })
+        add(rows[0], firstError: result.firstError)
         report.scenarios += rows.dropFirst()
-        checkThresholds(workload.thresholds, of: rows)
+        if !Interruption.isRequested { checkThresholds(workload.thresholds, of: rows) }
     }
 
     private func readTopic(_ workload: WorkloadPlan) throws(LoadGenError) {
@@ -272,7 +271,9 @@ extension Suite {
 
     /// The clients of each thread. The number of initial keys is rounded down to a multiple of the number of threads.
     /// - Parameter seconds: how long the clients may insert new keys.
-    func clients(of workload: WorkloadPlan, _ target: KeyValuePlan, seconds: Double) throws(LoadGenError) -> [MixedClients] {
+    func clients(of workload: WorkloadPlan, _ target: KeyValuePlan, seconds: Double) throws(LoadGenError)
+        -> [MixedClients]
+    {
         let shares = target.shares
         let capacity = Self.insertCapacity(workload, seconds: seconds, threads: shares.count)
         let keys = workload.keys / UInt32(shares.count)
