@@ -6,9 +6,7 @@ import Glibc
 import LabCluster
 import LabKit
 import LoadCore
-import Records
 import StrataClient
-import Synchronization
 
 struct SoakPlan: Sendable {
     var endpoints: [String]
@@ -61,88 +59,46 @@ struct NodeHoldings: Hashable, Sendable {
 struct SoakOutcome: Sendable {
     /// Samples by node, then by time.
     var samples: [[NodeHoldings]] = []
-    var recordsWritten: UInt64 = 0
-    var recordsRead: UInt64 = 0
+    /// Those that were acknowledged, and that a reader got.
+    var records: UInt64 = 0
     /// The first offset that each partition still has.
     var starts: [UInt64] = []
 }
 
-/// Writes and reads in the background while the main thread looks at the nodes.
-final class SoakLoad: Sendable {
-    private let plan: SoakPlan
-    private let written = Atomic<UInt64>(0)
-    private let read = Atomic<UInt64>(0)
-    private let ended = Atomic<Bool>(false)
-
-    private static let slices = 10
-
-    init(_ plan: SoakPlan) { self.plan = plan }
-
-    var counts: (written: UInt64, read: UInt64) {
-        (written.load(ordering: .relaxed), read.load(ordering: .relaxed))
-    }
-
-    var hasEnded: Bool { ended.load(ordering: .relaxed) }
-
-    /// Runs until it is cancelled, a record can't be written, or a reader ends.
-    func run() async throws {
-        defer { ended.store(true, ordering: .relaxed) }
-        try await withStrataClient(plan.endpoints) { client in
-            try await withThrowingTaskGroup(of: Void.self) { group in
-                for partition in 0..<plan.partitions { group.addTask { try await self.read(partition, client) } }
-                group.addTask { try await self.write(client) }
-                try await group.next()
-                group.cancelAll()
-            }
-        }
-    }
-
-    private func write(_ client: StrataClient) async throws {
-        let count = max(plan.bytesPerSecond / plan.recordBytes / Self.slices, 1)
-        let value = [UInt8](repeating: 0x73, count: plan.recordBytes)
-        try await client.withProducer { producer in
-            while !Task.isCancelled {
-                let next = ContinuousClock.now + .seconds(1) / Self.slices
-                var receipts: [PendingReceipt] = []
-                for number in 0..<count {
-                    let partition = UInt32(number) % self.plan.partitions
-                    receipts.append(
-                        try await producer.enqueue(
-                            OutgoingRecord(value: value), to: self.plan.topic, partition: partition))
-                }
-                for receipt in receipts { _ = try await receipt.receipt }
-                self.written.add(UInt64(count), ordering: .relaxed)
-                try await Task.sleep(until: next)
-            }
-        }
-    }
-
-    private func read(_ partition: UInt32, _ client: StrataClient) async throws {
-        try await client.consumeBatches(
-            topic: plan.topic, partition: partition, from: .earliest, options: ReadOptions(follows: true)
-        ) { message in
-            let batches = try RecordBatchView.batches(in: message.bytes)
-            self.read.add(batches.reduce(0) { $0 + UInt64($1.count) }, ordering: .relaxed)
-            return batches.last?.endOffset ?? message.startOffset
-        }
-    }
-}
-
 enum SoakScenario {
-    static func run(_ plan: SoakPlan, on cluster: EmbeddedCluster, progress: LoadCore.Progress) throws(LoadGenError)
-        -> SoakOutcome
-    {
-        try Blocking.run {
+    private static let recordsPerBatch: Int = 50
+
+    static func run(
+        _ plan: SoakPlan, on cluster: EmbeddedCluster, progress: LoadCore.Progress
+    ) throws(LoadGenError) -> SoakOutcome {
+        var ingest = IngestPlan(
+            endpoints: plan.endpoints, topic: plan.topic, partitions: plan.partitions, warmupSeconds: 0,
+            windowSeconds: .infinity, seed: 1, timestamp: WallTime.now().milliseconds)
+        ingest.settings = ["retention.bytes": "\(plan.retentionBytes)", "segment.bytes": "\(plan.segmentBytes)"]
+        ingest.shape = BatchShape(recordBytes: plan.recordBytes...plan.recordBytes, records: recordsPerBatch)
+        (ingest.readers, ingest.batchesInFlight) = (1, IngestPlan.batchesInFlightPaced)
+        let (topics, control, live) = (try TopicLoad(ingest), LoopControl(), LiveCounters())
+        let load = LoopThread(control) {
+            var topics = topics
+            return try topics.run(rate: Double(plan.bytesPerSecond / plan.recordBytes), control: control, live: live)
+        }
+        let watched = Result { () throws(LoadGenError) in try watch(cluster, plan, live, progress) }
+        let result = try load.finish()
+        var outcome = try watched.get()
+        if let error = result.firstError { throw .failed("the load failed: \(error); see the nodes' logs") }
+        outcome.records = result.all.completed
+        outcome.starts = try Blocking.run {
             try await withStrataClient(plan.endpoints) { client in
-                let settings = [
-                    "retention.bytes": "\(plan.retentionBytes)", "segment.bytes": "\(plan.segmentBytes)",
-                ]
-                try await client.createTopic(plan.topic, partitions: plan.partitions, settings: settings)
+                try await client.topics([plan.topic]).first?.partitions.map(\.logStartOffset) ?? []
             }
         }
-        let load = SoakLoad(plan)
-        let running = Task { try await load.run() }
-        defer { running.cancel() }
+        return outcome
+    }
+
+    /// Samples the nodes until the time is up or a write has failed.
+    private static func watch(
+        _ cluster: EmbeddedCluster, _ plan: SoakPlan, _ live: LiveCounters, _ progress: LoadCore.Progress
+    ) throws(LoadGenError) -> SoakOutcome {
         var outcome = SoakOutcome(samples: cluster.nodes.map { _ in [] })
         let started = MonotonicClock.now()
         let deadline = started + UInt64(plan.seconds * 1e9)
@@ -151,10 +107,8 @@ enum SoakScenario {
             try cluster.checkAlive()
             MonotonicClock.sleep(seconds: plan.sampleSeconds)
             // Idle nodes would look flat.
-            if load.hasEnded {
-                try Blocking.run { try await running.value }
-                throw .failed("the load ended before the soak did; see the nodes' logs")
-            }
+            let counts = live.snapshot.counts
+            if counts.error + counts.unknown > 0 { break }
             var words: [String] = []
             for (index, node) in cluster.nodes.enumerated() {
                 guard let pid = node.process?.pid, let found = NodeHoldings.of(pid, folder: node.dataFolder) else {
@@ -166,12 +120,6 @@ enum SoakScenario {
             }
             let seconds = MonotonicClock.seconds(from: started, to: MonotonicClock.now())
             progress.say("\(NumberText.fixed(seconds, 0)) s: \(words.joined(separator: "; "))")
-        }
-        (outcome.recordsWritten, outcome.recordsRead) = load.counts
-        outcome.starts = try Blocking.run {
-            try await withStrataClient(plan.endpoints) { client in
-                try await client.topics([plan.topic]).first?.partitions.map(\.logStartOffset) ?? []
-            }
         }
         return outcome
     }

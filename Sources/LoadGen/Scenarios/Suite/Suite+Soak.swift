@@ -20,8 +20,8 @@ extension Suite {
         let expected = Double(soak.bytesPerSecond / soak.recordBytes) * soak.seconds
         report.checks.append(
             Check(
-                "soak_load", passed: Double(outcome.recordsWritten) > expected / 2 && outcome.recordsRead > 0,
-                detail: "\(outcome.recordsWritten) records written, \(outcome.recordsRead) read"))
+                "soak_load", passed: Double(outcome.records) > expected / 2,
+                detail: "\(outcome.records) records written and read"))
         report.checks.append(
             Check(
                 "soak_retention", passed: !outcome.starts.isEmpty && outcome.starts.allSatisfy { $0 > 0 },
