@@ -60,9 +60,11 @@ struct FailoverScenario {
         self.codec = codec
         self.live = live
         random = SeededRandom(seed: plan.seed, stream: 77)
-        writes = OfferedWrites(
+        var writes = OfferedWrites(
             cluster.respEndpoints, connections: plan.connectionsPerEndpoint, perSecond: plan.writesPerSecond,
             keys: plan.keys, codec: codec)
+        writes.loop.onInterruption = .endWindow
+        self.writes = writes
     }
 
     mutating func run(progress: Progress) throws(LoadGenError) -> FailoverOutcome {
@@ -82,6 +84,7 @@ struct FailoverScenario {
         let loaded = try load.finish()
         let seconds = MonotonicClock.seconds(from: started, to: MonotonicClock.now())
         // A cluster that answers, but too slowly, has no trials. What it acknowledged is still read back.
+        if failure == .interrupted, !trials.isEmpty { return outcome(loaded, trials, seconds) }
         if let failure, hasStruck || failure != tooSlow || loaded.result.all.completed == 0 { throw failure }
         return outcome(loaded, trials, seconds)
     }

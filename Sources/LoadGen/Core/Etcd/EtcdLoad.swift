@@ -100,13 +100,14 @@ package final class EtcdLoad {
         case .operations(let count): calls.beginPhase(phase.operation, count: count)
         case .time(let warmup, let seconds):
             calls.beginPhase(phase.operation, count: .max)
-            (plan.warmupSeconds, plan.windowSeconds) = (warmup, seconds)
+            (plan.warmupSeconds, plan.windowSeconds, plan.onInterruption) = (warmup, seconds, .endWindow)
         }
         plan.besidePerSecond = phase.listsPerSecond
         plan.silenceSeconds = Double(Self.timeoutNanoseconds) / 1e9
         let wire = EtcdWire(channel, connections: shape.callConnections, clients: firstStream)
         let result = try LoadLoop.run(plan, &calls, over: wire, live: live ?? LiveCounters(), atEdge: atEdge)
-        calls.auditWatchers()
+        // After an interruption, events are still on their way.
+        if !Interruption.isRequested { calls.auditWatchers() }
         let window = result.all.window
         let empty = LoopTally(window: window, isPaced: false)
         let end = max(min(result.ended, window.upperBound), window.lowerBound + 1)

@@ -20,6 +20,8 @@ extension Suite {
         let writing = Task { try await records.run(endpoints: endpoints) }
         defer { records.stop() }
         let outcome = try scenario.run(progress: progress)
+        // The finished trials are kept. The checkers would need a healthy cluster.
+        guard !Interruption.isRequested else { return try conclude(outcome, of: scenario) }
         recorder.stop()
         sessions.stop()
         records.stop()

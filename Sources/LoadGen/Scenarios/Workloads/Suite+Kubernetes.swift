@@ -17,6 +17,7 @@ extension Suite {
         try load.createKeys(live: loading)
         try load.watch()
         try update(load, workload)
+        try Interruption.check()
         try readBack(load)
     }
 
@@ -39,6 +40,7 @@ extension Suite {
         add(rows[0], firstError: outcome.firstError)
         report.scenarios += rows.dropFirst()
         for row in rows.dropFirst() where row.counts.error > 0 { checkOutcomes(row, outcome.firstError) }
+        guard !Interruption.isRequested else { return }
         checkThresholds(workload.thresholds, of: rows)
     }
 
