@@ -42,9 +42,13 @@ enum LoadGenMetrics {
 enum StandInBuild {
     /// - Returns: the path of a `LoadGen` that appends its arguments to `LoadGen.calls` and reports little memory.
     static func make(in folder: TemporaryFolder) throws -> String {
-        for name in ["LoadGen", "Server"] {
-            try folder.writeScript(name, #"echo "$*" >>"$0.calls"; echo 'peak memory 2 MiB, steady memory 1 MiB'"#)
-        }
+        let body = #"""
+            echo "$*" >>"$0.calls"; for last; do :; done; run=${last#--results=}/runs/a
+            case $last in --results=*) mkdir -p "$run" ;; *) exit ;; esac
+            cp '\#(InterfaceList.root)/Tests/InterfaceTests/full-run.json' "$run/run.json"
+            printf 'loadgen_storage_%s_resident_bytes{} 2000000\n' peak steady >"$run/run.prom"
+            """#
+        for name in ["LoadGen", "Server"] { try folder.writeScript(name, body) }
         return folder.path + "/LoadGen"
     }
 }

@@ -88,10 +88,6 @@ import Testing
             strata_log_syncs_total_more 9
             """
         #expect(NodeProbe.metrics(["strata_log_syncs_total", "strata_other"], in: text) == [7, 0])
-        let memory = try #require(
-            CostLab.memory(in: "engine lsm, peak memory 251 MiB, steady memory 232 MiB of a budget of 256 MiB"))
-        #expect(memory == (251, 232))
-        #expect(CostLab.memory(in: "peak memory 251 MiB") == nil)
     }
 
     @Test func wrongCostsAreRefused() throws {

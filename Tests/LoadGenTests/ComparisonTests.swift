@@ -3,6 +3,7 @@ import ArgumentParser
 import Foundation
 import LabKit
 import SuiteTraits
+import TestSupport
 import Testing
 
 @testable import LabComparison
@@ -74,29 +75,43 @@ private func command(_ line: String...) throws -> CompareCommand { try CompareCo
         }
     }
 
+    /// The side's LoadGen does nothing, and the folder has the files of a run on POSIX.
     @Test func figuresComeFromWhatWasAskedForOnly() throws {
-        let posix = ComparisonSide(name: "posix", executable: "")
-        let disk = Measurement(name: "append", work: .disk(["append"]))
-        let line = "append     : 125.000 micros/op 8000 ops/sec 0.3 seconds 115 operations; io=posix direct=false\n"
-        #expect(try disk.figures(posix, output: line, folder: "") == [8000])
-        let uring = ComparisonSide(name: "uring", executable: "", changed: [.io: "uring"])
-        #expect(throws: LoadGenError.self) { try disk.figures(uring, output: line, folder: "") }
-
-        let store = Measurement(
-            name: "store",
-            work: .storage(verbs: ["fillrandom", "flush"], counted: ["fillrandom"], options: [], keys: 1))
-        let output = """
-            engine lsm, allocator arena, disk posix, as asked for
-            fillrandom   :      20.000 micros/op 50000 ops/sec 0.420 seconds 20000 operations;    5.3 MB/s
-              wrote 4 194 304 B (1.81 for each byte put), peak memory 35 MiB
-            flush        :   89944.077 micros/op 11 ops/sec 0.090 seconds 1 operations;
-              wrote 1 560 576 B, peak memory 40 MiB
-            """
-        #expect(try store.figures(posix, output: output, folder: "") == [50_000, 40])
-        #expect(store.rows.map(\.name) == ["store fillrandom", "store peak memory"])
-        #expect(throws: LoadGenError.self) {
-            try store.figures(posix, output: output.replacing("fillrandom ", with: "other "), folder: "")
+        let folder = try TemporaryFolder()
+        defer { withExtendedLifetime(folder) {} }
+        let identity = RunIdentity(
+            host: "", backend: "posix", allocator: "arena", durability: "", topology: "", engine: "lsm", transport: "")
+        var report = RunReport(
+            run: "a", suite: "storage", name: nil, command: [], started: .now(), seed: 1, nodes: 1, identity: identity,
+            environment: .captureMachine(dataFolder: folder.path))
+        report.scenarios = [
+            ScenarioResult(
+                scenario: "storage_fillrandom", operation: "put", title: "", loop: .inProcess, clients: 2,
+                windowSeconds: 1, counts: OperationCounts(), operationsPerSecond: 100_000, payloadBytesPerSecond: 0)
+        ]
+        try FileManager.default.createDirectory(atPath: folder.path + "/runs/a", withIntermediateDirectories: true)
+        for (file, text) in [
+            ("runs/a/run.json", try JSONReport.encode(report)),
+            ("runs/a/run.prom", "loadgen_storage_peak_resident_bytes{scenario=\"a b\"} 41943040\n"),
+            ("disk.json", #"{"backend":"posix","operationsPerSecond":8000}"#),
+        ] {
+            try text.write(toFile: "\(folder.path)/\(file)", atomically: false, encoding: .utf8)
         }
+        defer { unlink(folder.path + ".log") }
+        let sides = [
+            ComparisonSide(name: "posix", executable: "/bin/true"),
+            ComparisonSide(name: "uring", executable: "/bin/true", changed: [.io: "uring"]),
+        ]
+        func figures(_ work: LabComparison.Measurement.Work, side: Int = 0) throws -> [Double?] {
+            try Measurement(name: "", work: work).work(sides, .quick).measure(side, folder.path, 1).figures
+        }
+        func store(_ verb: String) -> LabComparison.Measurement.Work {
+            .storage(verbs: [verb, "flush"], counted: [verb], options: [], keys: 1)
+        }
+        #expect(try figures(.disk(["append"])) == [8000] && figures(store("fillrandom")) == [50_000, 40])
+        #expect(throws: LoadGenError.self) { try figures(.disk(["append"]), side: 1) }
+        #expect(throws: LoadGenError.self) { try figures(store("fillrandom"), side: 1) }
+        #expect(throws: LoadGenError.self) { try figures(store("overwrite")) }
     }
 
     @Test(arguments: ["backends", "allocators"]) func aQuickPresetHasTheFourHeadlineRows(preset: String) throws {

@@ -4,7 +4,8 @@
 import Foundation
 import LabCluster
 import LabKit
-package import LoadCore
+import LoadCore
+import StorageLab
 
 /// What a figure counts.
 package enum Quantity: String, CaseIterable, Codable, Sendable {
@@ -114,13 +115,31 @@ package struct Measurement: Sendable {
         _ side: ComparisonSide, _ size: MeasurementSize, folder: String, seed: UInt64
     ) throws(LoadGenError) -> SideOutcome {
         let line = arguments(side, size, folder: folder, seed: seed)
-        let output = try ChildRun.run(side.executable, line, log: folder + ".log")
-        var outcome = SideOutcome(figures: try figures(side, output: output, folder: folder))
-        if case .server = work {
+        var outcome = SideOutcome(figures: [])
+        switch work {
+        case .workload, .untouched: break
+        case .disk:
+            outcome.figures = try figures(of: DiskSample.measure(by: side.executable, line, folder: folder), on: side)
+        case .storage(let verbs, let counted, _, _):
+            _ = try ChildRun.run(side.executable, line, log: folder + ".log")
+            let result = try StorageResult(below: folder)
+            try check(result.report.identity, on: side)
+            outcome.figures = verbs.filter(counted.contains).map(result.rate) + [result.mebibytes("peak")]
+        case .server(_, let scenarios):
+            _ = try ChildRun.run(side.executable, line, log: folder + ".log")
             let report = try Self.report(below: folder)
+            try check(report.identity, on: side)
+            outcome.figures = scenarios.map { name in
+                if name == Self.failover {
+                    return report.failover?.trials.first { !$0.censored }.map { $0.gapSeconds * 1000 }
+                }
+                return report.scenarios.first { $0.scenario == name }?.operationsPerSecond
+            }
             outcome.checks = report.checks
             outcome.settings = ComparisonReport.Side.settings(of: report, options: side.options)
         }
+        let missing = zip(rows, outcome.figures).filter { ($0.1 ?? 0) <= 0 }.map(\.0.name)
+        guard missing.isEmpty else { throw .failed("no figure of " + missing.joined(separator: ", ")) }
         return outcome
     }
 
@@ -142,7 +161,8 @@ package struct Measurement: Sendable {
             ]
         case .storage(let verbs, _, let options, let keys):
             return ["storage"] + verbs + options + positions([.io, .allocator, .engine]) + [
-                "--num=\(Int(Double(keys) * size.keyShare))", "--seed=\(seed)", "--db=\(folder)/store", "--no-write",
+                "--num=\(Int(Double(keys) * size.keyShare))", "--seed=\(seed)", "--db=\(folder)/store",
+                "--results=\(folder)",
             ]
         case .server(let options, let scenarios):
             // Older commits don't know --security.
@@ -154,66 +174,29 @@ package struct Measurement: Sendable {
         }
     }
 
-    /// One figure for each of `rows`, from what the run printed and wrote.
-    /// - Throws: `failed` when a figure is missing or zero, or when the run used something else than it was asked to.
-    package func figures(_ side: ComparisonSide, output: String, folder: String) throws(LoadGenError) -> [Double] {
-        let figures: [Double?]
-        switch work {
-        case .workload, .untouched:
-            figures = []
-        case .disk:
-            try check(output.contains("io=\(side.position(.io)) "), ran: output.suffix(300), side)
-            figures = [Self.rates(in: output).first?.rate]
-        case .storage(let verbs, let counted, _, _):
-            let engine = "engine \(side.position(.engine)), allocator \(side.position(.allocator)), "
-            let ran = output.split(separator: "\n").first { $0.hasPrefix("engine ") } ?? "unknown"
-            try check(ran.hasPrefix(engine + "disk \(side.position(.io))"), ran: ran, side)
-            let rates = Dictionary(Self.rates(in: output).map { ($0.name, $0.rate) }) { $1 }
-            figures = verbs.filter(counted.contains).map { rates[$0] } + [Self.peakMemory(in: output)]
-        case .server(_, let scenarios):
-            let report = try Self.report(below: folder)
-            let positions = ComparedOption.allCases.map { $0.value(in: report.identity) }
-            try check(
-                positions == ComparedOption.allCases.map(side.position), ran: positions.joined(separator: " "), side)
-            figures = scenarios.map { name in
-                if name == Self.failover {
-                    return report.failover?.trials.first { !$0.censored }.map { $0.gapSeconds * 1000 }
-                }
-                return report.scenarios.first { $0.scenario == name }?.operationsPerSecond
-            }
+    private func figures(of sample: DiskSample, on side: ComparisonSide) throws(LoadGenError) -> [Double?] {
+        guard sample.backend == side.position(.io) else {
+            throw .failed("ran on '\(sample.backend)', not on \(side.position(.io))")
         }
-        let missing = zip(rows, figures).filter { ($0.1 ?? 0) <= 0 }.map(\.0.name)
-        guard missing.isEmpty else { throw .failed("no figure of " + missing.joined(separator: ", ")) }
-        return figures.compactMap(\.self)
+        return [sample.operationsPerSecond]
     }
 
-    private func check(_ isRight: Bool, ran: some StringProtocol, _ side: ComparisonSide) throws(LoadGenError) {
-        guard !isRight else { return }
-        let wanted = ComparedOption.allCases.filter(depends.contains).map(side.position).joined(separator: " ")
-        throw .failed("ran on '\(ran)', not on \(wanted)")
-    }
-
-    /// Parses lines in db_bench's format: `fillseq : 1.2 micros/op 830000 ops/sec …`. The rate comes from micros/op,
-    /// which has more digits. With several threads it is the rate of one thread.
-    package static func rates(in output: String) -> [(name: String, rate: Double)] {
-        output.split(separator: "\n").compactMap { line in
-            let words = line.split(separator: " ")
-            guard words.count > 3, words[1] == ":", words[3] == "micros/op", let micros = Double(words[2]), micros > 0
-            else { return nil }
-            return (String(words[0]), 1e6 / micros)
-        }
-    }
-
-    /// The greatest of all verbs, in MiB.
-    static func peakMemory(in output: String) -> Double? {
-        output.split(separator: "\n").compactMap { line in
-            line.range(of: "peak memory ").flatMap { Double(line[$0.upperBound...].prefix { $0.isNumber }) }
-        }.max()
+    /// - Throws: `failed` when a run used something else than it was asked to.
+    private func check(_ identity: RunIdentity, on side: ComparisonSide) throws(LoadGenError) {
+        let options = ComparedOption.allCases.filter(depends.contains)
+        let (ran, wanted) = (options.map { $0.value(in: identity) }, options.map(side.position))
+        guard ran != wanted else { return }
+        throw .failed("ran on '\(ran.joined(separator: " "))', not on \(wanted.joined(separator: " "))")
     }
 
     static func report(below folder: String) throws(LoadGenError) -> RunReport {
+        try StoredRun.read(run(below: folder))
+    }
+
+    /// The folder of the one run in a folder of results.
+    static func run(below folder: String) throws(LoadGenError) -> String {
         let runs = (try? FileManager.default.contentsOfDirectory(atPath: folder + "/runs")) ?? []
         guard runs.count == 1 else { throw .failed("no result was written") }
-        return try StoredRun.read(folder + "/runs/" + runs[0])
+        return folder + "/runs/" + runs[0]
     }
 }

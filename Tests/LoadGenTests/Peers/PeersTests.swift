@@ -136,8 +136,9 @@ private func parse(_ text: String) -> RESPParse {
         let fio = "note\n{\"jobs\":[{\"read\":{\"iops\":2.5,\"x\":1},\"write\":{\"iops\":10}}]}\n"
         #expect(DiskPair.rate(fio: fio) == 12.5 && DiskPair.rate(fio: "fio: no space") == nil)
         let stalls = "fillseq : 1\nMax: 7\noverwrite : 1\nMin: 4  Median: 4.0000  Max: 19154\nP99.9: 3 P99.99: 500\n"
-        #expect(StorageGroup.milliseconds("Max", in: stalls) == 19.154)
-        #expect(StorageGroup.milliseconds("P99.99", in: stalls) == 0.5)
+        #expect(DBBench.rates(in: "fillseq  :  125.000 micros/op 8000 ops/sec\nMax: 7\n").map(\.rate) == [8000])
+        #expect(DBBench.milliseconds("Max", in: stalls) == 19.154)
+        #expect(DBBench.milliseconds("P99.99", in: stalls) == 0.5)
     }
 
     @Test func ratesOfOtherGenerators() {

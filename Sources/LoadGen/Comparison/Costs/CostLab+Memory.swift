@@ -18,21 +18,19 @@ extension CostLab {
         let allocators = AllocatorKind.allCases
         let lines = allocators.map { (arguments: memoryArguments($0), log: "\(folder)/\($0.rawValue).log") }
         let seconds = command.minutes * 60 + Self.extraSeconds
-        var outputs: [String] = []
-        if command.together {
-            outputs = try ChildRun.together(loadgen, lines, secondsMax: seconds)
-        } else {
-            for line in lines { outputs += try ChildRun.together(loadgen, [line], secondsMax: seconds) }
+        for together in command.together ? [lines] : lines.map({ [$0] }) {
+            _ = try ChildRun.together(loadgen, together, secondsMax: seconds)
         }
         var rows: [CostRow] = []
-        for (allocator, output) in zip(allocators, outputs) {
-            guard let found = Self.memory(in: output) else {
-                throw .failed("no figure of \(allocator.rawValue): \(output.suffix(300))")
+        for allocator in allocators {
+            let result = try StorageResult(below: results(of: allocator))
+            guard let peak = result.mebibytes("peak"), let steady = result.mebibytes("steady") else {
+                throw .failed("no figure of \(allocator.rawValue)")
             }
             let limit = Self.excessMax * Double(command.budget)
             rows += [
-                .greatest(.memory, "peak with \(allocator.rawValue)", "MiB", [found.peak], atMost: limit),
-                .greatest(.memory, "steady with \(allocator.rawValue)", "MiB", [found.steady], atMost: limit),
+                .greatest(.memory, "peak with \(allocator.rawValue)", "MiB", [peak], atMost: limit),
+                .greatest(.memory, "steady with \(allocator.rawValue)", "MiB", [steady], atMost: limit),
             ]
         }
         return rows
@@ -44,15 +42,9 @@ extension CostLab {
             "storage", "mixed", "--allocator=\(allocator.rawValue)", "--duration=\(command.minutes * 60)",
             "--threads=\(Self.threads)", "--rate=\(command.rate)", "--num=\(command.keys)",
             "--value-size=\(Self.valueBytes)", "--disable-wal", "--write-buffer-size=\(bytes / 8)",
-            "--memory-budget=\(bytes)", "--db=\(folder)/\(allocator.rawValue)", "--no-write",
+            "--memory-budget=\(bytes)", "--db=\(folder)/\(allocator.rawValue)", "--results=\(results(of: allocator))",
         ]
     }
 
-    /// `peak memory 251 MiB, steady memory 232 MiB of a budget of 256 MiB`
-    static func memory(in output: String) -> (peak: Double, steady: Double)? {
-        func value(_ name: String) -> Double? {
-            output.range(of: name + " memory ").flatMap { Double(output[$0.upperBound...].prefix { $0.isNumber }) }
-        }
-        return value("peak").flatMap { peak in value("steady").map { (peak, $0) } }
-    }
+    private func results(of allocator: AllocatorKind) -> String { "\(folder)/\(allocator.rawValue)-results" }
 }

@@ -4,6 +4,7 @@ import Foundation
 import LabCluster
 import LabKit
 import LoadCore
+import StorageLab
 
 struct DiskPair: Sendable {
     let name: String
@@ -55,12 +56,15 @@ struct DiskPair: Sendable {
         let rows: [(name: String, quantity: Quantity)] = [(name, .rate)]
         return ComparedWork(name: name, sides: ["fio", "Strata"], rows: rows) {
             side, folder, seed throws(LoadGenError) in
-            let output = try ChildRun.run(
-                side == 0 ? program : loadgen,
-                side == 0
-                    ? fioArguments(size, folder: folder, seed: seed) : arguments(size, folder: folder, seed: seed),
-                log: folder + ".log")
-            let figures = [(side == 0 ? Self.rate(fio: output) : Measurement.rates(in: output).first?.rate) ?? 0]
+            let rate: Double?
+            if side == 0 {
+                let line = fioArguments(size, folder: folder, seed: seed)
+                rate = Self.rate(fio: try ChildRun.run(program, line, log: folder + ".log"))
+            } else {
+                let line = arguments(size, folder: folder, seed: seed)
+                rate = try DiskSample.measure(by: loadgen, line, folder: folder).operationsPerSecond
+            }
+            let figures = [rate ?? 0]
             try PeersStage.check(figures, rows)
             return figures
         }

@@ -106,15 +106,29 @@ struct StorageGroup: Sendable {
                 side == 0 ? dbBench : loadgen, arguments(size, isStrata: side == 1, folder: folder, seed: seed),
                 log: folder + ".log", secondsMax: size.secondsMax ?? ChildRun.secondsMax
             ) { costs.sample($0) }
-            let rates = Dictionary(Measurement.rates(in: output).map { ($0.name, $0.rate) }) { $1 }
-            var figures = counted.map { rates[$0] ?? 0 }
-            if isTimed { figures.append(Self.milliseconds("Max", in: output) ?? 0) }
-            if isLarge { figures.append(Self.milliseconds("P99.99", in: output) ?? 0) }
+            var figures = side == 0 ? speeds(dbBench: output) : speeds(try StorageResult(below: folder))
             figures += [Double(costs.memoryBytes) / 1_048_576, costs.processorSeconds]
             if let putBytes { figures.append(Double(costs.writtenBytes) / Double(putBytes)) }
             try PeersStage.check(figures, rows)
             return figures
         }
+    }
+
+    /// The rates of the counted verbs, then the stalls of a timed group; 0 for what is missing.
+    private func speeds(dbBench output: String) -> [Double] {
+        let rates = Dictionary(DBBench.rates(in: output).map { ($0.name, $0.rate) }) { $1 }
+        return counted.map { rates[$0] ?? 0 } + stalls.map { DBBench.milliseconds($0.name, in: output) ?? 0 }
+    }
+
+    private func speeds(_ result: StorageResult) -> [Double] {
+        let latencies = result.row("overwrite")?.service?.histogram.flatMap { try? LatencyHistogram(encoded: $0) }
+        return counted.map { result.rate($0) ?? 0 }
+            + stalls.map { Double(latencies?.value(at: $0.quantile) ?? 0) / 1e6 }
+    }
+
+    /// The latencies of overwrite that are rows, with db_bench's names.
+    private var stalls: [(name: String, quantile: Double)] {
+        (isTimed ? [("Max", 1)] : []) + (isLarge ? [("P99.99", 0.9999)] : [])
     }
 
     /// The command line of db_bench or LoadGen. They share most options.
@@ -141,7 +155,21 @@ struct StorageGroup: Sendable {
                 "--open_files=-1", "--statistics=0", "--level_compaction_dynamic_level_bytes=true",
             ] + common
         }
-        return ["storage"] + verbs + ["--no-write"] + (hasIndex ? ["--memtable_hash_index=1"] : []) + common
+        return ["storage"] + verbs + ["--results=\(folder)"] + (hasIndex ? ["--memtable_hash_index=1"] : []) + common
+    }
+}
+
+/// Reads the output of RocksDB's db_bench.
+enum DBBench {
+    /// Parses lines such as `fillseq : 1.2 micros/op 830000 ops/sec …`. The rate comes from micros/op, which has more
+    /// digits. With several threads it is the rate of one thread.
+    static func rates(in output: String) -> [(name: String, rate: Double)] {
+        output.split(separator: "\n").compactMap { line in
+            let words = line.split(separator: " ")
+            guard words.count > 3, words[1] == ":", words[3] == "micros/op", let micros = Double(words[2]), micros > 0
+            else { return nil }
+            return (String(words[0]), 1e6 / micros)
+        }
     }
 
     /// A figure of the histogram of `overwrite`, such as `Max: 5120.25`. That is in microseconds.

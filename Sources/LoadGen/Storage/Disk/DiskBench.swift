@@ -14,9 +14,8 @@ struct DiskBench {
     let command: DiskCommand
     let backend: any FileSystem
 
-    /// Runs the command and returns its report line.
-    static func run(_ command: DiskCommand) throws(LoadGenError) -> String {
-        try command.check()
+    /// Runs the command and returns its report line and its result. The command must have been checked.
+    static func run(_ command: DiskCommand) throws(LoadGenError) -> (line: String, sample: DiskSample) {
         var options = UringOptions()
         // Submit the writes to all logs in one call. By default, submit reads one by one, so the device starts at once.
         options.inFlightMax = max(command.depth, command.logs)
@@ -31,7 +30,9 @@ struct DiskBench {
             try choice.fileSystem.createDirectory(folder)
             defer { try? choice.fileSystem.removeTree(folder) }
             let tally = try bench.measure(folder + "/data")
-            return bench.line(tally, choice)
+            return (
+                bench.line(tally, choice), DiskSample(backend: choice.kind.rawValue, operationsPerSecond: tally.rate)
+            )
         } catch {
             throw LoadGenError.failed(error.description)
         }
@@ -41,6 +42,8 @@ struct DiskBench {
         var operations = 0
         var seconds = 0.0
         var latencies = LatencyHistogram()
+
+        var rate: Double { Double(operations) / max(seconds, 1e-9) }
     }
 
     private func measure(_ path: String) throws(FileIOError) -> Tally {
@@ -182,7 +185,7 @@ struct DiskBench {
 
     /// Formats `randread : 12.3 micros/op 81234 ops/sec …; key=value …`, which `Measurement` parses.
     private func line(_ tally: Tally, _ choice: IOBackend) -> String {
-        let rate = Double(tally.operations) / max(tally.seconds, 1e-9)
+        let rate = tally.rate
         let name = command.pattern.rawValue + String(repeating: " ", count: 10 - command.pattern.rawValue.count)
         var text = "\(name) : \(NumberText.fixed(1e6 / max(rate, 1e-9), 3)) micros/op \(UInt64(rate)) ops/sec "
         text += "\(NumberText.fixed(tally.seconds, 3)) seconds \(tally.operations) operations; "

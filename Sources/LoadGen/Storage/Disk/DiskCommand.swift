@@ -3,6 +3,7 @@
 package import ArgumentParser
 import CommandOptions
 import FileIO
+import Foundation
 package import IOBackend
 import LabKit
 package import LoadCore
@@ -28,6 +29,17 @@ package enum DiskFileState: String, ExpressibleByArgument, CaseIterable {
     case recycled
 
     package init?(argument: String) { self.init(typed: argument) }
+}
+
+/// What a comparison needs of one run.
+package struct DiskSample: Codable, Sendable {
+    /// The backend that really ran.
+    package var backend: String
+    package var operationsPerSecond: Double
+
+    package init(backend: String, operationsPerSecond: Double) {
+        (self.backend, self.operationsPerSecond) = (backend, operationsPerSecond)
+    }
 }
 
 package struct DiskCommand: ParsableCommand, DirectCommand {
@@ -79,9 +91,25 @@ package struct DiskCommand: ParsableCommand, DirectCommand {
     @Option(help: "Folder of the file (default: one of its own, removed).", typed: TypedOption.path)
     package var folder: String = ".bench-data"
 
+    /// For a comparison: a file for the ``DiskSample``.
+    @Option(help: .hidden)
+    var sample: String?
+
+    /// For a comparison: checks the command line, and measures nothing.
+    @Flag(help: .hidden)
+    var checkOnly: Bool = false
+
     package func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
+        try check()
+        if checkOnly { return .success }
         try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: false)
-        StandardOutput.write(try DiskBench.run(self) + "\n")
+        let (line, result) = try DiskBench.run(self)
+        StandardOutput.write(line + "\n")
+        do {
+            if let sample { try JSONEncoder().encode(result).write(to: URL(fileURLWithPath: sample)) }
+        } catch {
+            throw .failed("the result could not be written: \(error)")
+        }
         return .success
     }
 
