@@ -75,6 +75,9 @@ def words(repository):
         text = f"{file} {repository.text(file)}".encode("ascii", "replace").decode()
         for match in candidate.finditer(text.lower()):
             before = text[text.rfind("\n", 0, match.start()) + 1:match.start()]
+            # The kernel's context switches are the field's word.
+            if re.search(r"(context|ctxt)[ _]?$", before.lower()) and match[0] == "switches":
+                continue
             subject = re.search(r"\w*$", before)[0] + text[match.start():match.end()]
             subject += re.compile(r"\w*").match(text, match.end())[0]
             plain = re.sub(r"(?<=[a-z0-9])(?=[A-Z])|_", " ", subject).lower()
