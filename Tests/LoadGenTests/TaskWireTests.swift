@@ -26,11 +26,10 @@ private func run(
                 if weight > 0 { turns.finishPart(0, since: MonotonicClock.now()) }
                 turns.finish(0, weight: weight)
             }
-            if await turns.next(0) { turns.fail(0, LoadGenError.failed("refused"), mayBeApplied: false) }
             if await turns.next(0) { throw LoadGenError.failed("gone") }
         }
-        #expect(result.all.counts.ok == 12 && result.all.latencies.count == 4 && parts.counts.ok == 2)
-        #expect(result.all.counts.error == 1 && result.all.counts.unknown == 1 && result.firstError == "refused")
+        #expect(result.all.counts.ok == 12 && result.all.latencies.count == 3 && parts.counts.ok == 2)
+        #expect(result.all.counts.unknown == 1 && result.firstError == "gone")
     }
 
     @Test func anOperationThatNoTaskHasBegunEndsWithTheWindow() async throws {

@@ -2,7 +2,7 @@
 // waits until that record is stored, and goes on with the next. The producer adds no delay of its own; records that
 // wait for the same partition at the same moment travel together. Each record has its own receipt and fails by itself.
 import LabKit
-import LoadCore
+package import LoadCore
 import StrataClient
 
 struct RecordScenario: Sendable {
@@ -23,28 +23,10 @@ struct RecordScenario: Sendable {
     }
 
     func run(live: LiveCounters) throws(LoadGenError) -> LoopResult {
-        try TaskWire.run(loop, live: live) { turns in
-            try await withStrataClient(endpoints) { client in
-                try await client.withProducer { producer in
-                    await withDiscardingTaskGroup { group in
-                        for sender in 0..<loop.clients { group.addTask { await send(as: sender, by: producer, turns) } }
-                    }
-                }
-            }
-        }.result
-    }
-
-    private func send(as sender: Int, by producer: Producer, _ turns: TaskWire.Turns) async {
-        let record = OutgoingRecord(
-            value: [UInt8](repeating: UInt8(truncatingIfNeeded: sender), count: Self.recordBytes))
-        while await turns.next(sender) {
-            do throws(ClientError) {
-                try await producer.send(record, to: topic)
-                turns.finish(sender)
-            } catch {
-                turns.fail(sender, error, mayBeApplied: error.code == .unknown)
-            }
-        }
+        let wire = ProducerWire(endpoints: endpoints, topic: topic, clients: loop.clients)
+        defer { wire.close() }
+        var senders = RecordAppender(recordBytes: Self.recordBytes)
+        return try LoadLoop.run(loop, &senders, over: wire, live: live)
     }
 
     func row(_ result: LoopResult) -> ScenarioResult {
@@ -54,4 +36,22 @@ struct RecordScenario: Sendable {
                 + "\(partitions) partitions, acks=quorum",
             clients: loop.clients, offered: nil, operationBytes: Self.recordBytes)
     }
+}
+
+/// Appends the same record again and again.
+package struct RecordAppender: LoopWorkload, Sendable {
+    package let scratchBytes: Int
+
+    package init(recordBytes: Int) { scratchBytes = recordBytes }
+
+    package func begin(_ client: Int, due: UInt64) -> Int { 0 }
+
+    package func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
+        scratch.initializeMemory(as: UInt8.self, repeating: UInt8(ascii: "r"))
+        return .append(record: UnsafeRawBufferPointer(scratch))
+    }
+
+    package func complete(_ client: Int, _ reply: Reply) -> Completion { .done }
+
+    package func abandon(_ client: Int, mayBeApplied: Bool) {}
 }

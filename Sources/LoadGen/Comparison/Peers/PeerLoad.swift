@@ -57,7 +57,7 @@ struct PeerLoad: Sendable {
         for connections in [Self.clients, 1] {
             var plan = plan(servers, language, seed: 0)
             (plan.route.connections, plan.route.stream) = (connections, stream)
-            var appenders = plan.shares.map { _ in RecordAppender() }
+            var appenders = plan.shares.map { _ in RecordAppender(recordBytes: Self.recordBytes) }
             figures.append(try run(plan, &appenders, servers))
         }
         return figures
@@ -89,20 +89,4 @@ struct PeerLoad: Sendable {
             rate: Double(result.all.completed) / windowSeconds,
             p99Milliseconds: Double(result.all.latencies.value(at: 0.99)) / 1e6, busy: busy)
     }
-}
-
-/// Appends the same record again and again.
-private struct RecordAppender: LoopWorkload, Sendable {
-    var scratchBytes: Int { PeerLoad.recordBytes }
-
-    func begin(_ client: Int, due: UInt64) -> Int { 0 }
-
-    func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
-        scratch.initializeMemory(as: UInt8.self, repeating: UInt8(ascii: "r"))
-        return .append(record: UnsafeRawBufferPointer(scratch))
-    }
-
-    func complete(_ client: Int, _ reply: Reply) -> Completion { .done }
-
-    func abandon(_ client: Int, mayBeApplied: Bool) {}
 }

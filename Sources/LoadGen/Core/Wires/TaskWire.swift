@@ -8,7 +8,6 @@ package final class TaskWire: Wire {
     package final class Turns: Sendable {
         fileprivate enum Event {
             case done(weight: Int)
-            case failed(String, mayBeApplied: Bool)
             /// A part of an operation that began at this time has ended.
             case part(since: UInt64)
             case aborted(String)
@@ -51,10 +50,6 @@ package final class TaskWire: Wire {
         /// Ends the client's operation.
         /// - Parameter weight: see ``Completion/weighing(_:)``.
         package func finish(_ client: Int, weight: Int = 1) { mailbox.post((client, .done(weight: weight))) }
-
-        package func fail(_ client: Int, _ error: any Error, mayBeApplied: Bool) {
-            mailbox.post((client, .failed("\(error)", mayBeApplied: mayBeApplied)))
-        }
 
         /// Times a part of the client's operation that ends now, such as its commit.
         package func finishPart(_ client: Int, since time: UInt64) { mailbox.post((client, .part(since: time))) }
@@ -135,19 +130,15 @@ package final class TaskWire: Wire {
     }
 
     package func exchange(until deadline: UInt64, _ answer: (Int, Reply, UInt64) throws -> Void) throws {
-        func end(_ client: Int, _ reply: Reply, at time: UInt64) throws {
-            let before = states[client]
-            states[client] = before == .behind ? .running : .idle
-            if before == .behind { turns.wake(client) }
-            if before == .running { try answer(client, reply, time) }
-        }
         // The loop passes what comes for a number above its clients to the workload.
         let stream = states.count + 1
         for ((client, event), time) in turns.mailbox.drain(until: deadline) {
             switch event {
-            case .done(let weight): try end(client, .stored(offset: UInt64(weight)), at: time)
-            case .failed(let reason, let mayBeApplied):
-                try end(client, mayBeApplied ? .unknown(reason) : .refused(reason), at: time)
+            case .done(let weight):
+                let before = states[client]
+                states[client] = before == .behind ? .running : .idle
+                if before == .behind { turns.wake(client) }
+                if before == .running { try answer(client, .stored(offset: UInt64(weight)), time) }
             case .part(let since): try answer(stream, .stored(offset: since), time)
             case .aborted(let reason):
                 for client in states.indices where states[client] == .running || states[client] == .behind {
