@@ -140,7 +140,8 @@ final class ComparisonRun {
         tallies[index].figures.append(figures)
         tallies[index].longestBlockSeconds = max(tallies[index].longestBlockSeconds, machine.seconds - begun)
         if case .budget(_, let precision) = length {
-            let comparisons = tallies[index].rows.compactMap(\.comparison)
+            // Among so many details, one is nearly always on the edge of a verdict. That must not prolong the run.
+            let comparisons = tallies[index].rows.filter { $0.detail == nil }.compactMap(\.comparison)
             tallies[index].progress = rule.progress(of: comparisons, precision: precision)
         }
         machine.say(progressLine(tallies[index], figures))

@@ -51,6 +51,15 @@ private func status(_ result: ComparisonReport) throws -> LoadCore.ExitStatus {
         #expect(try status(short) == .undecided)
     }
 
+    @Test func aDoubtfulDetailDoesNotProlongAClearResult() throws {
+        let rows = [ComparedRow("a", .rate, isPrimary: true), ComparedRow("b", .count, detail: RowDetail())]
+        let work = ComparedWork(name: "a", sides: ["x", "y"], rows: rows) { side, _, seed throws(LoadGenError) in
+            let sign: Double = seed % 2 == 0 ? 1 : -1
+            return SideOutcome(figures: side == 0 ? [100, 1] : [50 + sign / 10, exp(0.4 + 0.15 * sign)])
+        }
+        #expect(SimulatedMachine().compare([work], .budget(seconds: 280, precision: nil)).blocks == 5)
+    }
+
     @Test func aGateWritesJUnitAndATable() throws {
         let folder = try TemporaryFolder()
         defer { withExtendedLifetime(folder) {} }
