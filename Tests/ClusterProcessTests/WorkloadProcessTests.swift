@@ -36,6 +36,8 @@ extension ProcessTests {
             #expect(run.status == 0 && report.verification?.keysChecked ?? 0 > 0, "\(run.output)\(run.errors)")
             #expect(report.scenarios[0].counts.error == 0 && report.scenarios[0].title.contains("keys of 300 B"))
             #expect(report.scenarios.map(\.operation) == ["mixed", "read", "update", "delete"])
+            let deletions = try #require(report.scenarios.last)
+            #expect(abs(deletions.payloadBytesPerSecond - 300 * deletions.operationsPerSecond) < 1)
         }
 
         @Test(arguments: ["produce --protocol grpc --clients 4", "deliver --protocol kafka --rate 500"])

@@ -41,6 +41,13 @@ enum PreparedLoad {
                         result.kinds[kind.rawValue], scenario: "\(name)_\(kind)", operation: "\(kind)",
                         title: "the \(KeyValueMix.text(percent: percent)) % of \(name) that \(kind)", clients[0].codec))
             }
+            // A deletion moves only its key.
+            let codec = clients[0].codec
+            let deletions = rows.first { $0.operation == "delete" } ?? (workload.mix.delete > 0 ? rows[0] : nil)
+            for place in rows.indices where place == 0 || rows[place].operation == "delete" {
+                rows[place].payloadBytesPerSecond -=
+                    (deletions?.operationsPerSecond ?? 0) * Double(codec.payloadBytes - codec.keyBytes)
+            }
             return rows
         }
     }
