@@ -227,6 +227,8 @@ def _leader_killed(part: Part, tool: Etcdctl, nodes: list[Node]) -> None:
     key: str = holder.lines(1)[0]
     waiter: Running = tool.start("lock", LOCK_TIME, "survivor")
     tool.wait_for_keys("survivor/", 2)
+    # A follower may show the key before the leader has answered its write, and etcdctl gives up without that answer.
+    tool("put", "answered", "after the waiter")
     for watch in watches:
         watch.lines(3)
     killed: float = time.monotonic()

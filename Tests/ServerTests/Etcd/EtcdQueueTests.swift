@@ -152,6 +152,35 @@ extension SteppedEtcd {
         #expect(try etcd.queue() == ["q/holder"])
     }
 
+    @Test func aWaiterKeepsItsPlaceWhenTheAnswerToItsWriteIsLost() throws {
+        let etcd = try SteppedEtcd(leases: 1...2)
+        try etcd.put("q/holder")
+        etcd.store.loseAnswers(true)
+        let (first, second) = (try etcd.lock(2), try etcd.campaign(1, "ada"))
+        #expect(!etcd.hasEnded(first))
+        try etcd.unlock("q/holder")
+        #expect(try etcd.key(ofLock: first) == "q/2")
+        #expect(!etcd.hasEnded(second))
+    }
+
+    @Test func aLockWithoutALeaseOutlastsLostAnswers() throws {
+        let etcd = try SteppedEtcd()
+        etcd.store.loseAnswers(true, false, true)
+        let key = try etcd.key(ofLock: etcd.lock(0))
+        #expect(try etcd.queue() == [key])
+    }
+
+    @Test func aCancelledWaiterLeavesAlthoughTheAnswerToItsWriteIsLost() throws {
+        let etcd = try SteppedEtcd(leases: 1...1)
+        try etcd.put("q/holder")
+        etcd.store.loseAnswers(true)
+        let id = etcd.begin(.lock)
+        try etcd.send(V3lockpb_LockRequest.with { ($0.name, $0.lease) = (Data("q".utf8), 1) }, on: id)
+        etcd.calls.cancel(id)
+        etcd.run(milliseconds: 300)
+        #expect(try etcd.queue() == ["q/holder"])
+    }
+
     @Test func aLockWaitsForTheStoreToStart() throws {
         let etcd = try SteppedEtcd()
         etcd.outage.error.withLock { $0 = .unavailable("the node is starting") }

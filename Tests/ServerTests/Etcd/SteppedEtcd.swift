@@ -22,6 +22,7 @@ final class SteppedEtcd {
     }
 
     let node: SteppedNode
+    let store: ForgetfulStore
     let source = FakeEtcdNode()
     let outage = Outage()
     let transport = RecordingTransport()
@@ -34,7 +35,8 @@ final class SteppedEtcd {
     init(history: Bool = true, settings: EtcdSettings = EtcdSettings()) throws {
         node = try SteppedNode(history: history)
         source.change { $0.history = history ? .on : .off }
-        let store = node.keys
+        let store = ForgetfulStore(node.keys)
+        self.store = store
         let layer = RequestLayer { [outage] in outage.error.withLock { $0 }.map { .failure($0) } ?? .success(store) }
         service = EtcdService(node: source, layer: layer, authenticator: .off, metrics: metrics, settings: settings)
         let connection = AcceptedConnection(

@@ -14,6 +14,7 @@ final class CallSteps: KeyClient {
     private struct Step {
         let request: KeyspaceRequest
         let consistency: ReadConsistency
+        let isIdempotent: Bool
         let begun: UInt64 = MonotonicClock.now()
         let undo: (KeyspaceAnswer) -> KeyTransaction?
         /// Nil for the step that undoes a write.
@@ -113,14 +114,16 @@ final class CallSteps: KeyClient {
     // MARK: Requests
 
     /// Submits a request. A failure or a refusal ends the call.
-    /// - Parameter undo: says what is to run if the call ends without its answer.
+    /// - Parameters:
+    ///   - isIdempotent: the write is sent again if its outcome is unknown, as it is when the leader dies.
+    ///   - undo: says what is to run if the call ends without its answer.
     func perform(
-        _ request: KeyspaceRequest, _ consistency: ReadConsistency = .linearizable,
+        _ request: KeyspaceRequest, _ consistency: ReadConsistency = .linearizable, isIdempotent: Bool = false,
         undo: @escaping (KeyspaceAnswer) -> KeyTransaction? = { _ in nil },
         then next: @escaping (KeyspaceAnswer) -> Void
     ) {
         guard outlet != nil else { return }
-        submit(Step(request: request, consistency: consistency, undo: undo, next: next))
+        submit(Step(request: request, consistency: consistency, isIdempotent: isIdempotent, undo: undo, next: next))
     }
 
     private func submit(_ new: Step) {
@@ -135,7 +138,10 @@ final class CallSteps: KeyClient {
 
     private func runUndo() {
         guard let transaction = undo.take() else { return }
-        submit(Step(request: .transaction(transaction), consistency: .linearizable, undo: { _ in nil }, next: nil))
+        submit(
+            Step(
+                request: .transaction(transaction), consistency: .linearizable, isIdempotent: true, undo: { _ in nil },
+                next: nil))
     }
 
     func capacity(for tag: UInt64) -> AnswerCapacity {
@@ -160,6 +166,7 @@ final class CallSteps: KeyClient {
     func sendAnswers() { transport?.flush() }
 
     private func proceed(after step: Step, _ given: KeyAnswer) {
+        let hasTime = MonotonicClock.now() - step.begun < EtcdLimits.holdNanoseconds
         switch given {
         case .keyspace(let answer):
             if case .refused(let refusal) = answer.outcome {
@@ -167,8 +174,10 @@ final class CallSteps: KeyClient {
             }
             if let transaction = step.undo(answer) { undo = transaction }
             if outlet == nil { runUndo() } else { step.next?(answer) }
-        case .failed(let error, _)
-        where error.mayPass && MonotonicClock.now() - step.begun < EtcdLimits.holdNanoseconds:
+        case .failed(.unknown, _) where step.isIdempotent && hasTime:
+            // A call that has ended needs the answer too, to undo its write.
+            afterPause { self.submit(step) }
+        case .failed(let error, _) where error.mayPass && hasTime:
             afterPause { [self] in if outlet != nil || step.next == nil { submit(step) } }
         default: fail(EtcdError.status(of: given))
         }

@@ -27,7 +27,9 @@ struct KeyQueue {
     /// - Parameter expired: the failure if the key is deleted before its turn, as it is when its lease ends.
     func join(lease: Int64, value: [UInt8], expired: RPCError, then turn: @escaping Turn) {
         guard lease != 0 else {
-            return steps.perform(.grantLease(id: 0, seconds: EtcdLimits.ownLeaseSeconds)) { answer in
+            // If the lease is granted twice, the unused one runs out.
+            return steps.perform(.grantLease(id: 0, seconds: EtcdLimits.ownLeaseSeconds), isIdempotent: true) {
+                answer in
                 guard case .lease(let granted) = answer.outcome else { return steps.fail(expired) }
                 join(lease: granted.id, value: value, expired: expired, then: turn)
             }
@@ -38,7 +40,7 @@ struct KeyQueue {
             .put(KeyPut(key: key, value: value, lease: lease)), .range(RangeQuery(.key(key), content: .keys)),
             .range(query(.keys)),
         ])
-        steps.perform(.transaction(entry), undo: Self.departure) { answer in
+        steps.perform(.transaction(entry), isIdempotent: true, undo: Self.departure) { answer in
             guard let own = answer.page(ofStep: 1).records.first else { return steps.fail(expired) }
             if answer.page(ofStep: 2).records.first?.key == own.key { return turn(own, answer.revision) }
             wait(as: own, expired: expired, then: turn)

@@ -1,0 +1,51 @@
+// A real store that can lose the answers to writes, as a node does whose leader dies after it has committed them.
+import Cluster
+import KeyValue
+import Synchronization
+
+final class ForgetfulStore: KeyValueBatchService {
+    private let real: any KeyValueBatchService
+    private let losses = Mutex<[Bool]>([])
+
+    init(_ real: any KeyValueBatchService) { self.real = real }
+
+    /// Says for each of the next runs of writes whether its answer is lost.
+    func loseAnswers(_ pattern: Bool...) { losses.withLock { $0 = pattern } }
+
+    func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void) {
+        real.propose(runs) { [self] run, result in
+            let isLost = losses.withLock { $0.isEmpty ? false : $0.removeFirst() }
+            completion(run, isLost ? .failure(.unknown("the leader was lost before it answered")) : result)
+        }
+    }
+
+    var watches: WatchHub? { real.watches }
+    var allowsChains: Bool { real.allowsChains }
+    var keepsHistory: Bool { real.keepsHistory }
+    var hasOneDatabase: Bool { real.hasOneDatabase }
+
+    func refusal(of request: KeyspaceRequest) -> KeyspaceAnswer? { real.refusal(of: request) }
+    func confirmAtOnce(_ consistency: ReadConsistency) -> Bool { real.confirmAtOnce(consistency) }
+    func answerInMemory(_ request: KeyspaceRequest) -> KeyspaceAnswer? { real.answerInMemory(request) }
+
+    func confirm(
+        _ consistency: ReadConsistency, reads: Int, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) { real.confirm(consistency, reads: reads, completion: completion) }
+
+    func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        real.withValueInMemory(of: key, body)
+    }
+
+    func read(
+        _ keys: [[UInt8]], bytesMax: Int, completion: @escaping @Sendable ([Result<[UInt8]?, RequestError>]) -> Void
+    ) { real.read(keys, bytesMax: bytesMax, completion: completion) }
+
+    func read(
+        _ request: KeyspaceRequest, unless isAbandoned: @escaping @Sendable () -> Bool,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
+    ) { real.read(request, unless: isAbandoned, completion: completion) }
+
+    func prepareWatch(
+        _ consistency: ReadConsistency, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) { real.prepareWatch(consistency, completion: completion) }
+}
