@@ -25,7 +25,7 @@ extension LSMStore {
             }
             if writer.active.list.needsReservation { try reserve(batch, bytes: needed, &writer) }
             if !gaps.isEmpty { gaps.notePuts(of: batch) }
-            let deletes = insert(batch, into: writer.active, firstSequence: first)
+            let deletes = writer.active.insert(batch, firstSequence: first)
             writer.counts.deletes &+= deletes
             writer.counts.entries &+= UInt64(batch.count)
             writer.sequence += UInt64(batch.count)
@@ -45,46 +45,6 @@ extension LSMStore {
         guard writer.active.reserve(batch) else {
             throw StorageError(MemoryError(bytes: bytes, allocator: pages.kind))
         }
-    }
-
-    /// Puts of an empty value that the key has already are left out. Rows that mark a deadline are repeated so.
-    /// - Returns: the number of deletes in the batch.
-    private func insert(_ batch: BorrowedBatch, into memtable: MemTable, firstSequence: UInt64) -> UInt64 {
-        var deletes: UInt64 = 0
-        var cursor = BatchCursor(batch.bytes)
-        var sequence = firstSequence
-        let isScattered = batch.count > 1 && memtable.list.isScattered
-        // Reserved nodes must all be used.
-        let skipsRepeats = memtable.hasWorkingIndex && !memtable.list.needsReservation
-        var wasRepeat = skipsRepeats
-        while true {
-            if isScattered, cursor.seen % SkipList.approachMax == 0 {
-                memtable.list.approach(cursor, withEmptyPuts: !wasRepeat)
-            }
-            guard let operation = cursor.next() else { break }
-            defer { sequence += 1 }
-            if skipsRepeats, operation.isEmptyPut {
-                wasRepeat = memtable.hasEmptyValue(at: operation.key)
-                if wasRepeat { continue }
-            }
-            let fits =
-                operation.kind == .deleteRange
-                ? insertRange(operation, into: memtable, sequence: sequence)
-                : memtable.insert(key: operation.key, sequence: sequence, kind: operation.kind, value: operation.value)
-            precondition(fits, "a memtable has the room that was reckoned for the batch")
-            if operation.kind != .put { deletes &+= 1 }
-        }
-        precondition(cursor.seen == batch.count, "a batch holds as many operations as it counts")
-        return deletes
-    }
-
-    /// Also inserts a point delete of the first key, so that a memtable or table with range deletes is never empty.
-    private func insertRange(_ operation: BatchOperation, into memtable: MemTable, sequence: UInt64) -> Bool {
-        guard compare(operation.key, operation.value) < 0 else { return true }
-        memtable.deletes.add(
-            RangeTombstone(start: [UInt8](operation.key), end: [UInt8](operation.value), sequence: sequence))
-        return memtable.insert(
-            key: operation.key, sequence: sequence, kind: .delete, value: UnsafeRawBufferPointer(start: nil, count: 0))
     }
 
     /// Starts a new memtable and leaves the old one, when it holds anything, to maintenance.

@@ -37,6 +37,47 @@ final class MemTable: Sendable {
         }
     }
 
+    /// Adds the operations of a batch, for which there must be room.
+    ///
+    /// Puts of an empty value that the key has already are left out. Rows that mark a deadline are repeated so.
+    /// - Returns: the number of deletes in the batch.
+    func insert(_ batch: BorrowedBatch, firstSequence: UInt64) -> UInt64 {
+        var deleteCount: UInt64 = 0
+        var cursor = BatchCursor(batch.bytes)
+        var sequence = firstSequence
+        let isScattered = batch.count > 1 && list.isScattered
+        // Reserved nodes must all be used.
+        let skipsRepeats = hasWorkingIndex && !list.needsReservation
+        var wasRepeat = skipsRepeats
+        while true {
+            if isScattered, cursor.seen % SkipList.approachMax == 0 {
+                list.approach(cursor, withEmptyPuts: !wasRepeat)
+            }
+            guard let operation = cursor.next() else { break }
+            defer { sequence += 1 }
+            if skipsRepeats, operation.isEmptyPut {
+                wasRepeat = hasEmptyValue(at: operation.key)
+                if wasRepeat { continue }
+            }
+            let fits =
+                operation.kind == .deleteRange
+                ? insertRange(operation, sequence: sequence)
+                : insert(key: operation.key, sequence: sequence, kind: operation.kind, value: operation.value)
+            precondition(fits, "a memtable has the room that was reckoned for the batch")
+            if operation.kind != .put { deleteCount &+= 1 }
+        }
+        precondition(cursor.seen == batch.count, "a batch holds as many operations as it counts")
+        return deleteCount
+    }
+
+    /// Also inserts a point delete of the first key, so that a memtable or table with range deletes is never empty.
+    private func insertRange(_ operation: BatchOperation, sequence: UInt64) -> Bool {
+        guard compare(operation.key, operation.value) < 0 else { return true }
+        deletes.add(RangeTombstone(start: [UInt8](operation.key), end: [UInt8](operation.value), sequence: sequence))
+        return insert(
+            key: operation.key, sequence: sequence, kind: .delete, value: UnsafeRawBufferPointer(start: nil, count: 0))
+    }
+
     /// Adds one version of a key.
     /// - Returns: false when there is no room.
     func insert(
