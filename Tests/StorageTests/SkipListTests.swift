@@ -136,12 +136,13 @@ import Testing
     /// Inserts batches of scattered keys into a list large enough for interleaved searches. The keys vary in length,
     /// share prefixes and repeat, and a batch may exceed `approachMax`.
     @Test(arguments: [1, 2, 3] as [UInt64], AllocatorKind.allCases)
-    func searchesSideBySideDecideNothing(seed: UInt64, allocator: AllocatorKind) throws {
+    func searchesSideBySideFindEachKeysPlace(seed: UInt64, allocator: AllocatorKind) throws {
         let list = try SkipList(capacity: 16 << 20, source: PageSource(allocator), seed: seed)
         var random = SeededRandom(seed: seed)
         var model: [[UInt8]: UInt64] = [:]
         var sequence: UInt64 = 0
         var approached = 0
+        let walks = SkipListWalks()
         while sequence < 20_000 {
             var batch = WriteBatch()
             for _ in 0...random.below(60) {
@@ -154,12 +155,12 @@ import Testing
             batch.bytes.withUnsafeBytes { bytes in
                 var cursor = BatchCursor(bytes)
                 while !cursor.isAtEnd {
-                    if list.isScattered {
-                        list.approach(cursor)
-                        approached += 1
-                    }
-                    for _ in 0..<SkipList.approachMax {
+                    // Also for the first keys, which make the list higher within a group.
+                    let searched = list.isScattered || sequence < 500 ? list.approach(cursor, by: walks) : 0
+                    if searched != 0 { approached += 1 }
+                    for position in 0..<SkipList.approachMax {
                         guard let operation = cursor.next() else { break }
+                        if searched != 0 { list.arrive(at: position, of: walks) }
                         sequence += 1
                         model[Array(operation.key)] = sequence
                         let fits = list.insert(
@@ -170,6 +171,15 @@ import Testing
             }
         }
         #expect(approached > 100 && list.count == Int(sequence))
+        var (node, visited) = (list.firstNode, 1)
+        while case let following = list.node(after: node), following != 0 {
+            let order = compare(list.key(of: node), list.key(of: following))
+            let isInOrder = order < 0 || order == 0 && list.sequence(of: node) > list.sequence(of: following)
+            let isLinkedBack = list.node(before: following) == node
+            try #require(isInOrder && isLinkedBack, "seed \(seed), node \(visited)")
+            (node, visited) = (following, visited + 1)
+        }
+        #expect(visited == Int(sequence))
         for (key, newest) in model {
             let node = find(list, key, SkipList.sequenceMax)
             #expect(node != 0 && list.sequence(of: node) == newest, "seed \(seed), key \(key)")

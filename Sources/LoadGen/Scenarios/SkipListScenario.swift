@@ -1,5 +1,6 @@
 // Measures a memtable alone: one thread puts and gets entries of 16 + 100 bytes, and frees the memtable. The server's
-// memtable has the hash index; the plain skip list is measured beside it. This is a lower bound for the store's cost.
+// memtable has the hash index and takes write batches; the plain skip list is measured beside it, key by key. This is a
+// lower bound for the store's cost.
 import Base
 package import LabKit
 package import LoadCore
@@ -18,6 +19,8 @@ package struct SkipListScenario {
 
     private static let keyBytes = 16
     private static let valueBytes = 100
+    /// The puts of one batch, as if each of the suite's usual clients had sent one.
+    private static let batchPuts: Int = 64
 
     /// What was timed so far.
     private struct Tally {
@@ -103,12 +106,12 @@ package struct SkipListScenario {
         }
         let before = ProcessFacts.residentBytes
         let list = try IndexedSkipList(capacity: capacity, source: try PageSource(allocator), seed: 1)
-        try time("put", puts, &tally.puts, live) { list.put($0, sequence: $1, value: value) }
+        try timeBatches(of: puts, value: value, into: list, &tally.puts, live)
         guard list.hasWorkingIndex else { throw LoadGenError.failed("the skip list's hash index gave up") }
         if tally.frees.count == 0, let before, let after = ProcessFacts.residentBytes, after > before {
             tally.residentBytes = after - before
         }
-        while isReadingDue(tally) { try time("get", gets, &tally.gets, live) { list.sequence(of: $0) == $1 } }
+        while isReadingDue(tally) { try time("get", gets, &tally.gets, live) { key, _ in list.holds(key) } }
         return withExtendedLifetime(list) { MonotonicClock.now() }
     }
 
@@ -145,11 +148,38 @@ package struct SkipListScenario {
         guard done == entries else { throw .failed("the skip list could \(operation) \(done) of \(entries) entries") }
     }
 
+    /// Times only the inserts, because a server's batches arrive encoded.
+    private func timeBatches(
+        of numbers: [UInt32], value: UnsafeRawBufferPointer, into list: IndexedSkipList, _ timing: inout Timing,
+        _ live: LiveCounters
+    ) throws {
+        try Interruption.check()
+        var (key, batch) = ([UInt8](repeating: 0, count: Self.keyBytes), WriteBatch())
+        for first in stride(from: 0, to: numbers.count, by: Self.batchPuts) {
+            batch.removeAll()
+            // The buffer is used only during the call.
+            try key.withUnsafeMutableBytes { key in
+                for number in numbers[first...].prefix(Self.batchPuts) {
+                    key.storeBytes(of: UInt64(number).bigEndian, toByteOffset: 8, as: UInt64.self)
+                    try batch.put(key: UnsafeRawBufferPointer(key), value: value)
+                }
+            }
+            let start = MonotonicClock.now()
+            guard list.insert(batch, firstSequence: UInt64(first) + 1) else {
+                throw LoadGenError.failed("the skip list could put \(first) of \(entries) entries")
+            }
+            timing.seconds += MonotonicClock.seconds(from: start, to: MonotonicClock.now())
+        }
+        timing.operations += numbers.count
+        live.add(ok: UInt64(numbers.count))
+    }
+
     private var contents: String { "\(NumberText.grouped(UInt64(entries))) entries of 16 + 100 B" }
 
     private func result(_ operation: String, _ timing: Timing) -> ScenarioResult {
         let rate = Double(timing.operations) / timing.seconds
-        let how = (isRandom ? "at random" : "in key order") + (hasIndex ? ", with the hash index" : "")
+        var how = (isRandom ? "at random" : "in key order") + (hasIndex ? ", with the hash index" : "")
+        if hasIndex, operation == "put" { how += ", in batches of \(Self.batchPuts)" }
         return ScenarioResult(
             scenario: "skiplist_\(hasIndex ? "hash_" : "")\(operation)\(isRandom ? "_random" : "")",
             operation: operation, title: "1 thread, \(contents), \(how)", loop: .inProcess, clients: 1,

@@ -14,16 +14,19 @@ package struct IndexedSkipList {
     /// False after the index has given up; reads then search the list.
     package var hasWorkingIndex: Bool { table.hasWorkingIndex }
 
-    /// Adds one version of a key; returns false when there is no room.
-    package func put(_ key: UnsafeRawBufferPointer, sequence: UInt64, value: UnsafeRawBufferPointer) -> Bool {
-        table.insert(key: key, sequence: sequence, kind: .put, value: value)
+    /// Adds a batch as the store does; returns false when there is no room.
+    package func insert(_ batch: WriteBatch, firstSequence: UInt64) -> Bool {
+        batch.lend { batch in
+            guard table.list.freeBytes >= MemTable.bytesNeeded(for: batch),
+                !table.list.needsReservation || table.reserve(batch)
+            else { return false }
+            _ = table.insert(batch, firstSequence: firstSequence)
+            return true
+        }
     }
 
-    /// The sequence number of the newest version of a key; nil when there is none.
-    package func sequence(of key: UnsafeRawBufferPointer) -> UInt64? {
-        guard case .found(let node) = table.find(key, hash: keyHash(key), sequence: SkipList.sequenceMax) else {
-            return nil
-        }
-        return table.list.sequence(of: node)
+    /// Whether the index leads to a node with this key.
+    package func holds(_ key: UnsafeRawBufferPointer) -> Bool {
+        if case .found = table.find(key, hash: keyHash(key), sequence: SkipList.sequenceMax) { true } else { false }
     }
 }

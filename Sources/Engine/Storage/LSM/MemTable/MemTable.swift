@@ -6,6 +6,7 @@ final class MemTable: Sendable {
     let list: SkipList
     let deletes = MemTableDeletes()
     private let index: MemTableIndex
+    private let walks: SkipListWalks = SkipListWalks()
 
     /// - Parameter hasIndex: see ``LSMOptions/memtableHashIndex``.
     init(capacity: Int, source: PageSource, seed: UInt64, hasIndex: Bool = false) throws(StorageError) {
@@ -49,9 +50,12 @@ final class MemTable: Sendable {
         // Reserved nodes must all be used.
         let skipsRepeats = hasWorkingIndex && !list.needsReservation
         var wasRepeat = skipsRepeats
-        while true {
-            if isScattered, cursor.seen % SkipList.approachMax == 0 {
-                list.approach(cursor, withEmptyPuts: !wasRepeat)
+        var searched: UInt32 = 0
+        while cursor.seen < batch.count {
+            let position = cursor.seen % SkipList.approachMax
+            if isScattered, position == 0 {
+                index.prefetch(cursor, count: SkipList.approachMax)
+                searched = list.approach(cursor, withEmptyPuts: !wasRepeat, by: walks)
             }
             guard let operation = cursor.next() else { break }
             defer { sequence += 1 }
@@ -59,6 +63,7 @@ final class MemTable: Sendable {
                 wasRepeat = hasEmptyValue(at: operation.key)
                 if wasRepeat { continue }
             }
+            if searched &>> position & 1 == 1 { list.arrive(at: position, of: walks) }
             let fits =
                 operation.kind == .deleteRange
                 ? insertRange(operation, sequence: sequence)
@@ -66,7 +71,7 @@ final class MemTable: Sendable {
             precondition(fits, "a memtable has the room that was reckoned for the batch")
             if operation.kind != .put { deleteCount &+= 1 }
         }
-        precondition(cursor.seen == batch.count, "a batch holds as many operations as it counts")
+        precondition(cursor.seen == batch.count && cursor.isAtEnd, "a batch holds as many operations as it counts")
         return deleteCount
     }
 

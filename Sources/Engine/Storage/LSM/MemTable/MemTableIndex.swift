@@ -3,6 +3,7 @@
 // the first slot to probe, so doubling copies slots in order and never hashes a key again. One thread inserts; readers
 // take no lock. The index must never miss an inserted key: if an insert fails, the index disables itself permanently
 // and readers search the list.
+internal import CEngine
 internal import Memory
 internal import Synchronization
 
@@ -152,6 +153,17 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
                 return .node(node)
             }
             slot = (slot &+ 1) & slots.mask
+        }
+    }
+
+    /// Starts to load the slots of a batch's next `count` keys into the processor's caches.
+    func prefetch(_ operations: BatchCursor, count: Int) {
+        guard let table = UnsafeMutableRawPointer(bitPattern: current.pointee.load(ordering: .relaxed)) else { return }
+        let slots = Slots(table)
+        var operations = operations
+        for _ in 0..<count {
+            guard let operation = operations.next() else { return }
+            strata_prefetch(slots[Int(UInt32(truncatingIfNeeded: keyHash(operation.key) &>> 32) &>> slots.shift)])
         }
     }
 

@@ -1,94 +1,136 @@
-// Prefetching for batch inserts. With scattered keys, almost every search step stalls on a cache miss. So the searches
-// for a group of keys first run interleaved: each prefetches its next node while the others compare. The inserts then
-// find their nodes in the CPU caches. This pass only reads, so a wrong step only costs time.
+// Finds the places of a batch's keys before they are inserted. With scattered keys, almost every step of a search
+// stalls on a cache miss. So the searches for a group of keys run interleaved: each prefetches its next node while the
+// others compare. Each insert then begins at the neighbours that its search has found, and does not search again.
 internal import CEngine
 internal import Memory
 internal import Synchronization
 
-/// The state of one interleaved search.
-private struct SkipListWalk {
-    /// The key's first 16 bytes, as in `SkipListQuery`.
-    var first: UInt64
-    var second: UInt64
-    var current: SkipListNode
-    /// The prefetched node that the next round compares.
-    var following: SkipListNode
-    var bound: SkipListNode = 0
-    /// Below 0 at the end.
-    var level: Int
+/// The interleaved searches for one group of keys. Only the list's writer may use them.
+struct SkipListWalks: ~Copyable, @unchecked Sendable {
+    // @unchecked: one writer by contract. Unsafe: the keys belong to the batch, and are read only while it is lent.
+
+    fileprivate struct Walk {
+        var query: SkipListQuery
+        var current: SkipListNode
+        /// The node that the next round compares, and its prefetched memory. The head's memory stands in for node 0.
+        var following: SkipListNode
+        var memory: UnsafeMutableRawPointer
+        /// Below 0 at the end.
+        var level: Int
+    }
+
+    fileprivate struct Neighbours {
+        var previous: SkipListNode
+        var next: SkipListNode
+    }
+
+    fileprivate let walks: UnsafeMutablePointer<Walk> = .allocate(capacity: SkipList.approachMax)
+    /// For each walk, those of every level.
+    fileprivate let neighbours: UnsafeMutablePointer<Neighbours> = .allocate(
+        capacity: SkipList.approachMax * SkipList.heightMax)
+
+    init() {}
+
+    deinit {
+        walks.deallocate()
+        neighbours.deallocate()
+    }
 }
 
 extension SkipList {
     /// Keys whose searches run side by side: more than a processor's outstanding loads gain nothing.
-    static let approachMax = 16
+    static var approachMax: Int { 16 }
     /// A smaller list stays in the caches by itself.
-    private static let approachBytesMin = 1 << 20
+    private static var approachBytesMin: Int { 1 << 20 }
 
-    /// Whether ``approach(_:)`` pays: the list is large, and the last keys were not near each other.
+    /// Whether ``approach(_:withEmptyPuts:by:)`` pays: the list is large, and the last keys were not near each other.
     var isScattered: Bool { usedBytes >= Self.approachBytesMin && splice.credit == 0 }
 
-    /// Brings the nodes around the next ``approachMax`` keys of a batch into the caches. For the writer, before it
-    /// inserts them.
-    func approach(_ operations: BatchCursor, withEmptyPuts: Bool = true) {
-        if let heap {
-            approach(operations, withEmptyPuts, heap)
-        } else {
-            approach(operations, withEmptyPuts, InArena())
-        }
+    /// Searches for the next ``approachMax`` keys of a batch. For the writer, before it inserts them.
+    /// - Returns: a bit for each position in the group whose key was searched for.
+    func approach(_ operations: BatchCursor, withEmptyPuts: Bool = true, by group: borrowing SkipListWalks) -> UInt32 {
+        if let heap { return approach(operations, withEmptyPuts, group, heap) }
+        return approach(operations, withEmptyPuts, group, InArena())
     }
 
-    private func approach(_ operations: BatchCursor, _ withEmptyPuts: Bool, _ placement: some NodePlacement) {
-        withUnsafeTemporaryAllocation(of: SkipListWalk.self, capacity: Self.approachMax) { walks in
-            var operations = operations
-            var count = 0
-            let top = Int(height.pointee.load(ordering: .relaxed)) &- 1
-            for _ in 0..<Self.approachMax {
-                guard let operation = operations.next() else { break }
-                guard withEmptyPuts || !operation.isEmptyPut else { continue }
-                let query = SkipListQuery(operation.key, trailer: 0)
-                walks.initializeElement(
-                    at: count,
-                    to: SkipListWalk(
-                        first: query.first, second: query.second, current: head, following: next(head, top, placement),
-                        level: top))
-                count &+= 1
-            }
-            var left = count
-            while left > 0 {
-                for position in 0..<count where walks[position].level >= 0 {
-                    step(&walks[position], placement)
-                    if walks[position].level < 0 { left &-= 1 }
-                }
+    private func approach(
+        _ operations: BatchCursor, _ withEmptyPuts: Bool, _ group: borrowing SkipListWalks,
+        _ placement: some NodePlacement
+    ) -> UInt32 {
+        var operations = operations
+        var searched: UInt32 = 0
+        let top = Int(height.pointee.load(ordering: .relaxed)) &- 1
+        let first = next(head, top, placement)
+        for position in 0..<Self.approachMax {
+            guard let operation = operations.next() else { break }
+            guard withEmptyPuts || !operation.isEmptyPut else { continue }
+            (group.walks + position).initialize(
+                to: SkipListWalks.Walk(
+                    query: SkipListQuery(operation.key, trailer: .max), current: head, following: first,
+                    memory: address(first == 0 ? head : first, placement), level: top))
+            // An insert of this group may make the list higher.
+            (group.neighbours + position &* Self.heightMax).initialize(
+                repeating: SkipListWalks.Neighbours(previous: head, next: 0), count: Self.heightMax)
+            searched |= 1 &<< position
+        }
+        var open = searched
+        while open != 0 {
+            var round = open
+            while round != 0 {
+                let position = round.trailingZeroBitCount
+                round &= round &- 1
+                step(&group.walks[position], group.neighbours + position &* Self.heightMax, placement)
+                open &= ~((group.walks[position].level < 0 ? 1 : 0) &<< position)
             }
         }
+        return searched
     }
 
-    /// Makes one comparison, with the node that the previous round prefetched.
+    /// Makes one comparison, with the node that the previous round prefetched. Its outcome can't be predicted, so it
+    /// selects values and takes no branch.
     @inline(__always)  // the whole of the loop above
-    private func step(_ walk: inout SkipListWalk, _ placement: some NodePlacement) {
-        if walk.following != walk.bound, precedes(walk.following, walk, placement) {
-            walk.current = walk.following
-        } else {
-            walk.bound = walk.following
-            walk.level &-= 1
-        }
-        while walk.level >= 0 {
-            walk.following = next(walk.current, walk.level, placement)
-            if walk.following != walk.bound { break }
-            walk.level &-= 1
-        }
+    private func step(
+        _ walk: inout SkipListWalks.Walk, _ neighbours: UnsafeMutablePointer<SkipListWalks.Neighbours>,
+        _ placement: some NodePlacement
+    ) {
+        let first = UInt64(bigEndian: walk.memory.load(fromByteOffset: NodeField.key, as: UInt64.self))
+        let second = UInt64(bigEndian: walk.memory.load(fromByteOffset: NodeField.key &+ 8, as: UInt64.self))
+        let found = UInt128(first) &<< 64 | UInt128(second)
+        let wanted = UInt128(walk.query.first) &<< 64 | UInt128(walk.query.second)
+        var forward: UInt32 = found < wanted ? 1 : 0
+        if found == wanted, walk.following != 0 { forward = precedes(walk.following, walk.query, placement) ? 1 : 0 }
+        forward &= walk.following != 0 ? 1 : 0
+        neighbours[walk.level] = SkipListWalks.Neighbours(previous: walk.current, next: walk.following)
+        walk.current ^= (walk.current ^ walk.following) & (0 &- forward)
+        walk.level &+= Int(forward) &- 1
+        walk.following = next(walk.current, Swift.max(walk.level, 0), placement)
+        walk.memory = address(walk.following == 0 ? head : walk.following, placement)
         // A node seldom lies in one cache line.
-        let start = address(walk.following, placement)
-        strata_prefetch(start)
-        strata_prefetch(start + (NodeField.key + 8))
+        strata_prefetch(walk.memory)
+        strata_prefetch(walk.memory + (NodeField.key + 8))
     }
 
-    /// Compares only the first 16 bytes, which nearly always decide.
-    @inline(__always)
-    private func precedes(_ node: SkipListNode, _ walk: SkipListWalk, _ placement: some NodePlacement) -> Bool {
-        let start = address(node, placement)
-        let first = UInt64(bigEndian: start.load(fromByteOffset: NodeField.key, as: UInt64.self))
-        if first != walk.first { return first < walk.first }
-        return UInt64(bigEndian: start.load(fromByteOffset: NodeField.key &+ 8, as: UInt64.self)) < walk.second
+    /// Moves the splice to the key at `position` of the group, which must have been searched for.
+    func arrive(at position: Int, of group: borrowing SkipListWalks) {
+        if let heap { arrive(position, group, heap) } else { arrive(position, group, InArena()) }
+    }
+
+    private func arrive(_ position: Int, _ group: borrowing SkipListWalks, _ placement: some NodePlacement) {
+        let (splice, query) = (splice, group.walks[position].query)
+        let neighbours = group.neighbours + position &* Self.heightMax
+        let top = Int(height.pointee.load(ordering: .relaxed))
+        let before = splice.previous(top &>> 1)
+        for level in 0..<top {
+            var previous = neighbours[level].previous
+            var following = next(previous, level, placement)
+            // Only the group's earlier keys can have come between the neighbours.
+            while following != neighbours[level].next, precedes(following, query, placement) {
+                previous = following
+                following = next(previous, level, placement)
+            }
+            splice.set(level, previous: previous, next: following)
+        }
+        let isNear = splice.previous(top &>> 1) == before && before != head
+        splice.credit = isNear ? Self.nearCredit : Swift.max(splice.credit, 1) &- 1
     }
 }

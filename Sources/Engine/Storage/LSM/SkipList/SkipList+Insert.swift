@@ -72,7 +72,7 @@ extension SkipList {
     }
 
     /// Keys count as scattered after this many consecutive inserts that were far from the previous one.
-    private static var nearCredit: UInt32 { 4 }
+    static var nearCredit: UInt32 { 4 }
 
     /// The lowest level above 0 whose neighbours enclose the query. One of the two bounds already holds on every level
     /// (see `SkipListSplice`), so each level costs at most one comparison.
