@@ -8,6 +8,9 @@ package protocol KeyValueBatchService: AnyObject, Sendable {
     /// Proposes runs of writes in their order. `completion` gets each run's position and its answer.
     func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void)
 
+    /// Waits a moment for the log's write after ``propose(_:completion:)`` if that pays, and applies it on this thread.
+    func finishShortWrite()
+
     /// The answer to a request that is malformed, or that this node's engine can't serve. Only a request for which it
     /// is nil may be proposed or read.
     func refusal(of request: KeyspaceRequest) -> KeyspaceAnswer?
@@ -69,6 +72,7 @@ package protocol KeyValueBatchService: AnyObject, Sendable {
 }
 
 extension KeyValueBatchService {
+    package func finishShortWrite() {}
     package var allowsChains: Bool { false }
     package var keepsHistory: Bool { false }
     package var hasOneDatabase: Bool { false }

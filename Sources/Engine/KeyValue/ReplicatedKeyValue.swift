@@ -146,6 +146,11 @@ extension ReplicatedKeyValue: KeyValueBatchService {
             })
     }
 
+    /// In a cluster the loop does not wait, because that was measured to gain nothing.
+    package func finishShortWrite() {
+        if inbox.holdsKeysAlone.load(ordering: .relaxed) { inbox.finishShortWrite() }
+    }
+
     package func confirmAtOnce(_ consistency: ReadConsistency) -> Bool {
         if case .stale = consistency { return store != nil }
         guard inbox.holdsKeysAlone.load(ordering: .sequentiallyConsistent) else { return false }

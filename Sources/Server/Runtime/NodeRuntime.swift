@@ -63,9 +63,9 @@ package final class NodeRuntime: Sendable {
     private let metrics: NodeMetrics
 
     package init(logger: Logger, metrics: NodeMetrics, fileSystem: any FileSystem) {
-        let runner = HostRunner()
+        let (runner, writes) = (HostRunner(), ShortWriteWait())
         let inbox = HostInbox(
-            diagnostics: DiagnosticsLog(logger: logger).diagnostics, timer: metrics.requests.stages,
+            diagnostics: DiagnosticsLog(logger: logger).diagnostics, timer: metrics.requests.stages, writes: writes,
             wake: { runner.wake() }, takeTurn: { runner.takeTurn() })
         self.runner = runner
         self.inbox = inbox
@@ -73,7 +73,8 @@ package final class NodeRuntime: Sendable {
         self.metrics = metrics
         maintenance = StoreMaintenance(inbox: inbox)
         storage = (0..<Self.storageThreads).map { number in
-            StorageThread(name: "strata-log-\(number)", inbox: inbox, batches: fileSystem.batchesGain) {
+            StorageThread(name: "strata-log-\(number)", inbox: inbox, progress: writes, batches: fileSystem.batchesGain)
+            {
                 metrics.logWrite(nanoseconds: $0, syncs: $1)
             }
         }

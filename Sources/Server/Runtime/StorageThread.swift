@@ -18,6 +18,7 @@ final class StorageThread: @unchecked Sendable {
     /// When the write under way began; 0 when none is.
     private let busySinceOrZero = Atomic<UInt64>(0)
     private let inbox: HostInbox
+    private let progress: ShortWriteWait
     private let batches: Bool
     private let measured: @Sendable (_ nanoseconds: UInt64, _ syncs: Int) -> Void
     private let thread = Mutex<WorkerThread?>(nil)
@@ -25,8 +26,12 @@ final class StorageThread: @unchecked Sendable {
 
     /// Starts the thread. `batches` says whether the backend gains from batches. `measured` receives each pass's
     /// nanoseconds and number of syncs.
-    init(name: String, inbox: HostInbox, batches: Bool, measured: @escaping @Sendable (UInt64, Int) -> Void) {
+    init(
+        name: String, inbox: HostInbox, progress: ShortWriteWait, batches: Bool,
+        measured: @escaping @Sendable (UInt64, Int) -> Void
+    ) {
         self.inbox = inbox
+        self.progress = progress
         self.batches = batches
         self.measured = measured
         let worker = WorkerThread(name: name) { [self] in loop() }
@@ -46,6 +51,7 @@ final class StorageThread: @unchecked Sendable {
         condition.lock()
         let isFirst = queue.isEmpty
         if isFirst { queue = requests } else { queue += requests }
+        if isFirst, !requests.isEmpty { progress.noteSubmitted() }
         condition.unlock()
         // Signal after unlocking, or the thread would wake only to wait for the lock.
         if isFirst { condition.signal() }
@@ -63,8 +69,10 @@ final class StorageThread: @unchecked Sendable {
     private func loop() {
         var wait = ProcessorWait()
         while let requests = next() {
+            let begun = MonotonicClock.now()
             for pass in StorageTurn(requests).passes(batchesGain: batches) { perform(pass) }
             let now = MonotonicClock.now()
+            progress.noteReported(after: now - begun)
             if wait.showsShortage(now: now, statistics: ProcessorWait.statisticsOfThisThread) {
                 inbox.shortOfProcessorsUntil.store(now + ProcessorWait.shortageTime, ordering: .relaxed)
             }

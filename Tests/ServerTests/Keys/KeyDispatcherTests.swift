@@ -20,6 +20,7 @@ private final class HeldStore: PlainKeysOnly {
         var diskTasks: [(keys: [[UInt8]], done: @Sendable ([Result<[UInt8]?, RequestError>]) -> Void)] = []
         var valuesRead = 0
         var isAlone = false
+        var waits = 0
     }
 
     let state = Mutex(State())
@@ -28,6 +29,8 @@ private final class HeldStore: PlainKeysOnly {
     func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void) {
         state.withLock { $0.proposals.append((runs, completion)) }
     }
+
+    func finishShortWrite() { state.withLock { $0.waits += 1 } }
 
     func confirmAtOnce(_ consistency: ReadConsistency) -> Bool { seen.isAlone }
 
@@ -102,6 +105,20 @@ private final class Client: KeyClient {
         .write(.put(key: Array(key.utf8), value: [1]), session: nil)
     }
     private static func get(_ key: String) -> KeyOperation { .get(key: Array(key.utf8), .linearizable) }
+
+    @Test(arguments: [(4, 1, false, 1), (3, 1, false, 0), (4, 2, false, 0), (4, 1, true, 0)])
+    func theLoopWaitsForTheLogIfManyClientsOnlyWrite(clients: Int, writesEach: Int, reads: Bool, waits: Int) {
+        let run = Loop()
+        run.store.state.withLock { $0.isAlone = true }
+        if reads { run.submit(Self.get("a"), Client(), 0) }
+        for client in (0..<clients).map({ _ in Client() }) {
+            for tag in 0..<writesEach { run.submit(Self.put("a"), client, tag) }
+        }
+        run.loop.run()
+        #expect(run.store.seen.waits == waits)
+        for proposal in run.store.seen.proposals { proposal.done(0, .success(.first(1))) }
+        run.finish()
+    }
 
     @Test func theWritesOfOnePassShareAProposalAndABadOneFailsAlone() throws {
         let (run, one, other) = (Loop(), Client(), Client())

@@ -96,6 +96,15 @@ public struct ReceivedMessages: Sendable {
     }
 }
 
+/// How a thread outside the host waits for the log writers.
+package protocol WriteWait: Sendable {
+    /// Whether a write is under way, and recent writes were fast.
+    var endsSoon: Bool { get }
+
+    /// Returns when a log writer has brought its receipts to the inbox, or else after a few milliseconds at most.
+    func wait()
+}
+
 /// Thread-safe queue in front of a ``ClusterHost``.
 public final class HostInbox: Sendable {
     /// The maximum bytes of unanswered proposals, from clients and peers together.
@@ -145,6 +154,7 @@ public final class HostInbox: Sendable {
     /// Nil if the stages of writes are not timed.
     package let timer: (any WriteTimer)?
     private let content = Mutex(Content())
+    private let writes: (any WriteWait)?
     private let wake: @Sendable () -> Void
     private let takeTurn: @Sendable () -> Void
 
@@ -158,9 +168,10 @@ public final class HostInbox: Sendable {
 
     /// - Parameter takeTurn: called in place of `wake` on a thread that may run the host's turn.
     package init(
-        diagnostics: Diagnostics, timer: (any WriteTimer)? = nil, wake: @escaping @Sendable () -> Void,
-        takeTurn: @escaping @Sendable () -> Void
+        diagnostics: Diagnostics, timer: (any WriteTimer)? = nil, writes: (any WriteWait)? = nil,
+        wake: @escaping @Sendable () -> Void, takeTurn: @escaping @Sendable () -> Void
     ) {
+        self.writes = writes
         self.timer = timer
         self.diagnostics = diagnostics
         self.wake = wake
@@ -196,6 +207,14 @@ public final class HostInbox: Sendable {
     package func releaseTurn() {
         let bytes = content.withLock { content in content.bulk.indices.reduce(0) { $0 + content.bulk[$1].byteCount } }
         if bytes > Self.deliveredBytesMax { wake() } else { takeTurn() }
+    }
+
+    /// Waits for a short log write that is under way, and runs the turn that follows it on this thread. The rules of
+    /// ``deliver(_:lane:)`` apply.
+    package func finishShortWrite() {
+        guard let writes, writes.endsSoon, holdTurn() else { return }
+        writes.wait()
+        releaseTurn()
     }
 
     /// Charges a proposal to the budget, or refuses it.

@@ -33,6 +33,7 @@ package final class KeyDispatcher {
     /// Nearly always one.
     private var readers: [(consistency: ReadConsistency, batch: RequestBatch)] = []
     private var isHandOverDue = false
+    private var traffic: PassTraffic = PassTraffic()
 
     init(on loop: any EventLoop, timer: WriteStageMetrics?, store: @escaping RequestLayer.Store) {
         self.loop = loop
@@ -152,6 +153,7 @@ package final class KeyDispatcher {
         _ read: consuming OpenRequest, key: UnsafeRawBufferPointer, _ consistency: ReadConsistency,
         _ reads: ConfirmedReads
     ) {
+        traffic.noteRead()
         if reads.store.confirmAtOnce(consistency) { return reads.serve(read, key: key) }
         if let place = readers.firstIndex(where: { $0.consistency == consistency }) {
             return readers[place].batch.append(read, key: key)
@@ -169,6 +171,7 @@ package final class KeyDispatcher {
 
     private func addWriter(_ write: consuming OpenRequest) {
         if writers == nil { writers = beginBatch() }
+        traffic.noteWrite(of: ObjectIdentifier(write.request.client))
         arrivalSum += Double(write.request.begun)
         writers?.append(write)
     }
@@ -288,7 +291,10 @@ package final class KeyDispatcher {
     private func handOver() {
         isHandOverDue = false
         guard let reads else { return }
-        if let batch = writers.take() { propose(batch, to: reads.store) }
+        if let batch = writers.take() {
+            propose(batch, to: reads.store)
+            if exchange(&traffic, with: PassTraffic()).gainsFromWaiting { reads.store.finishShortWrite() }
+        }
         for (consistency, batch) in exchange(&readers, with: []) {
             let confirmed = open.mailbox.callback { (confirmation: Result<Void, RequestError>) in
                 reads.serve(batch, after: confirmation)
@@ -332,6 +338,28 @@ package final class KeyDispatcher {
         }
         store.propose(runs) { answered(($0, $1, MonotonicClock.now())) }
     }
+}
+
+/// The requests of an event loop since it last proposed writes.
+private struct PassTraffic {
+    /// With fewer connections, a wait saves fewer wake-ups than its timer costs.
+    private static var writersMin: Int { 4 }
+
+    private var writeCount: Int = 0
+    private var writerCount: Int = 0
+    private var lastWriter: ObjectIdentifier?
+    private var hasReads: Bool = false
+
+    mutating func noteRead() { hasReads = true }
+
+    mutating func noteWrite(of client: ObjectIdentifier) {
+        writeCount += 1
+        if exchange(&lastWriter, with: client) != client { writerCount += 1 }
+    }
+
+    /// Whether the loop should wait for the log: many connections write one key at a time, and each would wake it.
+    /// With reads or pipelines it has work to do in the meantime.
+    var gainsFromWaiting: Bool { !hasReads && writerCount >= Self.writersMin && writeCount < 2 * writerCount }
 }
 
 extension OpenRequest {

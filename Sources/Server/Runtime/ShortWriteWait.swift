@@ -1,0 +1,53 @@
+// Lets an event loop wait for a log write while the disk is fast. The requests that arrive meanwhile then don't wake it
+// one by one, and share the next write. The loop never calls the disk itself, because it could not leave a call that
+// stalls. See Docs/Decisions/0031-a-loop-waits-for-a-short-write.md.
+import Base
+import Cluster
+import Synchronization
+
+/// The log writers' progress, as an event loop needs it. Any thread may call it.
+final class ShortWriteWait: WriteWait {
+    /// The longest wait, in nanoseconds.
+    static let standardLimit: UInt64 = 2_000_000
+    /// The newest write has one of so many parts in the average.
+    private static let averageParts: UInt64 = 8
+
+    private let limit: UInt64
+    /// The batches of requests that log writers have got and not reported yet.
+    private let openCount: Atomic<Int> = Atomic(0)
+    private let reportedCount: Atomic<UInt64> = Atomic(0)
+    /// The nanoseconds that recent batches took. Writers may overwrite each other's updates, which only loses a sample.
+    private let average: Atomic<UInt64> = Atomic(0)
+    private let hasWaiter: Atomic<Bool> = Atomic(false)
+    private let wakeup: Wakeup = Wakeup()
+
+    init(limit: UInt64 = ShortWriteWait.standardLimit) { self.limit = limit }
+
+    /// A log writer has got a new batch of requests.
+    func noteSubmitted() { openCount.add(1, ordering: .sequentiallyConsistent) }
+
+    /// A log writer has brought all receipts of a batch to the inbox.
+    func noteReported(after nanoseconds: UInt64) {
+        let (before, sample) = (average.load(ordering: .relaxed), min(nanoseconds, 2 * limit))
+        average.store(before - before / Self.averageParts + sample / Self.averageParts, ordering: .relaxed)
+        openCount.subtract(1, ordering: .sequentiallyConsistent)
+        reportedCount.wrappingAdd(1, ordering: .sequentiallyConsistent)
+        wakeup.wake()
+    }
+
+    var endsSoon: Bool { openCount.load(ordering: .relaxed) > 0 && average.load(ordering: .relaxed) <= limit / 2 }
+
+    func wait() {
+        guard !hasWaiter.exchange(true, ordering: .acquiring) else { return }
+        defer { hasWaiter.store(false, ordering: .releasing) }
+        let reported = reportedCount.load(ordering: .sequentiallyConsistent)
+        guard openCount.load(ordering: .sequentiallyConsistent) > 0 else { return }
+        let deadline = MonotonicClock.now() + limit
+        while reportedCount.load(ordering: .sequentiallyConsistent) == reported {
+            let now = MonotonicClock.now()
+            // Nobody waits again until writes are fast, so a stall holds a loop only once.
+            guard now < deadline else { return average.store(limit / 2 + 1, ordering: .relaxed) }
+            wakeup.sleep(nanoseconds: deadline - now)
+        }
+    }
+}
