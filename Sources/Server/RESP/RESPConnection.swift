@@ -82,6 +82,7 @@ extension RESPConnection {
     }
 
     func flowChanged(to stage: ConnectionFlow.Stage) {
+        if stage == .open { flow.sendDirectly() }
         guard stage == .flushing || stage == .closed else { return }
         if stage == .flushing { flow.write(NIOAny(ByteBuffer()), bytes: 0, isAwaited: true) }
         (answers, held, parser) = (RESPAnswers(), nil, nil)
@@ -91,7 +92,7 @@ extension RESPConnection {
     }
 
     func advance() {
-        while flow.takesAnswers, let channel = flow.context?.channel {
+        while flow.takesAnswers, let channel = flow.channel {
             if isBackedUp, flow.isWritable {
                 isBackedUp = false
                 requests.resume(self)
@@ -341,8 +342,12 @@ extension RESPConnection: KeyClient {
     private func writeAnswers() -> Bool {
         isTouched = false
         guard flow.takesAnswers, let output = answers.drainOutput() else { return false }
-        flow.write(NIOAny(output), bytes: output.readableBytes)
-        if answers.isOver { flow.end() } else { flow.flush() }
+        if answers.isOver {
+            flow.write(NIOAny(output), bytes: output.readableBytes)
+            flow.end()
+        } else {
+            flow.send(output)
+        }
         answers.reuse(consume output)
         return true
     }

@@ -80,6 +80,10 @@ package final class ConnectionFlow {
     package private(set) var isWritable: Bool = true
     /// That of the handler through which all reads and writes pass. Nil once closed.
     package private(set) var context: ChannelHandlerContext?
+    /// That of the context, which finds it only by a detour.
+    package private(set) var channel: (any Channel)?
+    /// Nil unless the protocol has asked for it, and nothing stands between the protocol and the socket.
+    private var direct: DirectOutput?
     /// Nil once closed, which breaks the cycle.
     private var owner: (any FlowOwner)?
 
@@ -122,7 +126,13 @@ package final class ConnectionFlow {
 
     package func attach(to context: ChannelHandlerContext) {
         self.context = context
+        channel = context.channel
         owner?.flowChanged(to: .open)
+    }
+
+    /// Lets ``send(_:)`` pass the pipeline by, if there is no TLS. No handler below the protocol may change its output.
+    package func sendDirectly() {
+        if gate.certificates == nil, let channel { direct = DirectOutput(channel) }
     }
 
     /// The channel is closed, or another handler has taken it over.
@@ -130,7 +140,7 @@ package final class ConnectionFlow {
         guard stage != .closed else { return }
         for timer in [deadline.take(), readerCheck.take(), requestCheck.take()] { timer?.cancel() }
         unsent.change(by: -unsent.count)
-        context = nil
+        (context, channel, direct) = (nil, nil, nil)
         enter(.closed)
         owner = nil
     }
@@ -196,7 +206,7 @@ extension ConnectionFlow {
 
     package func noteStop() { isStopping = true }
 
-    package func noteWritability() { isWritable = context?.channel.isWritable ?? false }
+    package func noteWritability() { isWritable = direct?.mayBeQueued == false || channel?.isWritable == true }
 
     /// From now on, cuts a client that sends one request for too long, or that is idle for too long.
     package func watchRequests() {
@@ -220,6 +230,7 @@ extension ConnectionFlow {
     /// - Parameter isAwaited: whether ``end()`` and ``isFlushed`` wait for it. The last write must be.
     package func write(_ data: NIOAny, bytes: Int, isAwaited: Bool = false, promise: EventLoopPromise<Void>? = nil) {
         guard let context else { return promise?.fail(ChannelError.ioOnClosedChannel) ?? () }
+        direct?.noteQueued()
         uncountedBytes += bytes
         guard isAwaited || uncountedBytes >= Self.uncountedBytesMax else {
             return context.write(data, promise: promise)
@@ -230,6 +241,17 @@ extension ConnectionFlow {
         let sent = promise ?? context.eventLoop.makePromise()
         sent.futureResult.assumeIsolated().whenComplete { _ in self.didSend(counted) }
         context.write(data, promise: sent)
+    }
+
+    /// Writes and flushes.
+    package func send(_ bytes: ByteBuffer) {
+        guard let channel else { return }
+        let sent = direct?.send(bytes, on: channel) ?? 0
+        guard sent < bytes.readableBytes else { return }
+        var rest = bytes
+        rest.moveReaderIndex(forwardBy: sent)
+        write(NIOAny(rest), bytes: rest.readableBytes)
+        flush()
     }
 
     package func flush() {

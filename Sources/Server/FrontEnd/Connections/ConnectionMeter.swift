@@ -7,7 +7,7 @@ package final class ConnectionMeter: ChannelDuplexHandler {
     package typealias InboundIn = ByteBuffer
     package typealias OutboundIn = IOData
 
-    private var metrics: ConnectionMetrics
+    private(set) var metrics: ConnectionMetrics
 
     private init(_ metrics: ConnectionMetrics) {
         self.metrics = metrics
