@@ -66,8 +66,8 @@ import Testing
             func cached() throws -> [UInt8]?? {
                 let before = system.counters.reads
                 defer { #expect(system.counters.reads == before) }
-                let lookup = try key.withRawBytes { (key) throws(StorageError) in
-                    try table.findInCache(key, hash: keyHash(key), sequence: SkipList.sequenceMax)
+                let lookup = key.withUnsafeBytes { key in
+                    table.findInCache(key, hash: keyHash(key), sequence: SkipList.sequenceMax) { [UInt8]($0) }
                 }
                 return lookup.map { if case .found(let value) = $0 { value } else { nil } }
             }

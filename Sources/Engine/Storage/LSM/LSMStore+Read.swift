@@ -37,10 +37,7 @@ extension LSMStore {
         let reader = superVersions.enter()
         defer { superVersions.leave(reader) }
         let sequence = lastSequence
-        // A damaged block is reported by the read from disk that follows.
-        let isAnswered = try? reader.borrow { (view) throws(StorageError) in
-            try view.withValueInMemory(of: key, sequence: sequence, body)
-        }
+        let isAnswered = try? reader.borrow { $0.withValueInMemory(of: key, sequence: sequence, body) }
         return isAnswered ?? false
     }
 

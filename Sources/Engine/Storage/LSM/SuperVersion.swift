@@ -103,15 +103,15 @@ final class SuperVersion: @unchecked Sendable {
     /// - Returns: false if a block is not cached; `body` did not run then.
     func withValueInMemory(
         of key: UnsafeRawBufferPointer, sequence: UInt64, _ body: (UnsafeRawBufferPointer?) -> Void
-    ) throws(StorageError) -> Bool {
+    ) -> Bool {
         let hash = keyHash(key)
         switch recent(key, hash: hash, sequence: sequence) {
         case .found(let value): body(value)
         case .deleted: body(nil)
         case .absent:
-            switch try version.findInCache(key, hash: hash, sequence: sequence) {
+            switch version.findInCache(key, hash: hash, sequence: sequence, { body($0) }) {
             case nil: return false
-            case .found(let value)?: value.withUnsafeBytes { body($0) }
+            case .found?: break
             case .absent?, .deleted?: body(nil)
             }
         }

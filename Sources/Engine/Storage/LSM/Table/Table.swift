@@ -251,63 +251,86 @@ final class Table: Sendable {
     /// The newest version of `key` not newer than `sequence`.
     func find(
         _ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64
-    ) throws(StorageError) -> Lookup {
+    ) throws(StorageError) -> Lookup<[UInt8]> {
         let covered = rangeDeletes?.newest(over: key, upTo: sequence) ?? 0
-        let missing = covered > 0 ? Lookup.deleted : .absent
+        let missing: Lookup<[UInt8]> = covered > 0 ? .deleted : .absent
         guard filter.value.mayContain(hash) else { return missing }
         var walk = TableWalk()
         let number = try firstBlock(for: key, keeping: true, &walk)
         guard number < blockCount else { return missing }
         let buffer = try readBlock(number, keeping: true, &walk)
         defer { extendLifetime(buffer) }
-        return Self.find(key, hash: hash, sequence: sequence, covered: covered, in: try view(buffer, block: number))
+        let block = try view(buffer, block: number)
+        return Self.find(key, hash: hash, sequence: sequence, covered: covered, in: block) { [UInt8]($0) }
     }
 
-    /// As ``find(_:hash:sequence:)``; nil if that would read a block from disk.
-    func findInCache(
-        _ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64
-    ) throws(StorageError) -> Lookup? {
+    /// As ``find(_:hash:sequence:)``; nil if that would read a block from disk, which also reports any damage.
+    /// - Parameter read: gets the value where it lies in the cache.
+    func findInCache<Value>(
+        _ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64, _ read: (UnsafeRawBufferPointer) -> Value
+    ) -> Lookup<Value>? {
         let covered = rangeDeletes?.newest(over: key, upTo: sequence) ?? 0
-        let missing = covered > 0 ? Lookup.deleted : .absent
+        let missing: Lookup<Value> = covered > 0 ? .deleted : .absent
         guard filter.value.mayContain(hash) else { return missing }
-        var walk = TableWalk()
-        guard let cache, try holdIfCached(partFor: key, cache, &walk) else { return nil }
-        let number = try firstBlock(for: key, keeping: true, &walk)
-        guard number < blockCount else { return missing }
-        let offset = try handle(number, keeping: true, &walk).offset
-        guard let buffer = cache.pin(table: identity.number, offset: offset) else { return nil }
-        let found = Self.find(
-            key, hash: hash, sequence: sequence, covered: covered, in: try view(buffer, block: number))
-        extendLifetime(buffer)
-        return found
+        switch blockInCachedIndex(for: key) {
+        case .pastTheEnd: return missing
+        case .unknown: return nil
+        case .at(let offset):
+            return find(key, hash: hash, sequence: sequence, covered: covered, inCachedBlockAt: offset, read)
+        }
     }
 
-    /// Makes `walk` hold the part of the index that a search for `key` needs, if any; false if it is not cached.
-    private func holdIfCached(
-        partFor key: UnsafeRawBufferPointer, _ cache: BlockCache, _ walk: inout TableWalk
-    ) throws(StorageError) -> Bool {
-        guard partEnds != nil else { return true }
+    /// Looks for `key` in the data block at `offset`; nil if the block is not cached.
+    func find<Value>(
+        _ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64, covered: UInt64 = 0,
+        inCachedBlockAt offset: UInt64, _ read: (UnsafeRawBufferPointer) -> Value
+    ) -> Lookup<Value>? {
+        guard let pin = cache?.pin(table: identity.number, offset: offset) else { return nil }
+        defer { extendLifetime(pin) }
+        guard let view = BlockView(pin.bytes, isKnown: true) else { return nil }
+        return Self.find(key, hash: hash, sequence: sequence, covered: covered, in: view, read)
+    }
+
+    /// Where the index sends a key.
+    enum BlockPlace {
+        case at(offset: UInt64)
+        case pastTheEnd
+        /// The part of the index is not cached, or it is damaged.
+        case unknown
+    }
+
+    func blockInCachedIndex(for key: UnsafeRawBufferPointer) -> BlockPlace {
+        func place(in index: BlockView, row: Int) -> BlockPlace {
+            guard row < index.count else { return .unknown }
+            var reader = BufferReader(index.value(row))
+            guard let handle = BlockHandle(&reader), handle.lies(within: dataEnd) else { return .unknown }
+            return .at(offset: handle.offset)
+        }
         let row = indexView.value.lowerBound(key)
-        guard row < indexView.value.count else { return true }
+        guard row < indexView.value.count else { return .pastTheEnd }
+        guard let ends = partEnds else { return place(in: indexView.value, row: row) }
         var reader = BufferReader(indexView.value.value(row))
-        guard let handle = BlockHandle(&reader), let pin = cache.pin(table: identity.number, offset: handle.offset)
-        else { return false }
-        try hold(row, keeping: true, &walk)
-        extendLifetime(pin)
-        return true
+        guard let handle = BlockHandle(&reader), handle.offset >= dataEnd,
+            let pin = cache?.pin(table: identity.number, offset: handle.offset)
+        else { return .unknown }
+        defer { extendLifetime(pin) }
+        guard let part = BlockView(pin.bytes, isKnown: true), part.count == ends[row] - (row > 0 ? ends[row - 1] : 0)
+        else { return .unknown }
+        return place(in: part, row: part.lowerBound(key))
     }
 
     /// - Parameter covered: the sequence of the newest range delete over the key; 0 if there is none.
     @inline(__always)  // the end of every point read
-    private static func find(
-        _ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64, covered: UInt64, in view: BlockView
-    ) -> Lookup {
+    private static func find<Value>(
+        _ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64, covered: UInt64, in view: BlockView,
+        _ read: (UnsafeRawBufferPointer) -> Value
+    ) -> Lookup<Value> {
         guard let row = view.find(key, hash: hash, trailer: sequence << 8 | 0xff) else {
             return covered > 0 ? .deleted : .absent
         }
         if view.trailer(row) >> 8 < covered { return .deleted }
         if view.trailer(row) & 0xff == UInt64(OperationKind.delete.rawValue) { return .deleted }
-        return .found([UInt8](view.value(row)))
+        return .found(read(view.value(row)))
     }
 
     /// Reads the properties block.
@@ -327,10 +350,10 @@ final class Table: Sendable {
 }
 
 /// What one source knows about a key.
-enum Lookup {
+enum Lookup<Value> {
     case absent
     case deleted
-    case found([UInt8])
+    case found(Value)
 }
 
 /// Carries a view of bytes that never change across threads.

@@ -63,23 +63,23 @@ final class Version: Sendable {
     /// The newest version of `key` not newer than `sequence`: level by level, newest first.
     func find(
         _ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64
-    ) throws(StorageError) -> Lookup {
+    ) throws(StorageError) -> Lookup<[UInt8]> {
         try search(key) { (table) throws(StorageError) in try table.find(key, hash: hash, sequence: sequence) }
             ?? .absent
     }
 
     /// As ``find(_:hash:sequence:)``; nil if that would read a block from disk.
     func findInCache(
-        _ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64
-    ) throws(StorageError) -> Lookup? {
-        try search(key) { (table) throws(StorageError) in try table.findInCache(key, hash: hash, sequence: sequence) }
+        _ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64, _ read: (UnsafeRawBufferPointer) -> Void
+    ) -> Lookup<Void>? {
+        search(key) { $0.findInCache(key, hash: hash, sequence: sequence, read) }
     }
 
     /// Asks the tables that cover `key`, until one answers something other than "absent".
     @inline(__always)  // keeps the closure out of the point read
-    private func search(
-        _ key: UnsafeRawBufferPointer, _ ask: (Table) throws(StorageError) -> Lookup?
-    ) throws(StorageError) -> Lookup? {
+    private func search<Value, Failure: Error>(
+        _ key: UnsafeRawBufferPointer, _ ask: (Table) throws(Failure) -> Lookup<Value>?
+    ) throws(Failure) -> Lookup<Value>? {
         var run = 0
         while let table = fences.next(covering: key, from: &run) {
             let found = try ask(table)
