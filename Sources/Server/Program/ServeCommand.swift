@@ -24,6 +24,7 @@ struct ServeCommand: AsyncParsableCommand {
     @OptionGroup(title: "Options of a node") var node: NodeOptions
 
     func run() async throws {
+        ExclusivityChecks.endInRelease()
         let sources = try node.sources()
         let settings = try sources.effective()
         var configuration = try settings.configuration()
