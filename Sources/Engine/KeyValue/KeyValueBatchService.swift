@@ -27,6 +27,16 @@ package protocol KeyValueBatchService: AnyObject, Sendable {
     /// - Returns: false if the read needs the disk or the key is past its deadline; `body` did not run then.
     func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool
 
+    /// Whether linearizable reads need no confirmation now, as on a group's only member.
+    var readsAtOnce: Bool { get }
+
+    /// Serves linearizable reads from memory, in their order. It stops at the first that needs more than that, or whose
+    /// value `body` does not take. The bytes of a value are valid until `body` returns.
+    /// - Returns: the number of reads that were served.
+    func withValuesAtOnce(
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+    ) -> Int
+
     /// Serves confirmed reads on a thread that may block. It stops early, but not before the first key, once the values
     /// have `bytesMax` bytes.
     func read(
@@ -73,6 +83,10 @@ package protocol KeyValueBatchService: AnyObject, Sendable {
 
 extension KeyValueBatchService {
     package func finishShortWrite() {}
+    package var readsAtOnce: Bool { false }
+    package func withValuesAtOnce(
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+    ) -> Int { 0 }
     package var allowsChains: Bool { false }
     package var keepsHistory: Bool { false }
     package var hasOneDatabase: Bool { false }

@@ -192,6 +192,22 @@ extension ReplicatedKeyValue: KeyValueBatchService {
         return isKnown == true && isLive
     }
 
+    package var readsAtOnce: Bool { inbox.holdsKeysAlone.load(ordering: .sequentiallyConsistent) }
+
+    package func withValuesAtOnce(
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+    ) -> Int {
+        guard readsAtOnce, let store else { return 0 }
+        let valid = keys.prefix { KeyValueLimits.check(key: $0, valueBytes: 0) == nil }
+        let count = store.withValuesInMemory(of: UnsafeBufferPointer(rebasing: valid)) { stored in
+            guard let stored else { return body(nil) }
+            guard let start = valueStart(in: stored) else { return false }
+            return body(UnsafeRawBufferPointer(rebasing: stored[start...]))
+        }
+        inbox.counters.reads.add(UInt64(count), ordering: .relaxed)
+        return count
+    }
+
     package func read(
         _ keys: [[UInt8]], bytesMax: Int, completion: @escaping @Sendable ([Result<[UInt8]?, RequestError>]) -> Void
     ) {

@@ -24,6 +24,9 @@ struct RESPAccess {
         isIdentified = !authenticator.isActive
     }
 
+    /// Whether ``screen(_:bytes:on:)`` lets every command for keys pass.
+    var admitsAll: Bool { !authenticator.isActive }
+
     /// Forgets who has signed in.
     mutating func signOut() { self = RESPAccess(authenticator) }
 

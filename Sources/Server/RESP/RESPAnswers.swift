@@ -66,6 +66,14 @@ struct RESPAnswers {
     /// Adds an answer that needs no store.
     mutating func append(_ reply: RESPReply) { put(reply, for: queue.next) }
 
+    /// Encodes the value of a read that has no place, while ``count`` is 0. Returns false if there is no room.
+    mutating func append(value: UnsafeRawBufferPointer?) -> Bool {
+        guard output.readableBytes < RESPLimits.outputBytesMax else { return false }
+        if let value { RESPReply.writeBulk(value, to: &output) } else { encode(.null) }
+        queue.skipOldest()
+        return true
+    }
+
     /// Returns the bytes to count as sent. While ``count`` is 0, a read may be answered without a place.
     mutating func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         var expected: Expected?

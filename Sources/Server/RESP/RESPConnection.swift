@@ -120,6 +120,7 @@ extension RESPConnection {
         defer { if flow.takesAnswers { self.parser = parser } }
         while flow.stage == .open, !access.isWaiting, !isCounting {
             guard flow.isWritable, answers.allowsRequest else { return false }
+            if parser.bufferedBytes > 0, mayGetAtOnce, parser.consumeGets({ getAtOnce($0) }) { continue }
             let request: RESPRequest
             do {
                 guard try parser.parse() else { return true }
@@ -196,6 +197,18 @@ extension RESPConnection {
                 change, track(operations.keys.of(change), bytes: change.byteCount, isNumber: change.isAnsweredByNumber))
         }
         return true
+    }
+
+    /// Whether a GET that comes next would be served inside its call, and depends on no state of the connection.
+    private var mayGetAtOnce: Bool {
+        answers.count == 0 && held == nil && access.admitsAll && !transaction.isOpen
+            && (transaction.database ?? client.database) == .zero && requests.readsAtOnce(for: access.caller)
+    }
+
+    private func getAtOnce(_ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>) -> Int {
+        requests.getAtOnce(keys, by: access.caller, operation: operations.keys.get, begun: now) {
+            answers.append(value: $0)
+        }
     }
 
     /// The first of the requests in flight gets a place only if its answer is not there at once.

@@ -124,6 +124,58 @@ struct RESPParser {
         if buffer.readableBytes == 0 { buffer = ByteBuffer() }
     }
 
+    /// Lends the keys of the whole GET commands that come next, and drops the commands that `serve` says it has served.
+    /// It knows only the usual spelling of GET, and leaves any other to ``parse()``.
+    /// - Returns: whether it has dropped any. Unsafe: the keys are valid only during the call of `serve`.
+    mutating func consumeGets(_ serve: (_ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>) -> Int) -> Bool {
+        guard progress.offset == 0, progress.scanned == 0 else { return false }
+        let consumed = buffer.withUnsafeReadableBytes { bytes in
+            withUnsafeTemporaryAllocation(of: UnsafeRawBufferPointer.self, capacity: Self.getsMax) { keys -> Int in
+                var (count, offset) = (0, 0)
+                while count < Self.getsMax, let key = Self.key(ofGetAt: offset, in: bytes) {
+                    keys.initializeElement(at: count, to: UnsafeRawBufferPointer(rebasing: bytes[key]))
+                    (count, offset) = (count + 1, key.upperBound + 2)
+                }
+                let served = count == 0 ? 0 : serve(UnsafeBufferPointer(rebasing: keys[..<count]))
+                guard served > 0, let start = bytes.baseAddress, let last = keys[served - 1].baseAddress else {
+                    return 0
+                }
+                return last - start + keys[served - 1].count + 2
+            }
+        }
+        guard consumed > 0 else { return false }
+        progress.finish(at: consumed)
+        consume()
+        return true
+    }
+
+    /// The most keys that ``consumeGets(_:)`` lends at once.
+    private static var getsMax: Int { 16 }
+
+    /// Where the key is, if a whole GET of a key with 1 to 9,999 bytes begins at `offset`.
+    private static func key(ofGetAt offset: Int, in bytes: UnsafeRawBufferPointer) -> Range<Int>? {
+        // The bytes of `*2\r\n$3\r\n` and of `get\r\n$` as little-endian words, and the bits that make letters small.
+        let (head, name, lowerCase): (UInt64, UInt64, UInt64) = (0x0a0d_3324_0a0d_322a, 0x240a_0d74_6567, 0x20_2020)
+        func word(_ place: Int) -> UInt64 {
+            UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: place, as: UInt64.self))
+        }
+        func endsLine(_ place: Int) -> Bool {
+            place + 2 <= bytes.count && bytes[place] == UInt8(ascii: "\r") && bytes[place + 1] == UInt8(ascii: "\n")
+        }
+        // The shortest such command has 20 bytes, so four digits can be read.
+        let digits = offset + 14
+        guard offset + 20 <= bytes.count, word(offset) == head, word(offset + 8) & 0xffff_ffff_ffff | lowerCase == name,
+            bytes[digits] != UInt8(ascii: "0")
+        else { return nil }
+        var (place, length) = (digits, 0)
+        while place < digits + 4, bytes[place] &- UInt8(ascii: "0") < 10 {
+            length = length * 10 + Int(bytes[place] - UInt8(ascii: "0"))
+            place += 1
+        }
+        let key = place + 2..<place + 2 + length
+        return length > 0 && endsLine(place) && endsLine(key.upperBound) ? key : nil
+    }
+
     /// Parses one line of plain text; false when it isn't whole yet.
     private mutating func parseInline() throws(RESPProtocolError) -> Bool {
         let scanned = progress.scanned

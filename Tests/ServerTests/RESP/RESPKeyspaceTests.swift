@@ -5,12 +5,44 @@ import SteppedNodes
 import Storage
 import StrataNode
 import SuiteTraits
+import Synchronization
 import Testing
 
 @testable import RESPFrontEnd
 
 @Suite(.shared) struct RESPKeyspaceTests {
     private static let aborted = "-EXECABORT Transaction discarded because of previous errors."
+
+    /// Commands in arrays, as libraries send them. Plain GETs among them are served together.
+    @Test(arguments: [
+        ("GET a; GET none; GET b; PING; GET a", "1 nil 2 +PONG 1"),
+        ("GET a; SET a 3; GET a; GET b; DEL b; GET b", "1 +OK 3 2 :1 nil"),
+        ("GET a; GET expired; GET lasting; GET b", "1 nil 4 2"),
+        ("GET a; SELECT 1; GET a; SELECT 0; GET a", "1 +OK nil +OK 1"),
+        ("GET a; MULTI; GET a; GET b; EXEC; GET b", "1 +OK +QUEUED +QUEUED *2 1 2 2"),
+    ])
+    func aRunOfGetsKeepsItsPlaceAmongOtherCommands(_ commands: String, _ answers: String) throws {
+        let redis = try SteppedRedis()
+        try redis.ask("SET a 1; SET b 2; SET expired 3 PX 50; SET lasting 4 EX 100")
+        redis.node.pollsKeeper = false
+        redis.node.run(milliseconds: 100)
+        try #require(redis.node.keys.readsAtOnce)
+        let words = commands.split(separator: "; ").map { $0.split(separator: " ").map { String($0) } }
+        #expect(SteppedRedis.brief(try redis.exchange(words.map(SteppedRedis.encode).joined())) == answers)
+    }
+
+    @Test func aLongRunOfGetsIsAnsweredInOrderAndCounted() throws {
+        let redis = try SteppedRedis()
+        let values = (0..<50).map { "\($0)" + String(repeating: "v", count: 50_000) }
+        for (key, value) in values.enumerated() { _ = try redis.ask(words: ["SET", "\(key)", value]) }
+        let before = redis.node.inbox.counters.reads.load(ordering: .relaxed)
+        let answers = try redis.exchange(values.indices.map { SteppedRedis.encode(["GET", "\($0)"]) }.joined())
+        let isSame = SteppedRedis.brief(answers) == values.joined(separator: " ")
+        let reads = redis.node.inbox.counters.reads.load(ordering: .relaxed) - before
+        #expect(isSame && reads == 50)
+        let refusal = try redis.ask(words: ["GET", ""])
+        #expect(refusal.contains("the key is empty"))
+    }
 
     @Test func aLockEndsWithItsTimeToLive() throws {
         let redis = try SteppedRedis()

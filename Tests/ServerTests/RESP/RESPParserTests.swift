@@ -32,6 +32,47 @@ import Testing
         return commands
     }
 
+    /// Whatever `consumeGets` takes, `parse` would have read as GETs of the same keys, also in damaged or split input.
+    @Test func lendingGetsAgreesWithParsing() {
+        var (random, lentCount) = (SeededRandom(seed: 5), 0)
+        for round in 0..<3000 {
+            var bytes: [UInt8] = []
+            for _ in 0...random.below(20) {
+                let key = String(repeating: "k", count: [0, 1, 9, 10, 123, 9999, 10_000][random.below(7)])
+                bytes += SteppedRedis.encode([["GET", "get", "GeT", "SET"][random.below(4)], key]).utf8
+            }
+            if round % 2 == 0 {
+                bytes[random.below(min(bytes.count, 60))] = Array("\r\n*$0-g\n'".utf8)[random.below(9)]
+            }
+            let cut = random.below(min(bytes.count, 100))
+            let outcomes = [false, true].map { lends in
+                var (parser, commands) = (RESPParser(), [[[UInt8]]]())
+                for chunk in [bytes[..<cut], bytes[cut...]] {
+                    parser.append(ByteBuffer(bytes: chunk))
+                    while true {
+                        let wasServed =
+                            lends
+                            && parser.consumeGets { keys in
+                                let served = keys.prefix(random.below(20))
+                                commands += served.map { [Array("get".utf8), Array($0)] }
+                                lentCount += served.count
+                                return served.count
+                            }
+                        if wasServed { continue }
+                        guard let isWhole = try? parser.parse() else { return commands + [[]] }
+                        guard isWhole else { break }
+                        commands.append([parser.argument(0).map(CommandName.lowercased)] + parser.arguments(from: 1))
+                        parser.consume()
+                    }
+                }
+                return commands
+            }
+            let isSame = outcomes[0] == outcomes[1]
+            #expect(isSame, "round \(round)")
+        }
+        #expect(lentCount > 3000)
+    }
+
     private static func quoted(_ argument: [UInt8], _ random: inout SeededRandom) -> [UInt8] {
         var text: [UInt8] = [UInt8(ascii: "\"")]
         for byte in argument {

@@ -102,6 +102,34 @@ package final class KeyDispatcher {
         confirm(read, key: key, consistency, reads)
     }
 
+    /// Whether ``getAtOnce(_:by:operation:begun:_:)`` may serve anything: no rule needs to see this caller's reads one
+    /// by one, and they need no confirmation.
+    package func readsAtOnce(for caller: Caller) -> Bool {
+        !caller.isChecked && !TraceFile.isInUse && reads?.store.readsAtOnce == true
+    }
+
+    /// Serves linearizable reads together and inside the call, which spares each its own request. The connection must
+    /// have no request in flight. The buffers are valid only during the calls.
+    /// - Parameter accept: encodes a value, or returns false if the connection has no room.
+    /// - Returns: how many reads were served, from the first on. The next one must be submitted.
+    package func getAtOnce(
+        _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, by caller: Caller, operation: OperationMetrics,
+        begun: UInt64, _ accept: (UnsafeRawBufferPointer?) -> Bool
+    ) -> Int {
+        guard !caller.isChecked, let store = reads?.store else { return 0 }
+        var sent = 0
+        let count = store.withValuesAtOnce(of: keys) { value in
+            guard accept(value) else { return false }
+            sent += value?.count ?? 0
+            return true
+        }
+        guard count > 0 else { return 0 }
+        traffic.noteRead()
+        operation.record(since: begun, .ok, count: UInt64(count))
+        operation.count(received: keys.prefix(count).reduce(0) { $0 + $1.count }, sent: sent)
+        return count
+    }
+
     /// Admits an operation, and passes it on to the reads or to the pass's writes.
     private func start(_ wanted: KeyOperation, _ opened: consuming OpenRequest) {
         let caller = opened.request.caller

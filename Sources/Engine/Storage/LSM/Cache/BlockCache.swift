@@ -1,5 +1,6 @@
 // A set-associative cache of verified blocks with CLOCK eviction. A hit pins its block by compare-and-swap, without a
 // lock. The cache must never free a block that is being read. Inserts evict unpinned blocks to meet the budget.
+internal import CEngine
 internal import Glibc
 internal import Memory
 internal import Synchronization
@@ -125,6 +126,24 @@ final class BlockCache: @unchecked Sendable {
         return nil
     }
 
+    /// Starts to load the slots that ``pin(table:offset:)`` looks at into the processor's caches.
+    func prefetchSlots(table: UInt64, offset: UInt64) {
+        let set = self.set(table, offset)
+        for way in 0..<Self.ways { strata_prefetch(set + way &* Slot.bytes) }
+    }
+
+    /// Starts to load the beginning of a block, where its columns are.
+    func prefetchBlock(table: UInt64, offset: UInt64) {
+        let set = self.set(table, offset)
+        for way in 0..<Self.ways {
+            let slot = set + way &* Slot.bytes
+            guard Self.field(slot, Slot.offset).pointee.load(ordering: .relaxed) == offset else { continue }
+            // Without a pin the block may be freed at any time. Prefetching a wrong address does no harm.
+            let address = UInt(Self.field(slot, Slot.memory).pointee.load(ordering: .relaxed))
+            for line: UInt in 0..<4 { strata_prefetch(UnsafeRawPointer(bitPattern: address &+ line &* 64)) }
+        }
+    }
+
     /// The clock after a use of a slot in this state.
     private static func wound(_ state: UInt64) -> UInt64 {
         state & State.high != 0 ? State.clock : State.clockStep
@@ -143,7 +162,7 @@ final class BlockCache: @unchecked Sendable {
         used.add(total, ordering: .relaxed)
         Self.field(slot, Slot.table).pointee.store(table, ordering: .relaxed)
         Self.field(slot, Slot.offset).pointee.store(offset, ordering: .relaxed)
-        slot.storeBytes(of: UInt(bitPattern: bytes.baseAddress), toByteOffset: Slot.memory, as: UInt.self)
+        Self.field(slot, Slot.memory).pointee.store(UInt64(UInt(bitPattern: bytes.baseAddress)), ordering: .relaxed)
         slot.storeBytes(of: bytes.count, toByteOffset: Slot.count, as: Int.self)
         let use = Self.field(slot, Slot.state).pointee.load(ordering: .relaxed) & State.useMask
         let priority = isHigh ? State.high | State.clock : 0

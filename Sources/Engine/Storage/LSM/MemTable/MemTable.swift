@@ -1,5 +1,6 @@
 // The newest writes, in memory and sorted, beside a hash index when the options ask for one. The log that fed it is
 // durable elsewhere; once written out as a table it is dropped. One thread inserts, any thread reads.
+internal import CEngine
 internal import Memory
 
 final class MemTable: Sendable {
@@ -54,7 +55,10 @@ final class MemTable: Sendable {
         while cursor.seen < batch.count {
             let position = cursor.seen % SkipList.approachMax
             if isScattered, position == 0 {
-                index.prefetch(cursor, count: SkipList.approachMax)
+                var ahead = cursor
+                while ahead.seen < cursor.seen + SkipList.approachMax, let operation = ahead.next() {
+                    index.prefetch(keyHash(operation.key))
+                }
                 searched = list.approach(cursor, withEmptyPuts: !wasRepeat, by: walks)
             }
             guard let operation = cursor.next() else { break }
@@ -134,6 +138,19 @@ final class MemTable: Sendable {
         if deletes.hasAny, isCovered(key, node, sequence: sequence) { return .deleted }
         guard node != 0 else { return .absent }
         return list.fields(node, placement).kind == .delete ? .deleted : .found(node)
+    }
+
+    /// The first step of prefetching a key for ``find(_:hash:sequence:)``.
+    func prefetchSlot(of hash: UInt64) { index.prefetch(hash) }
+
+    /// The second step, which loads the node and the beginning of its value.
+    /// - Returns: whether the key is probably here.
+    func prefetchEntry(of hash: UInt64) -> Bool {
+        let node = index.likelyNode(of: hash)
+        guard node != 0 else { return false }
+        let start = if let heap = list.heap { list.address(node, heap) } else { list.address(node, InArena()) }
+        for line in 0..<5 { strata_prefetch(start + line &* 64) }
+        return true
     }
 
     /// Whether the newest version of a key is here, is live, and has an empty value.

@@ -156,14 +156,29 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
         }
     }
 
-    /// Starts to load the slots of a batch's next `count` keys into the processor's caches.
-    func prefetch(_ operations: BatchCursor, count: Int) {
-        guard let table = UnsafeMutableRawPointer(bitPattern: current.pointee.load(ordering: .relaxed)) else { return }
+    /// Starts to load the first slot for a hash into the processor's caches.
+    func prefetch(_ hash: UInt64) {
+        guard let table = UnsafeMutableRawPointer(bitPattern: current.pointee.load(ordering: .acquiring)) else {
+            return
+        }
         let slots = Slots(table)
-        var operations = operations
-        for _ in 0..<count {
-            guard let operation = operations.next() else { return }
-            strata_prefetch(slots[Int(UInt32(truncatingIfNeeded: keyHash(operation.key) &>> 32) &>> slots.shift)])
+        strata_prefetch(slots[Int(UInt32(truncatingIfNeeded: hash &>> 32) &>> slots.shift)])
+    }
+
+    /// The node that probably has the key of a hash, or 0. It reads no node.
+    func likelyNode(of hash: UInt64) -> SkipListNode {
+        guard let table = UnsafeMutableRawPointer(bitPattern: current.pointee.load(ordering: .acquiring)) else {
+            return 0
+        }
+        let slots = Slots(table)
+        let tag = UInt32(truncatingIfNeeded: hash &>> 32)
+        var slot = Int(tag &>> slots.shift)
+        while true {
+            let word = slots[slot].pointee.load(ordering: .acquiring)
+            if word == 0 || UInt32(truncatingIfNeeded: word &>> 32) == tag {
+                return SkipListNode(truncatingIfNeeded: word)
+            }
+            slot = (slot &+ 1) & slots.mask
         }
     }
 

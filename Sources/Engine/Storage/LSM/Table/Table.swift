@@ -291,6 +291,10 @@ final class Table: Sendable {
         return Self.find(key, hash: hash, sequence: sequence, covered: covered, in: view, read)
     }
 
+    func prefetchCacheSlots(ofBlockAt offset: UInt64) { cache?.prefetchSlots(table: identity.number, offset: offset) }
+
+    func prefetchCachedBlock(at offset: UInt64) { cache?.prefetchBlock(table: identity.number, offset: offset) }
+
     /// Where the index sends a key.
     enum BlockPlace {
         case at(offset: UInt64)

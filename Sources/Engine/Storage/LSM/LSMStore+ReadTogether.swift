@@ -1,0 +1,98 @@
+// Reads a few keys from memory together. A point read misses the processor's caches several times, and each miss needs
+// the result of the one before. So every step runs for all keys, and prefetches what the next step will read. The
+// results equal those of single reads.
+
+extension KeyValueStore {
+    /// Passes the newest values of `keys`, or nil, to `body` in their order. It stops at the first key that needs the
+    /// disk, or for which `body` returns false. Unsafe: each value is valid only until `body` returns.
+    /// - Returns: the number of values that `body` has taken; 0 unless the engine is the LSM tree.
+    package func withValuesInMemory(
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+    ) -> Int {
+        let store: any KeyValueStore = (self as? SwitchableStore)?.current ?? self
+        return (store as? LSMStore)?.readTogether(keys, body) ?? 0
+    }
+}
+
+extension LSMStore {
+    fileprivate func readTogether(
+        _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+    ) -> Int {
+        let reader = superVersions.enter()
+        defer { superVersions.leave(reader) }
+        let sequence = lastSequence
+        return (try? reader.borrow { $0.readTogether(keys, sequence: sequence, body) }) ?? 0
+    }
+}
+
+/// The data block that is the first to ask about a key if no memtable knows it.
+private struct FirstBlock {
+    /// Unsafe: the super version keeps the table alive.
+    let table: Unmanaged<Table>
+    let offset: UInt64
+}
+
+extension SuperVersion {
+    /// More keys would push the first ones' memory out of the nearest cache.
+    private static var groupMax: Int { 16 }
+
+    fileprivate func readTogether(
+        _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, sequence: UInt64,
+        _ body: (UnsafeRawBufferPointer?) -> Bool
+    ) -> Int {
+        withUnsafeTemporaryAllocation(of: FirstBlock?.self, capacity: Self.groupMax) { blocks in
+            blocks.initialize(repeating: nil)
+            for place in keys.indices {
+                let position = place % Self.groupMax
+                if position == 0, keys.count > 1 {
+                    approach(UnsafeBufferPointer(rebasing: keys[place...].prefix(Self.groupMax)), noting: blocks)
+                }
+                var isTaken = false
+                read(keys[place], sequence: sequence, expectedIn: blocks[position]) { isTaken = body($0) }
+                guard isTaken else { return place }
+            }
+            return keys.count
+        }
+    }
+
+    /// Brings what the reads of the keys will need into the processor's caches.
+    private func approach(
+        _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, noting blocks: UnsafeMutableBufferPointer<FirstBlock?>
+    ) {
+        for key in keys { active.prefetchSlot(of: keyHash(key)) }
+        for place in keys.indices {
+            let hash = keyHash(keys[place])
+            blocks[place] = active.prefetchEntry(of: hash) ? nil : firstBlock(for: keys[place], hash: hash)
+        }
+        for case let block? in blocks.prefix(keys.count) {
+            block.table._withUnsafeGuaranteedRef { $0.prefetchCachedBlock(at: block.offset) }
+        }
+    }
+
+    /// Nil if there is no such block, or if finding it is not simple.
+    private func firstBlock(for key: UnsafeRawBufferPointer, hash: UInt64) -> FirstBlock? {
+        var run = 0
+        while let table = version.fences.next(covering: key, from: &run) {
+            guard table.rangeDeletes == nil else { return nil }
+            guard table.mayContain(hash) else { continue }
+            guard case .at(let offset) = table.blockInCachedIndex(for: key) else { return nil }
+            table.prefetchCacheSlots(ofBlockAt: offset)
+            return FirstBlock(table: .passUnretained(table), offset: offset)
+        }
+        return nil
+    }
+
+    /// Calls `body` unless the read needs the disk.
+    private func read(
+        _ key: UnsafeRawBufferPointer, sequence: UInt64, expectedIn block: FirstBlock?,
+        _ body: (UnsafeRawBufferPointer?) -> Void
+    ) {
+        if let block, case .absent = recent(key, hash: keyHash(key), sequence: sequence) {
+            let found = block.table._withUnsafeGuaranteedRef { table in
+                table.find(key, hash: keyHash(key), sequence: sequence, inCachedBlockAt: block.offset) { body($0) }
+            }
+            if case .found? = found { return }
+        }
+        _ = withValueInMemory(of: key, sequence: sequence, body)
+    }
+}
