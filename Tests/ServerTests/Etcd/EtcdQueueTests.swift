@@ -170,15 +170,18 @@ extension SteppedEtcd {
         #expect(try etcd.queue() == [key])
     }
 
-    @Test func aCancelledWaiterLeavesAlthoughTheAnswerToItsWriteIsLost() throws {
+    @Test func aCancelledCallWhoseAnswerIsLostLeavesALaterOneAlone() throws {
         let etcd = try SteppedEtcd(leases: 1...1)
         try etcd.put("q/holder")
         etcd.store.loseAnswers(true)
         let id = etcd.begin(.lock)
         try etcd.send(V3lockpb_LockRequest.with { ($0.name, $0.lease) = (Data("q".utf8), 1) }, on: id)
+        etcd.run(milliseconds: 10)
         etcd.calls.cancel(id)
-        etcd.run(milliseconds: 300)
-        #expect(try etcd.queue() == ["q/holder"])
+        let later = try etcd.lock(1)
+        #expect(try etcd.queue() == ["q/1", "q/holder"])
+        try etcd.unlock("q/holder")
+        #expect(try etcd.key(ofLock: later) == "q/1")
     }
 
     @Test func aLockWaitsForTheStoreToStart() throws {

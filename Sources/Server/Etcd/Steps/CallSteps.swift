@@ -19,6 +19,11 @@ final class CallSteps: KeyClient {
         let undo: (KeyspaceAnswer) -> KeyTransaction?
         /// Nil for the step that undoes a write.
         let next: ((KeyspaceAnswer) -> Void)?
+
+        func mayRepeat(after error: RequestError) -> Bool {
+            guard MonotonicClock.now() - begun < EtcdLimits.holdNanoseconds else { return false }
+            return if case .unknown = error { isIdempotent } else { error.mayPass }
+        }
     }
 
     private struct Wait {
@@ -166,7 +171,6 @@ final class CallSteps: KeyClient {
     func sendAnswers() { transport?.flush() }
 
     private func proceed(after step: Step, _ given: KeyAnswer) {
-        let hasTime = MonotonicClock.now() - step.begun < EtcdLimits.holdNanoseconds
         switch given {
         case .keyspace(let answer):
             if case .refused(let refusal) = answer.outcome {
@@ -174,10 +178,8 @@ final class CallSteps: KeyClient {
             }
             if let transaction = step.undo(answer) { undo = transaction }
             if outlet == nil { runUndo() } else { step.next?(answer) }
-        case .failed(.unknown, _) where step.isIdempotent && hasTime:
-            // A call that has ended needs the answer too, to undo its write.
-            afterPause { self.submit(step) }
-        case .failed(let error, _) where error.mayPass && hasTime:
+        case .failed(let error, _) where step.mayRepeat(after: error):
+            // The write of a call that has ended could overtake a later call's, whose key its undo would then delete.
             afterPause { [self] in if outlet != nil || step.next == nil { submit(step) } }
         default: fail(EtcdError.status(of: given))
         }
