@@ -13,6 +13,7 @@ extension ProcessTests {
             try node.put("kept", "yes")
             // The stall lasts until both answers have come, so a loop that is held fails by the shell's deadline.
             let script = """
+                hash redis-benchmark redis-cli || { echo "run Scripts/setup --tests"; exit 1; }
                 redis-benchmark -p \(node.resp) -t set -c 32 -r 10 -n 100000000 >/dev/null 2>&1 &
                 trap "kill $!" EXIT
                 until [ "$(redis-cli -p \(node.resp) EXISTS key:000000000001)" = 1 ]; do sleep 0.05; done

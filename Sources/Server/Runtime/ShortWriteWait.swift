@@ -45,7 +45,7 @@ final class ShortWriteWait: WriteWait {
         let deadline = MonotonicClock.now() + limit
         while reportedCount.load(ordering: .sequentiallyConsistent) == reported {
             let now = MonotonicClock.now()
-            // Nobody waits again until writes are fast, so a stall holds a loop only once.
+            // Nobody waits again until a write has been fast, so a stalled disk holds a loop only once.
             guard now < deadline else { return average.store(limit / 2 + 1, ordering: .relaxed) }
             wakeup.sleep(nanoseconds: deadline - now)
         }

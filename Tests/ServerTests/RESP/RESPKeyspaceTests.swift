@@ -26,9 +26,9 @@ import Testing
         try redis.ask("SET a 1; SET b 2; SET expired 3 PX 50; SET lasting 4 EX 100")
         redis.node.pollsKeeper = false
         redis.node.run(milliseconds: 100)
-        try #require(redis.node.keys.readsAtOnce)
         let words = commands.split(separator: "; ").map { $0.split(separator: " ").map { String($0) } }
         #expect(SteppedRedis.brief(try redis.exchange(words.map(SteppedRedis.encode).joined())) == answers)
+        #expect(redis.store.readsServedAtOnce > 0)
     }
 
     @Test func aLongRunOfGetsIsAnsweredInOrderAndCounted() throws {
@@ -39,7 +39,7 @@ import Testing
         let answers = try redis.exchange(values.indices.map { SteppedRedis.encode(["GET", "\($0)"]) }.joined())
         let isSame = SteppedRedis.brief(answers) == values.joined(separator: " ")
         let reads = redis.node.inbox.counters.reads.load(ordering: .relaxed) - before
-        #expect(isSame && reads == 50)
+        #expect(isSame && reads == 50 && redis.store.readsServedAtOnce == 50)
         let refusal = try redis.ask(words: ["GET", ""])
         #expect(refusal.contains("the key is empty"))
     }

@@ -24,6 +24,7 @@ extension RESPConnection {
 
 final class SteppedRedis {
     let node: SteppedNode
+    let store: ForgetfulStore
     private let loop = EmbeddedEventLoop()
     private let layer: RequestLayer
     private let scripts: ScriptEngine
@@ -32,7 +33,8 @@ final class SteppedRedis {
     init(_ node: SteppedNode? = nil) throws {
         self.node = try node ?? SteppedNode()
         scripts = ScriptEngine(executor: self.node.scans)
-        let store = self.node.keys
+        let store = ForgetfulStore(self.node.keys)
+        self.store = store
         layer = RequestLayer { .success(store) }
     }
 

@@ -1,4 +1,5 @@
 // A real store that can lose the answers to writes, as a node does whose leader dies after it has committed them.
+// It also counts the reads that it serves together.
 import Cluster
 import KeyValue
 import Synchronization
@@ -6,6 +7,9 @@ import Synchronization
 final class ForgetfulStore: KeyValueBatchService {
     private let real: any KeyValueBatchService
     private let losses = Mutex<[Bool]>([])
+    private let served = Atomic(0)
+
+    var readsServedAtOnce: Int { served.load(ordering: .relaxed) }
 
     init(_ real: any KeyValueBatchService) { self.real = real }
 
@@ -23,6 +27,22 @@ final class ForgetfulStore: KeyValueBatchService {
     var allowsChains: Bool { real.allowsChains }
     var keepsHistory: Bool { real.keepsHistory }
     var hasOneDatabase: Bool { real.hasOneDatabase }
+    var readsAtOnce: Bool { real.readsAtOnce }
+    var census: KeyCensus? { real.census }
+
+    func draftInMemory(now: Int64?, bytesMax: Int) -> KeyDraft? { real.draftInMemory(now: now, bytesMax: bytesMax) }
+
+    func draft(now: Int64?, unless isAbandoned: @escaping () -> Bool) -> KeyDraft? {
+        real.draft(now: now, unless: isAbandoned)
+    }
+
+    func withValuesAtOnce(
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+    ) -> Int {
+        let count = real.withValuesAtOnce(of: keys, body)
+        served.add(count, ordering: .relaxed)
+        return count
+    }
 
     func refusal(of request: KeyspaceRequest) -> KeyspaceAnswer? { real.refusal(of: request) }
     func confirmAtOnce(_ consistency: ReadConsistency) -> Bool { real.confirmAtOnce(consistency) }

@@ -105,7 +105,7 @@ package final class KeyDispatcher {
     /// Whether ``getAtOnce(_:by:operation:begun:_:)`` may serve anything: no rule needs to see this caller's reads one
     /// by one, and they need no confirmation.
     package func readsAtOnce(for caller: Caller) -> Bool {
-        !caller.isChecked && !TraceFile.isInUse && reads?.store.readsAtOnce == true
+        !caller.isChecked && reads?.store.readsAtOnce == true
     }
 
     /// Serves linearizable reads together and inside the call, which spares each its own request. The connection must
@@ -116,7 +116,7 @@ package final class KeyDispatcher {
         _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, by caller: Caller, operation: OperationMetrics,
         begun: UInt64, _ accept: (UnsafeRawBufferPointer?) -> Bool
     ) -> Int {
-        guard !caller.isChecked, let store = reads?.store else { return 0 }
+        guard !caller.isChecked, operation.tracer == nil, let store = reads?.store else { return 0 }
         var sent = 0
         let count = store.withValuesAtOnce(of: keys) { value in
             guard accept(value) else { return false }
