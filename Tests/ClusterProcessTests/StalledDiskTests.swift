@@ -17,7 +17,7 @@ extension ProcessTests {
                 redis-benchmark -p \(node.resp) -t set -c 32 -r 10 -n 100000000 >/dev/null 2>&1 &
                 trap "kill $!" EXIT
                 until [ "$(redis-cli -p \(node.resp) EXISTS key:000000000001)" = 1 ]; do sleep 0.05; done
-                echo stall >\(node.name)/disk-control
+                printf stall >\(node.name)/disk-control
                 while timeout 0.3 redis-cli -p \(node.resp) SET waits long >/dev/null; do sleep 0.05; done
                 curl -s -o /dev/null -w '%{http_code}\\n' localhost:\(node.http)/status
                 curl -s 'localhost:\(node.http)/get?key=kept&consistency=stale'
