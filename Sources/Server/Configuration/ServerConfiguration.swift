@@ -176,7 +176,12 @@ package struct ServerConfiguration: Sendable {
             runtimeOptions.allocator = .init(rawValue: word) ?? runtimeOptions.allocator
         }
         if let bytes = try text(.storeMemory).flatMap({ Int($0) }) { storeBytes = bytes }
-        if let count = try text(.threads).flatMap({ Int($0) }) { threads = count }
+        if let count = try text(.threads).flatMap({ Int($0) }) {
+            threads = count
+        } else if !peers.isEmpty, ProcessInfo.processInfo.environment["NIO_SINGLETON_GROUP_LOOP_COUNT"] == nil {
+            // While one loop runs a long turn, another still reads the peers' heartbeats.
+            threads = min(ResourceLimits.own.processors, 1024)
+        }
         if let word = try text(.leases) { runtimeOptions.leases = .init(rawValue: word) ?? runtimeOptions.leases }
     }
 }

@@ -65,6 +65,14 @@ import Testing
         #expect(configuration.threads == 3)
     }
 
+    @Test func onlyANodeWithoutPeersHasALoopLessThanProcessors() throws {
+        let counts = try [[:], ["STRATA_ADDRESS": ":1", "STRATA_PEERS": ":2"]].map { (environment: [String: String]) in
+            try EffectiveSettings([SettingValues(environment: environment)]).configuration().threads
+        }
+        let processors = ResourceLimits.own.processors
+        #expect(counts == [max(1, processors - 1), processors])
+    }
+
     @Test func theDoctorComparesTheSettingsWithTheLimits() {
         let found = limits(groups: "0::/a\n", ["/cg/a/memory.max": "134217728\n", "/cg/a/cpu.max": "200000 100000\n"])
         let memory = MachineChecks.memory(storeBytes: 512 << 20, limits: found)

@@ -12,8 +12,8 @@ extension ResourceLimits {
         max(Self.storeBytesMin, Int(memoryLimitBytes.map { $0 / 4 } ?? min(Self.storeBytesUnlimited, machineBytes / 4)))
     }
 
-    /// The default of `threads`. SwiftNIO's own variable goes before the count of processors. One processor is left to
-    /// the log writers and the kernel, because on two processors one busy loop costs less than two half-idle ones.
+    /// The default of `threads` without peers. SwiftNIO's own variable goes before the count of processors. One is left
+    /// to the log writers and the kernel, because on two processors one busy loop costs less than two half-idle ones.
     var eventLoops: Int {
         let asked = ProcessInfo.processInfo.environment["NIO_SINGLETON_GROUP_LOOP_COUNT"].flatMap { Int($0) }
         return min(max(1, asked ?? processors - 1), 1024)
