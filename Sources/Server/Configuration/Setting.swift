@@ -120,7 +120,8 @@ package struct Setting: Hashable, Sendable {
         standard: "a quarter of the memory limit; without one 536870912",
         help: "Bytes of memory for the key-value store's memtables, indexes and cached blocks.")
     static let threads = Setting(
-        "threads", kind: .number(1...1024, unit: "threads"), standard: "the processors that it may use; without peers one less",
+        "threads", kind: .number(1...1024, unit: "threads"),
+        standard: "the processors that it may use; without peers one less",
         help: "Threads in each of the two groups of event loops: one for gRPC, one for all other connections.")
     package static let leases = Setting(
         "leases", kind: .words(LeaseMode.self), standard: "off",
