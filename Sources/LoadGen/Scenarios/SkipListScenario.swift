@@ -111,8 +111,19 @@ package struct SkipListScenario {
         if tally.frees.count == 0, let before, let after = ProcessFacts.residentBytes, after > before {
             tally.residentBytes = after - before
         }
-        while isReadingDue(tally) { try time("get", gets, &tally.gets, live) { key, _ in list.holds(key) } }
+        while isReadingDue(tally) {
+            // The sequence proves that it is this entry.
+            var expected = Self.sequences(of: gets, after: puts).makeIterator()
+            try time("get", gets, &tally.gets, live) { key, _ in list.sequence(of: key) == expected.next() }
+        }
         return withExtendedLifetime(list) { MonotonicClock.now() }
+    }
+
+    /// The sequence that each of the gets must find. Batches number their puts in order, from 1.
+    private static func sequences(of gets: [UInt32], after puts: [UInt32]) -> [UInt64] {
+        var byEntry = [UInt64](repeating: 0, count: puts.count)
+        for (position, entry) in puts.enumerated() { byEntry[Int(entry)] = UInt64(position) + 1 }
+        return gets.map { byEntry[Int($0)] }
     }
 
     private func isReadingDue(_ tally: Tally) -> Bool {

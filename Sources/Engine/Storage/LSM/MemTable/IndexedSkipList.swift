@@ -25,8 +25,11 @@ package struct IndexedSkipList {
         }
     }
 
-    /// Whether the index leads to a node with this key.
-    package func holds(_ key: UnsafeRawBufferPointer) -> Bool {
-        if case .found = table.find(key, hash: keyHash(key), sequence: SkipList.sequenceMax) { true } else { false }
+    /// The sequence of the node that the index finds for a key, or nil if it finds none.
+    package func sequence(of key: UnsafeRawBufferPointer) -> UInt64? {
+        guard case .found(let node) = table.find(key, hash: keyHash(key), sequence: SkipList.sequenceMax) else {
+            return nil
+        }
+        return table.list.sequence(of: node)
     }
 }
