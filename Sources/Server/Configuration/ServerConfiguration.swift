@@ -43,7 +43,7 @@ package struct ServerConfiguration: Sendable {
     package var compression = BlockCompression.none
     /// The memory budget of the key-value store, and the size of each group of event loops.
     package var storeBytes = ResourceLimits.own.storeBytes
-    package var threads = ResourceLimits.own.eventLoops
+    package var threads = ResourceLimits.own.eventLoops(hasPeers: false)
     /// The most partitions that the node may hold; nil for no limit. Derived from the open-file limit, not configured.
     package var partitionsMax: Int?
     /// Nanoseconds after which a log write that is not done counts as a stuck disk.
@@ -176,12 +176,7 @@ package struct ServerConfiguration: Sendable {
             runtimeOptions.allocator = .init(rawValue: word) ?? runtimeOptions.allocator
         }
         if let bytes = try text(.storeMemory).flatMap({ Int($0) }) { storeBytes = bytes }
-        if let count = try text(.threads).flatMap({ Int($0) }) {
-            threads = count
-        } else if !peers.isEmpty, ProcessInfo.processInfo.environment["NIO_SINGLETON_GROUP_LOOP_COUNT"] == nil {
-            // While one loop runs a long turn, another still reads the peers' heartbeats.
-            threads = min(ResourceLimits.own.processors, 1024)
-        }
+        threads = try text(.threads).flatMap { Int($0) } ?? ResourceLimits.own.eventLoops(hasPeers: !peers.isEmpty)
         if let word = try text(.leases) { runtimeOptions.leases = .init(rawValue: word) ?? runtimeOptions.leases }
     }
 }

@@ -52,7 +52,8 @@ import Testing
     @Test func aThrottleAndAnAffinityAreLimits() {
         let status = "Name:\tServer\nCpus_allowed:\t00000001,00000013\nCpus_allowed_list:\t0-1,4,32\n"
         let found = limits(groups: "0::/\n", ["/cg/memory.high": "33554432\n", "/proc/self/status": status])
-        #expect(found.storeBytes == 16 << 20 && found.processors == 4 && found.eventLoops == 3)
+        #expect(found.storeBytes == 16 << 20 && found.processors == 4)
+        #expect([false, true].map(found.eventLoops) == [3, 4])
     }
 
     @Test(arguments: [(16 << 20, 2 << 20), (512 << 20, 64 << 20), (8 << 30, 64 << 20)])

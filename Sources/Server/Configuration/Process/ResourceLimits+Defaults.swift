@@ -12,10 +12,12 @@ extension ResourceLimits {
         max(Self.storeBytesMin, Int(memoryLimitBytes.map { $0 / 4 } ?? min(Self.storeBytesUnlimited, machineBytes / 4)))
     }
 
-    /// The default of `threads` without peers. SwiftNIO's own variable goes before the count of processors. One is left
-    /// to the log writers and the kernel, because on two processors one busy loop costs less than two half-idle ones.
-    var eventLoops: Int {
+    /// The default of `threads`. SwiftNIO's own variable goes before the count of processors.
+    ///
+    /// A single node leaves one processor to the log writers and the kernel, because one busy loop costs less than two
+    /// half-idle ones. A member takes all: while one loop runs a long turn, another still reads the peers' heartbeats.
+    func eventLoops(hasPeers: Bool) -> Int {
         let asked = ProcessInfo.processInfo.environment["NIO_SINGLETON_GROUP_LOOP_COUNT"].flatMap { Int($0) }
-        return min(max(1, asked ?? processors - 1), 1024)
+        return min(max(1, asked ?? (hasPeers ? processors : processors - 1)), 1024)
     }
 }
