@@ -61,6 +61,38 @@ import Testing
         }
     }
 
+    /// A stalled disk stands in for the replay of a long log.
+    @Test(arguments: 0..<4 as Range<UInt64>) func aStartingFollowerHoldsReadsInPlaceOfWrites(seed: UInt64) throws {
+        let cluster = try SimulatedCluster(seed: seed)
+        let follower = try follower(of: cluster)
+        follower.crash()
+        _ = try cluster.answer { cluster.leader?.node?.keyValue.put(key: [1], value: [1], completion: $0) }.get()
+        try follower.start()
+        let stallEnd = cluster.world.now + Self.second / 2
+        follower.diskStalledUntil = stallEnd
+        let keys = try #require(follower.node?.keyValue)
+
+        _ = try cluster.answer { keys.put(key: [1], value: [2], completion: $0) }.get()
+        #expect(cluster.world.now < stallEnd && !keys.confirmAtOnce(.stale))
+        #expect(try cluster.answer { keys.get(key: [1], consistency: .stale, completion: $0) } == .success([2]))
+        #expect(try cluster.answer { keys.get(key: [1], consistency: .stale, completion: $0) } == .success([2]))
+        #expect(keys.confirmAtOnce(.stale))
+    }
+
+    @Test func aStaleReadWaitsForAnEarlyAnswerOnlyUntilItsDeadline() throws {
+        let cluster = try SimulatedCluster(seed: 0)
+        let follower = try follower(of: cluster)
+        follower.crash()
+        _ = try cluster.answer { cluster.leader?.node?.keyValue.put(key: [2], value: [1], completion: $0) }.get()
+        try follower.start()
+        follower.diskStalledUntil = cluster.world.now + 60 * Self.second
+        let keys = try #require(follower.node?.keyValue)
+        _ = try cluster.answer { keys.put(key: [1], value: [1], completion: $0) }.get()
+        let asked = cluster.world.now
+        #expect(try cluster.answer { keys.get(key: [1], consistency: .stale, completion: $0) } == .success(nil))
+        #expect((Self.second..<5 * Self.second).contains(cluster.world.now - asked))
+    }
+
     @Test func aFollowerWithAStalledDiskStillReportsSuccess() throws {
         let cluster = try SimulatedCluster(seed: 0)
         let follower = try follower(of: cluster)

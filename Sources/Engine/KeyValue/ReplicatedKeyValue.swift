@@ -152,7 +152,9 @@ extension ReplicatedKeyValue: KeyValueBatchService {
     }
 
     package func confirmAtOnce(_ consistency: ReadConsistency) -> Bool {
-        if case .stale = consistency { return store != nil }
+        if case .stale = consistency {
+            return store != nil && !inbox.hasAnsweredEarly.load(ordering: .sequentiallyConsistent)
+        }
         guard inbox.holdsKeysAlone.load(ordering: .sequentiallyConsistent) else { return false }
         inbox.counters.reads.add(1, ordering: .relaxed)
         return true
@@ -165,7 +167,9 @@ extension ReplicatedKeyValue: KeyValueBatchService {
         guard store != nil else { return completion(.failure(Self.outOfService)) }
         let mode: ReadRequest.Mode
         switch consistency {
-        case .stale: return completion(.success(()))
+        case .stale:
+            if confirmAtOnce(.stale) { return completion(.success(())) }
+            return inbox.deliver([.ask(orFail: completion) { $0.afterEarlyAnswers { completion(.success(())) } }])
         case .linearizable: mode = .confirmed
         case .lease: mode = .lease
         case .bounded(let milliseconds): mode = .heard(within: UInt64(milliseconds) * 1_000_000)

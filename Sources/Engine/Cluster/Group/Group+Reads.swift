@@ -20,6 +20,26 @@ extension Group {
         step(input(reads.beginConfirming(requests)))
     }
 
+    /// Whether to pass the leader's answer on before this node has applied the write. After a start it first replays
+    /// its log, and writers should not wait for that. Reads that need no confirmation then wait in their place.
+    func answersEarly(_ held: HeldAnswer) -> Bool {
+        guard id == .keyValue, contact.last == 0 else { return false }
+        earlyAnswer = (max(held.applied, earlyAnswer?.index ?? 0), max(held.deadline, earlyAnswer?.deadline ?? 0))
+        context.setHasAnsweredEarly(true)
+        return true
+    }
+
+    /// Calls `body` once the store shows the writes that were answered early, or else at their deadline.
+    func afterEarlyAnswers(_ body: @escaping @Sendable () -> Void) {
+        guard id == .keyValue else { return body() }
+        if let (index, deadline) = earlyAnswer, index > applier.applied, deadline > context.now {
+            return whenApplied(index, deadline: deadline) { _ in body() }
+        }
+        earlyAnswer = nil
+        context.setHasAnsweredEarly(false)
+        body()
+    }
+
     /// Whether this node leads the group without any other member, learners included, and no change is under way.
     private var leadsAlone: Bool {
         core.progress.count == 1 && core.role == .leader && core.configurationEntries.isEmpty

@@ -41,6 +41,8 @@ final class Group {
     private var announcedLeader: NodeID?
     /// See ``HostInbox/holdsKeysAlone``.
     private(set) var isReadUnconfirmed = false
+    /// The newest write that was answered before this node had applied it, and how long reads may wait for it.
+    var earlyAnswer: (index: LogIndex, deadline: UInt64)?
 
     init(
         id: GroupID, log: LogPipeline, history: MembershipHistory, machine: any StateMachine, core: RaftCore,

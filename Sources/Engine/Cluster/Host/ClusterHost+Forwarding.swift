@@ -178,7 +178,7 @@ extension ClusterHost {
         let due = forwarded.drainHeld { held in
             guard let group = group(held.group) else { return true }
             return held.applied <= group.applier.applied || held.deadline <= now || lacksEntries(group)
-                || handover != nil || membership.isDeparting
+                || handover != nil || membership.isDeparting || group.answersEarly(held)
         }
         for answer in due { answer.deliver(timedBy: context.timer) }
     }

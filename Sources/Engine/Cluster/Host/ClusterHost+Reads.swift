@@ -33,6 +33,11 @@ extension ClusterHost {
             let why = "this node has not heard its leader within \(limit) ms; ask another node or allow more staleness"
             return request.completion(.failure(.unavailable(why)))
         }
-        request.completion(.success(()))
+        group.afterEarlyAnswers { request.completion(.success(())) }
+    }
+
+    /// Calls `body` once the store of keys shows the writes that this node has answered, or else at their deadline.
+    package func afterEarlyAnswers(_ body: @escaping @Sendable () -> Void) {
+        if let group = group(.keyValue) { group.afterEarlyAnswers(body) } else { body() }
     }
 }
