@@ -55,6 +55,8 @@ package final class PeerNetwork: PeerTransport {
     private let connecting = Mutex<Set<ListenAddress>>([])
     /// The reason for each address whose last link failed, except in `dialBeside`. It stays while a newer link runs.
     private let failures = Mutex<[ListenAddress: String]>([:])
+    /// The pause before the next dial of each address that has no link.
+    private let pauses: Mutex<[ListenAddress: Task<Void, any Error>]> = Mutex([:])
     private let refusedCertificates = RefusedPeers()
     private let sends = Atomic<UInt64>(0)
     private let droppedBefore = Atomic<UInt64>(0)
@@ -106,6 +108,8 @@ package final class PeerNetwork: PeerTransport {
     package func run(addresses given: [ListenAddress], named: [String: ListenAddress]) async {
         await withDiscardingTaskGroup { group in
             for await _ in directory.changes() {
+                // A member that has just started holds its clients' writes until the leader has dialled it.
+                for pause in pauses.withLock({ $0.values }) { pause.cancel() }
                 for address in wanted(given, named) where claim(address) {
                     group.addTask {
                         await self.keepConnected(to: address) { self.wanted(given, named).contains(address) }
@@ -172,8 +176,16 @@ package final class PeerNetwork: PeerTransport {
             } else {
                 lastRefusal = nil
             }
-            try? await Task.sleep(for: .milliseconds(Int.random(in: Self.reconnectMilliseconds)))
+            await pause(beforeDialling: address)
         }
+    }
+
+    /// Waits a short random time, or until the directory has news.
+    private func pause(beforeDialling address: ListenAddress) async {
+        let pause = Task { try await Task.sleep(for: .milliseconds(Int.random(in: Self.reconnectMilliseconds))) }
+        pauses.withLock { $0[address] = pause }
+        _ = await withTaskCancellationHandler(operation: { await pause.result }, onCancel: { pause.cancel() })
+        pauses.withLock { $0[address] = nil }
     }
 
     /// Starts a link. Pass false for `isSure` after a failure, to probe the address before the handshake.
