@@ -25,6 +25,7 @@ package struct BatchCursor {
     var isAtEnd: Bool { reader.remaining == 0 }
 
     /// The next operation; nil at the end or at malformed bytes (`isAtEnd` tells which).
+    @inline(__always)  // a memtable reads each operation three times, and a call returns it through memory
     package mutating func next() -> BatchOperation? {
         var attempt = reader
         guard let byte = attempt.read(UInt8.self), let kind = OperationKind(rawValue: byte),

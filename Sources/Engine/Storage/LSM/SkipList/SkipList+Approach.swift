@@ -38,8 +38,8 @@ struct SkipListWalks: ~Copyable, @unchecked Sendable {
 }
 
 extension SkipList {
-    /// Keys whose searches run side by side: more than a processor's outstanding loads gain nothing.
-    static var approachMax: Int { 16 }
+    /// Keys whose searches run side by side. Each has a bit in a `UInt32`.
+    static var approachMax: Int { 32 }
     /// A smaller list stays in the caches by itself.
     private static var approachBytesMin: Int { 1 << 20 }
 
@@ -95,11 +95,11 @@ extension SkipList {
     ) {
         let first = UInt64(bigEndian: walk.memory.load(fromByteOffset: NodeField.key, as: UInt64.self))
         let second = UInt64(bigEndian: walk.memory.load(fromByteOffset: NodeField.key &+ 8, as: UInt64.self))
-        let found = UInt128(first) &<< 64 | UInt128(second)
-        let wanted = UInt128(walk.query.first) &<< 64 | UInt128(walk.query.second)
-        var forward: UInt32 = found < wanted ? 1 : 0
+        let (found, wanted) = first == walk.query.first ? (second, walk.query.second) : (first, walk.query.first)
+        // The borrow of a subtraction, because the compiler turns `found < wanted` into a branch.
+        var forward = UInt32(truncatingIfNeeded: (~found & wanted | ~(found ^ wanted) & (found &- wanted)) &>> 63)
         if found == wanted, walk.following != 0 { forward = precedes(walk.following, walk.query, placement) ? 1 : 0 }
-        forward &= walk.following != 0 ? 1 : 0
+        forward &= UInt32(truncatingIfNeeded: (0 &- UInt64(walk.following)) &>> 63)
         neighbours[walk.level] = SkipListWalks.Neighbours(previous: walk.current, next: walk.following)
         walk.current ^= (walk.current ^ walk.following) & (0 &- forward)
         walk.level &+= Int(forward) &- 1
