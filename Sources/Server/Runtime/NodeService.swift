@@ -15,6 +15,9 @@ import StrataNode
 import UserInput
 
 package struct NodeService: Service {
+    /// How long a restarted member refuses requests while it has no link to a leader.
+    private static let rejoinTime: Duration = .milliseconds(500)
+
     package let configuration: ServerConfiguration
     let folder: DataFolder
     package let starts: StartRecord
@@ -80,6 +83,7 @@ package struct NodeService: Service {
         } else if directory.cluster == nil, directory.expected > 1 {
             logger.info("waiting for the other nodes", metadata: ["expected": "\(directory.expected)"])
         }
+        let isRejoining = folder.identity.cluster.map { $0.members.count > 1 } ?? false
         let progress = Task { await reportForming() }
         defer { progress.cancel() }
         guard let cluster = await directory.formed() else { return nil }
@@ -123,6 +127,7 @@ package struct NodeService: Service {
                 fatal.fail(.storageFailed(reason))
             }
             try folder.noteRegistry()
+            if isRejoining { await waitForLeader(in: services.statuses) }
             gate.open(services)
             logger.info(
                 "node is running",
@@ -134,6 +139,17 @@ package struct NodeService: Service {
         }
         await sleepUntilCancelled()
         return nil
+    }
+
+    /// Returns once this node could forward a write, or after ``rejoinTime``. A write that it took earlier would wait
+    /// for the handshakes with its peers, whereas a refused client asks another node.
+    private func waitForLeader(in statuses: StatusTable) async {
+        let deadline = ContinuousClock.now + Self.rejoinTime
+        while ContinuousClock.now < deadline, !Task.isCancelled {
+            let leader = statuses.status(of: .keyValue)?.leader
+            if let leader, leader == directory.member.id || transport.canReach(leader) { return }
+            try? await Task.sleep(for: .milliseconds(5))
+        }
     }
 
     /// Logs the progress of cluster formation, at growing intervals.
