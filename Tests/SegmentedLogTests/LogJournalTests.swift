@@ -185,6 +185,30 @@ import Testing
         try folder.restartAndCheck()
     }
 
+    @Test func smallAppendsWriteOnlyTheJournalAndAreReadFromMemory() throws {
+        let folder = try folder(rounds: 1)
+        let before = folder.disk.counters.writes
+        for _ in 0..<5 { #expect(folder.append(to: [1, 3]).allSatisfy { $0.isJournaled }) }
+        for number in [1, 3] { try folder.models[number].check(folder.logs[number]) }
+        #expect(folder.disk.counters.writes == before + 5)
+        try folder.restartAndCheck()
+    }
+
+    @Test func aLogThatIsOpenedAgainHasWhatWaitedInMemory() throws {
+        let folder = try folder()
+        try folder.models[1].check(try folder.open(1))
+    }
+
+    @Test func aFailedWriteOfWaitingBytesKeepsTheJournalForTheNextStart() throws {
+        let folder = try folder(rounds: 0)
+        for _ in 0..<7 { folder.append(to: [1, 3]) }
+        folder.disk.failNext(operation: .write, reason: .device, pathSuffix: ".log")
+        folder.runBackground()
+        #expect(throws: FileIOError.self) { try folder.journal.close() }
+        #expect(folder.journal.statistics.checkpoints == 0)
+        try folder.restartAndCheck()
+    }
+
     @Test func aLogThatIsAloneSyncsItself() throws {
         let folder = try folder(rounds: 0)
         #expect(folder.append(to: [1]).map(\.isJournaled) == [false])

@@ -163,7 +163,7 @@ extension SegmentedLog {
 
     /// The log's end as one append sees it.
     struct Start {
-        var file: any File
+        var file: SegmentFile
         var position: UInt64
         var end: LogEnd
         var durableIndex: UInt64
@@ -207,7 +207,7 @@ extension SegmentedLog {
             baseOffset: end.nextOffset)
     }
 
-    func write(_ append: BegunAppend, _ batch: FrameBatch) throws(SegmentedLogError) {
+    private func write(_ append: BegunAppend, _ batch: FrameBatch) throws(SegmentedLogError) {
         try onDisk { () throws(FileIOError) in
             var failure: FileIOError?
             append.withBuffers(batch) { buffers in

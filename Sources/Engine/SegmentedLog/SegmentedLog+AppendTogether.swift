@@ -60,7 +60,7 @@ extension SegmentedLog {
         cached.reserveCapacity(places.count)
         for place in places {
             do throws(SegmentedLogError) {
-                guard let append = try appends[place].log.appendToCache(appends[place].batch) else { continue }
+                guard let append = try appends[place].log.appendBehind(appends[place].batch) else { continue }
                 cached.append(append)
                 appends[place].isWritten = true
             } catch {
@@ -87,16 +87,18 @@ extension SegmentedLog {
         }
     }
 
-    /// Appends a batch without making it durable.
+    /// Appends a batch without making it durable, and perhaps without writing it yet.
     /// - Returns: its record for the journal; nil, and nothing is written, if older bytes need a sync of the file.
-    private func appendToCache(_ batch: FrameBatch) throws(SegmentedLogError) -> LogJournal.Append? {
+    private func appendBehind(_ batch: FrameBatch) throws(SegmentedLogError) -> LogJournal.Append? {
         try mutate { writer throws(SegmentedLogError) in
             let append = try begin(&writer, batch, .process)
             let start = append.start
             guard start.durableIndex == start.end.lastIndex, writer.unsyncedMarker.isEmpty, !writer.mapsFile else {
                 return nil
             }
-            try write(append, batch)
+            try onDisk { () throws(FileIOError) in
+                try start.file.writeBehind(append.marker, batch.bytes, at: start.position)
+            }
             try finish(&writer, append, batch)
             return LogJournal.Append(
                 log: self, file: start.file, stem: state.withLock { $0.segments[$0.segments.count - 1].stem },
@@ -121,13 +123,13 @@ extension SegmentedLog {
             if appends[first].isPending {
                 try log.mutate { writer throws(SegmentedLogError) in
                     let append = try log.begin(&writer, batch, durability)
+                    let file = try onDisk { () throws(FileIOError) in try append.start.file.flushed() }
                     isStaged = true
                     let position = operations.count
                     append.withBuffers(batch) { buffers in
                         operations.append(
                             FileOperation(
-                                append.start.file,
-                                .write(buffers, at: append.start.position, durability: append.ownDurability)))
+                                file, .write(buffers, at: append.start.position, durability: append.ownDurability)))
                         stage(&appends, rest, &operations)
                     }
                     _ = try onDisk { () throws(FileIOError) in try operations[position].get() }

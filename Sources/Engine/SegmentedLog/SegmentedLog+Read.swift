@@ -98,7 +98,7 @@ extension SegmentedLog {
         var segment: Int
         var path: String
         /// nil for a closed segment, which is opened for each read.
-        var file: (any File)?
+        var file: SegmentFile?
         var start: UInt64
         var end: UInt64
         /// The index before the first entry at or after `start`.

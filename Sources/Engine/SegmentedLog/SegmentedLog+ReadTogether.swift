@@ -46,7 +46,7 @@ extension SegmentedLog {
             let (plan, truncations) = read.log.state.withLock { state in
                 (try? read.log.planOffsets(state, from: read.offset, belowOffset: .max, segment: 0), state.truncations)
             }
-            guard let plan, let file = try? read.log.openFile(plan) else { continue }
+            guard let plan, let file = try? plan.file?.flushed() ?? read.log.openFile(plan) else { continue }
             let wanted = read.log.windowBytes(for: min(read.maxBytes, bytesMax - bytes))
             let count = Int(min(plan.end - plan.start, UInt64(wanted)))
             planned.append(PlannedWindow(place: place, file: file, count: count))

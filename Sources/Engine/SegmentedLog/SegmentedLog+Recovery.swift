@@ -338,7 +338,8 @@ struct LogOpening {
         report.byteCount = byteCount
         report.tornTail = torn
         let state = SegmentedLog.State(
-            segments: segments, activeFile: file, termStarts: report.termStarts, durableIndex: end.lastIndex)
+            segments: segments, activeFile: SegmentFile(file), termStarts: report.termStarts,
+            durableIndex: end.lastIndex)
         return RecoveredLog(state: state, writer: writer, report: report)
     }
 

@@ -120,7 +120,7 @@ extension SegmentedLog {
         writer.mapsFile = mapsFile
         state.withLock {
             $0.segments.append(created.segment)
-            $0.activeFile = created.file
+            $0.activeFile = SegmentFile(created.file)
         }
     }
 

@@ -77,7 +77,7 @@ extension SegmentedLog {
             guard let previous else { return }
             let file = try onDisk { () throws(FileIOError) in try fileSystem.open(previous, .readWrite) }
             state.withLock {
-                $0.activeFile = file
+                $0.activeFile = SegmentFile(file)
                 $0.segments.removeLast()
                 $0.durableIndex = min($0.durableIndex, $0.end.lastIndex)
                 $0.forgetTerms(above: $0.end.lastIndex)
@@ -229,7 +229,7 @@ extension SegmentedLog {
             writer = created.writer
             state.withLock {
                 $0.segments = [created.segment]
-                $0.activeFile = created.file
+                $0.activeFile = SegmentFile(created.file)
                 $0.termStarts = []
                 $0.durableIndex = index
                 $0.truncations += 1

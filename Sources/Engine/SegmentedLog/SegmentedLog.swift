@@ -107,7 +107,7 @@ public final class SegmentedLog: Sendable {
     struct State: Sendable {
         /// Ascending and contiguous, never empty; the last one is active.
         var segments: [Segment]
-        var activeFile: any File
+        var activeFile: SegmentFile
         /// First entry of each term.
         var termStarts: [(index: UInt64, term: UInt64)]
         var durableIndex: UInt64

@@ -1,4 +1,4 @@
-// Makes small appends to many logs durable with one write. Their bytes go into the page cache of each log's file, and
+// Makes small appends to many logs durable with one write. Their bytes go to each log's file without a sync, and
 // together into the journal. A checkpoint later syncs the logs' files and frees the journal's space. After a crash the
 // bytes are written to the files again before any log is opened, so nothing else needs to know of the journal.
 // Docs/Decisions/0014-a-journal-for-many-logs.md has the rules that it keeps.
@@ -28,7 +28,7 @@ package final class LogJournal: Sendable {
         package var checkpoints: UInt64 = 0
     }
 
-    /// An append that is in the page cache of its file.
+    /// An append that its file has taken, but not synced.
     struct Append: Sendable {
         let log: SegmentedLog
         let file: any File

@@ -1,0 +1,118 @@
+// The file of a log's active segment. Bytes that the journal makes durable need not be in the file yet, so they wait
+// here until many can share one write. Reads find them here, and every other operation writes them first.
+// See Docs/Decisions/0014-a-journal-for-many-logs.md.
+import FileIO
+import Synchronization
+
+/// A file with write-behind. Any thread may call it.
+final class SegmentFile: File {
+    /// Fewer bytes than this wait for their write.
+    static let waitingBytesMax: Int = 16 * 1024
+
+    /// Bytes that belong at a position of the file. They stay after a failed write, so no sync can succeed without them.
+    private struct Waiting: Sendable {
+        var position: UInt64 = 0
+        var bytes: [UInt8] = []
+
+        var end: UInt64 { position + UInt64(bytes.count) }
+    }
+
+    private let file: any File
+    private let waiting: Mutex<Waiting> = Mutex(Waiting())
+
+    init(_ file: any File) { self.file = file }
+
+    /// Adds a sync marker and frames at the log's end. The caller must make them durable elsewhere, or call ``sync()``.
+    func writeBehind(_ marker: [UInt8], _ frames: [UInt8], at position: UInt64) throws(FileIOError) {
+        try waiting.withLock { waiting throws(FileIOError) in
+            if waiting.end != position {
+                try flush(&waiting)
+                waiting.position = position
+            }
+            guard waiting.bytes.count + marker.count + frames.count >= Self.waitingBytesMax else {
+                waiting.bytes += marker
+                waiting.bytes += frames
+                return
+            }
+            try write(waiting.bytes, marker, frames, at: waiting.position).get()
+            waiting.position = position + UInt64(marker.count + frames.count)
+            waiting.bytes.removeAll(keepingCapacity: true)
+        }
+    }
+
+    /// Writes what waits, and returns the backend's own file, which an I/O batch needs.
+    func flushed() throws(FileIOError) -> any File {
+        try waiting.withLock { waiting throws(FileIOError) in try flush(&waiting) }
+        return file
+    }
+
+    /// Also frees the memory, because the log may be idle from now on.
+    private func flush(_ waiting: inout Waiting) throws(FileIOError) {
+        if !waiting.bytes.isEmpty { try file.write(bytes: waiting.bytes, at: waiting.position) }
+        waiting = Waiting(position: waiting.end)
+    }
+
+    private func write(
+        _ first: [UInt8], _ second: [UInt8], _ third: [UInt8], at position: UInt64
+    ) -> Result<Void, FileIOError> {
+        // Unsafe: the buffers are used only during the call.
+        first.withUnsafeBytes { first in
+            second.withUnsafeBytes { second in
+                third.withUnsafeBytes { third in
+                    Result { () throws(FileIOError) in
+                        try file.write(
+                            [first, second, third].filter { !$0.isEmpty }, at: position, durability: .process)
+                    }
+                }
+            }
+        }
+    }
+
+    /// While bytes wait, the file ends with them. Any zeros that were written ahead are not read.
+    func read(into buffer: UnsafeMutableRawBufferPointer, at position: UInt64) throws(FileIOError) -> Int {
+        // A copy, so that the writer never waits for a read of the disk.
+        let tail = waiting.withLock { $0 }
+        guard !tail.bytes.isEmpty, position + UInt64(buffer.count) > tail.position else {
+            return try file.read(into: buffer, at: position)
+        }
+        guard position < tail.end else { return 0 }
+        let written = Int(tail.position - min(position, tail.position))
+        if written > 0 {
+            let count = try file.read(into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<written]), at: position)
+            guard count == written else { return count }
+        }
+        let rest = tail.bytes[Int(position + UInt64(written) - tail.position)...].prefix(buffer.count - written)
+        // Unsafe: copied during the call.
+        rest.withUnsafeBytes { UnsafeMutableRawBufferPointer(rebasing: buffer[written...]).copyMemory(from: $0) }
+        return written + rest.count
+    }
+
+    var path: String { file.path }
+
+    func size() throws(FileIOError) -> UInt64 { try flushed().size() }
+
+    func write(_ buffers: [UnsafeRawBufferPointer], at position: UInt64, durability: WriteDurability)
+        throws(FileIOError)
+    {
+        try flushed().write(buffers, at: position, durability: durability)
+    }
+
+    func sync() throws(FileIOError) { try flushed().sync() }
+
+    /// The next operation repeats a write that fails here.
+    func startWriteback(at position: UInt64, count: Int) { try? flushed().startWriteback(at: position, count: count) }
+
+    func truncate(to size: UInt64) throws(FileIOError) { try flushed().truncate(to: size) }
+
+    func zeroFill(at position: UInt64, count: UInt64) throws(FileIOError) {
+        try flushed().zeroFill(at: position, count: count)
+    }
+
+    func reserve(at position: UInt64, count: UInt64) throws(FileIOError) {
+        try flushed().reserve(at: position, count: count)
+    }
+
+    func map(at position: UInt64, count: Int, isFilledSoon: Bool) throws(FileIOError) -> (any FileMapping)? {
+        try flushed().map(at: position, count: count, isFilledSoon: isFilledSoon)
+    }
+}
