@@ -1,5 +1,7 @@
 // Nodes that are short of processors, and so let the appends wait that no commit needs.
 import Cluster
+import KeyValue
+import StrataNode
 import SuiteTraits
 import Synchronization
 import Testing
@@ -44,6 +46,43 @@ import Testing
         #expect((run.spareAppends > 0) == isShort)
         run.world.run(for: 200 * Self.millisecond)
         try run.oracle.check(run.cluster, seed: 1)
+    }
+
+    /// Writes a key through a node, and returns how long that took.
+    @discardableResult private func put(_ value: UInt8, on node: SimulatedNode, _ run: Run) throws -> UInt64 {
+        let start = run.world.now
+        _ = try run.cluster.answer { node.node?.keyValue.put(key: [1], value: [value], completion: $0) }.get()
+        return run.world.now - start
+    }
+
+    private func get(_ consistency: ReadConsistency, on node: SimulatedNode, _ run: Run) throws -> [UInt8]? {
+        try run.cluster.answer { node.node?.keyValue.get(key: [1], consistency: consistency, completion: $0) }.get()
+    }
+
+    @Test func aFollowerThatNobodyAsksGetsKeysALittleLater() throws {
+        let run = try Run(seed: 2)
+        let (leader, before) = (try #require(run.cluster.leader), run.spareAppends)
+        for value in 1...20 as ClosedRange<UInt8> { #expect(try put(value, on: leader, run) < 6 * Self.millisecond) }
+        #expect(run.spareAppends >= before + 10)
+        run.world.run(for: 30 * Self.millisecond)
+        for node in run.cluster.nodes { #expect(try get(.stale, on: node, run) == [20]) }
+    }
+
+    @Test(arguments: [false, true]) func aFollowerWithClientsGetsKeysAtOnce(reads: Bool) throws {
+        let run = try Run(seed: 2)
+        let leader = try #require(run.cluster.leader)
+        try put(1, on: leader, run)
+        for node in run.cluster.nodes {
+            let start = run.world.now
+            if reads { #expect(try get(.linearizable, on: node, run) == [1]) } else { try put(2, on: node, run) }
+            #expect(run.world.now - start < 10 * Self.millisecond)
+        }
+        let before = run.spareAppends
+        for value in 3...20 as ClosedRange<UInt8> { try put(value, on: leader, run) }
+        #expect(run.spareAppends == before)
+        run.world.run(for: 1000 * Self.millisecond)
+        try put(21, on: leader, run)
+        #expect(run.spareAppends > before)
     }
 
     /// Each node is in turn the leader of some partitions, and the needed and the spare follower of others.

@@ -288,12 +288,17 @@ extension Group {
     }
 
     private func sendInOrder(_ message: Message, frames: FrameBatch) {
-        // Where followers serve reads, those wait for the newest entries.
-        guard context.isShortOfProcessors, message.kind == .append, !machine.isReadOnFollowers,
+        guard context.isShortOfProcessors, message.kind == .append, let delay = spareTime(for: message.to),
             ask({ $0.isSpare(message.to) })
         else { return context.outbox.add(message, of: id, frames: frames) }
         HostCounters.add(to: context.counters.spareAppends)
-        context.outbox.add(spare: message, of: id, frames: frames, now: context.now)
+        context.outbox.add(spare: message, of: id, frames: frames, due: context.now + delay)
+    }
+
+    /// How long an append that no commit needs may wait; nil if requests on the follower may be waiting for it.
+    private func spareTime(for follower: NodeID) -> UInt64? {
+        guard machine.isReadOnFollowers else { return Outbox.spareTimeMax }
+        return id == .keyValue && !context.outbox.isAsking(follower, now: context.now) ? Outbox.keysSpareTimeMax : nil
     }
 
     /// Whether a message without entries must not overtake those that carry some.

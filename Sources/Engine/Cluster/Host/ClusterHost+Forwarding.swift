@@ -135,7 +135,10 @@ extension ClusterHost {
         }
         proposal.isUnordered = true
         // What peers forward to other groups is the cluster's own work.
-        if id == .keyValue { proposal.arrival = now }
+        if id == .keyValue {
+            proposal.arrival = now
+            outbox.noteAsking(peer, now: now)
+        }
         if forward.isRelayed, let leader = leaderOf(id), leader != peer { proposal.addressee = leader }
         guard group(id) != nil || proposal.addressee ?? member.id != member.id else {
             return proposal.answer(.failure(.notLeader(leader: nil)))

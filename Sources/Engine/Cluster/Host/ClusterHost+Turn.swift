@@ -198,6 +198,7 @@ extension ClusterHost {
         guard let group = group(id), message.from == peer, message.to == member.id, message.kind != .snapshot else {
             return
         }
+        if message.kind == .readIndex, id == .keyValue { outbox.noteAsking(peer, now: now) }
         if lacksRoom(for: message, frames, of: group) { return }
         if !frames.isEmpty, let problem = group.contradiction(in: frames, of: message) {
             return inbox.diagnostics.report(

@@ -14,6 +14,10 @@ final class Outbox {
     /// Spare appends leave with the first turn after this many nanoseconds, or once they have this many bytes.
     static let spareTimeMax: UInt64 = 30_000_000
     static let spareBytesMax: Int = 64 * 1024
+    /// The same time for keys. It is shorter, because followers serve stale reads and watches.
+    static let keysSpareTimeMax: UInt64 = 10_000_000
+    /// Nanoseconds for which a peer gets the entries of keys at once, after it has asked for something.
+    static let askingTime: UInt64 = 1_000_000_000
 
     private struct Peer {
         var id: NodeID
@@ -24,6 +28,7 @@ final class Outbox {
         /// The bytes of `bulk` that are spare appends, and when they must leave.
         var spareBytes: Int = 0
         var spareDue: UInt64 = 0
+        var askingUntil: UInt64 = 0
 
         func mayWait(now: UInt64) -> Bool {
             spareBytes == bulk.byteCount && spareBytes < Outbox.spareBytesMax && now < spareDue
@@ -61,14 +66,24 @@ final class Outbox {
     }
 
     /// Adds an append that no commit waits for. Any other message of the bulk lane takes it along.
-    func add(spare message: Message, of group: GroupID, frames: FrameBatch, now: UInt64) {
+    func add(spare message: Message, of group: GroupID, frames: FrameBatch, due: UInt64) {
         let position = position(of: message.to)
         let before = peers[position].bulk.byteCount
-        if before == 0 { peers[position].spareDue = now + Self.spareTimeMax }
+        peers[position].spareDue = before == 0 ? due : min(due, peers[position].spareDue)
         add(message, of: group, frames: frames)
         // A batch that became full has left.
         if !peers[position].bulk.isEmpty { peers[position].spareBytes += peers[position].bulk.byteCount - before }
     }
+
+    /// A peer has forwarded a write or asked for a read, and answers its client only once it has applied the log. So
+    /// the spare appends that wait for it leave with this turn.
+    func noteAsking(_ peer: NodeID, now: UInt64) {
+        let position = position(of: peer)
+        guard exchange(&peers[position].askingUntil, with: now + Self.askingTime) <= now else { return }
+        peers[position].spareDue = now
+    }
+
+    func isAsking(_ peer: NodeID, now: UInt64) -> Bool { now < peers[position(of: peer)].askingUntil }
 
     func add(_ forward: ForwardedProposal, to peer: NodeID) {
         let position = position(of: peer)
