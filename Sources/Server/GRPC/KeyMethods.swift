@@ -69,7 +69,9 @@ enum KeyMethod: CaseIterable {
         if bytes.count > RequestShape.uncheckedBytesMax { try RequestShape.check(bytes, to: path) }
         switch self {
         case .get: return .one(try KeyOperation(Self.decoded(bytes) as Methods.Get.Input))
-        case .put: return .one(KeyOperation(try Self.decoded(bytes) as Methods.Put.Input))
+        case .put:
+            if let put = Self.plainPut(bytes) { return .one(put) }
+            return .one(KeyOperation(try Self.decoded(bytes) as Methods.Put.Input))
         case .delete: return .one(KeyOperation(try Self.decoded(bytes) as Methods.Delete.Input))
         case .increment: return .one(KeyOperation(try Self.decoded(bytes) as Methods.Increment.Input))
         case .openSession:
@@ -94,13 +96,27 @@ enum KeyMethod: CaseIterable {
         case .value(let value): return try Self.encoded(Methods.Get.Output(value))
         case .number(let number):
             switch self {
-            case .put: return try Self.encoded(Methods.Put.Output.with { $0.revision = number })
-            case .delete: return try Self.encoded(Methods.Delete.Output.with { $0.revision = number })
-            case .increment:
-                return try Self.encoded(Methods.Increment.Output.with { $0.value = Int64(bitPattern: number) })
-            case .openSession: return try Self.encoded(Methods.OpenSession.Output.with { $0.client = number })
+            case .put, .delete, .increment, .openSession:
+                // Each of these answers is one varint, in field 1.
+                var writer = ProtobufWriter(capacity: 1 + ProtobufWriter.size(ofVarint: number))
+                writer.write(1, number: number)
+                return writer.bytes
             case .closeSession, .get, .pipeline: return []
             }
+        }
+    }
+
+    /// Reads a `PutRequest` that has only a key and a value, which the generated code would copy twice.
+    private static func plainPut(_ bytes: [UInt8]) -> KeyOperation? {
+        // Unsafe: both fields are copied before the closure ends.
+        bytes.withUnsafeBytes { message in
+            var reader = ProtobufReader(message)
+            guard reader.nextField() == 1, reader.type == .delimited else { return nil }
+            let key = reader.content
+            guard reader.nextField() == 2, reader.type == .delimited, reader.position == message.count else {
+                return nil
+            }
+            return .write(.put(key: Array(key), value: Array(reader.content)), session: nil)
         }
     }
 

@@ -13,7 +13,9 @@ struct MessageReader {
     private var prefixSeen = 0
     private var length = 0
     private var partial: [UInt8] = []
-    private var whole = CircularBuffer<[UInt8]>(initialCapacity: 2)
+    /// The oldest whole message stands outside the queue, so that a call with one message allocates no queue.
+    private var oldest: [UInt8]?
+    private var later: CircularBuffer<[UInt8]>?
     private var wholeBytes = 0
     /// Bytes by which the client's window has shrunk.
     private var owedBytes = 0
@@ -23,7 +25,7 @@ struct MessageReader {
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
     var isInMessage: Bool { prefixSeen > 0 }
-    var hasMessage: Bool { !whole.isEmpty }
+    var hasMessage: Bool { oldest != nil }
     var unfinishedBytes: Int { partial.count }
     var bufferedBytes: Int { wholeBytes + partial.count }
 
@@ -39,7 +41,8 @@ struct MessageReader {
     }
 
     mutating func next() -> [UInt8]? {
-        guard let message = whole.popFirst() else { return nil }
+        guard let message = oldest.take() else { return nil }
+        oldest = later?.popFirst()
         wholeBytes -= Self.prefixBytes + message.count
         return message
     }
@@ -71,11 +74,17 @@ struct MessageReader {
             position += count
             guard partial.count == length else { break }
             wholeBytes += Self.prefixBytes + length
-            whole.append(exchange(&partial, with: []))
+            enqueue(exchange(&partial, with: []))
             (prefixSeen, length) = (0, 0)
             messageCount += 1
         }
         return nil
+    }
+
+    private mutating func enqueue(_ message: [UInt8]) {
+        guard oldest != nil else { return oldest = message }
+        if later == nil { later = CircularBuffer(initialCapacity: 2) }
+        later?.append(message)
     }
 
     private static let compressed = RPCError(
