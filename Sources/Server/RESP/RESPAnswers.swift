@@ -19,6 +19,8 @@ struct RESPAnswers {
     /// The protocol's version. Change it only while ``count`` is 0.
     var version = 2
     private var queue: AnswerQueue<Expected, RESPReply> = AnswerQueue()
+    /// The requests in flight that are answered by a number or by a plan. Without any, no answer looks up its request.
+    private var unusualCount: Int = 0
     private var output = ByteBuffer()
     /// The requests in flight that write and return values.
     private(set) var writesWithValues: Int = 0
@@ -50,12 +52,14 @@ struct RESPAnswers {
 
     /// Reserves the place of the store's answer, and returns its tag.
     mutating func expect(bytes: Int, isNumber: Bool = false) -> UInt64 {
-        queue.expect(Expected(isNumber: isNumber), bytes: bytes)
+        if isNumber { unusualCount += 1 }
+        return queue.expect(Expected(isNumber: isNumber), bytes: bytes)
     }
 
     /// Reserves the place of a plan's answer, and returns its tag.
     mutating func expect(_ plan: RESPPlan, bytes: Int, isWriteWithValues: Bool) -> UInt64 {
         isBlocked = plan.isBarrier
+        unusualCount += 1
         if isWriteWithValues { writesWithValues += 1 }
         return queue.expect(
             Expected(
@@ -77,7 +81,8 @@ struct RESPAnswers {
     /// Returns the bytes to count as sent. While ``count`` is 0, a read may be answered without a place.
     mutating func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         var expected: Expected?
-        if case .value = answer {} else if tag != queue.next { expected = queue.openRequest(tag) }
+        if case .value = answer {} else if unusualCount > 0, tag != queue.next { expected = queue.openRequest(tag) }
+        if let expected, expected.isNumber || expected.reply != nil { unusualCount -= 1 }
         if expected?.isBarrier == true { isBlocked = false }
         if expected?.isWriteWithValues == true { writesWithValues -= 1 }
         switch answer {
