@@ -120,6 +120,19 @@ private final class Client: KeyClient {
         run.finish()
     }
 
+    @Test(arguments: [(false, 8), (true, 3)]) func aFewSmallPassesWaitTooUnlessAReadComes(reads: Bool, waits: Int) {
+        let (run, clients) = (Loop(), (0..<4).map { _ in Client() })
+        run.store.state.withLock { $0.isAlone = true }
+        for pass in 0..<12 {
+            if reads, pass == 3 { run.submit(Self.get("a"), clients[1], pass) }
+            for client in clients.prefix(pass == 0 ? 4 : 1) { run.submit(Self.put("a"), client, pass) }
+            run.loop.run()
+        }
+        #expect(run.store.seen.waits == waits)
+        for proposal in run.store.seen.proposals { proposal.done(0, .success(.first(1))) }
+        run.finish()
+    }
+
     @Test func theWritesOfOnePassShareAProposalAndABadOneFailsAlone() throws {
         let (run, one, other) = (Loop(), Client(), Client())
         run.submit(Self.put("a"), one, 0)

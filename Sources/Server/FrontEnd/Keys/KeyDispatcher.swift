@@ -321,7 +321,7 @@ package final class KeyDispatcher {
         guard let reads else { return }
         if let batch = writers.take() {
             propose(batch, to: reads.store)
-            if exchange(&traffic, with: PassTraffic()).gainsFromWaiting { reads.store.finishShortWrite() }
+            if traffic.endPass() { reads.store.finishShortWrite() }
         }
         for (consistency, batch) in exchange(&readers, with: []) {
             let confirmed = open.mailbox.callback { (confirmation: Result<Void, RequestError>) in
@@ -372,7 +372,11 @@ package final class KeyDispatcher {
 private struct PassTraffic {
     /// With fewer connections, a wait saves fewer wake-ups than its timer costs.
     private static var writersMin: Int { 4 }
+    /// After a pass with many connections, so many smaller ones wait too. Once a loop stops waiting its passes stay
+    /// small, because each request wakes it.
+    private static var smallPassesMax: Int { 7 }
 
+    private var waitsLeft: Int = 0
     private var writeCount: Int = 0
     private var writerCount: Int = 0
     private var lastWriter: ObjectIdentifier?
@@ -385,9 +389,15 @@ private struct PassTraffic {
         if exchange(&lastWriter, with: client) != client { writerCount += 1 }
     }
 
-    /// Whether the loop should wait for the log: many connections write one key at a time, and each would wake it.
-    /// With reads or pipelines it has work to do in the meantime.
-    var gainsFromWaiting: Bool { !hasReads && writerCount >= Self.writersMin && writeCount < 2 * writerCount }
+    /// Returns whether the loop should wait for the log: many connections write one key at a time, and each would wake
+    /// it. With reads or pipelines it has work to do in the meantime.
+    mutating func endPass() -> Bool {
+        let isPlain = !hasReads && writeCount < 2 * writerCount
+        let waits = !isPlain ? 0 : writerCount >= Self.writersMin ? 1 + Self.smallPassesMax : waitsLeft
+        self = PassTraffic()
+        waitsLeft = max(0, waits - 1)
+        return waits > 0
+    }
 }
 
 extension OpenRequest {
