@@ -43,7 +43,7 @@ package struct ServerConfiguration: Sendable {
     package var compression = BlockCompression.none
     /// The memory budget of the key-value store, and the size of each group of event loops.
     package var storeBytes = ResourceLimits.own.storeBytes
-    package var threads = ResourceLimits.own.eventLoops(hasPeers: false)
+    package var threads = ResourceLimits.own.eventLoops(hasGRPCPeers: false)
     /// The most partitions that the node may hold; nil for no limit. Derived from the open-file limit, not configured.
     package var partitionsMax: Int?
     /// Nanoseconds after which a log write that is not done counts as a stuck disk.
@@ -176,7 +176,8 @@ package struct ServerConfiguration: Sendable {
             runtimeOptions.allocator = .init(rawValue: word) ?? runtimeOptions.allocator
         }
         if let bytes = try text(.storeMemory).flatMap({ Int($0) }) { storeBytes = bytes }
-        threads = try text(.threads).flatMap { Int($0) } ?? ResourceLimits.own.eventLoops(hasPeers: !peers.isEmpty)
+        let hasGRPCPeers = !peers.isEmpty && runtimeOptions.transport != .tcp
+        threads = try text(.threads).flatMap { Int($0) } ?? ResourceLimits.own.eventLoops(hasGRPCPeers: hasGRPCPeers)
         if let word = try text(.leases) { runtimeOptions.leases = .init(rawValue: word) ?? runtimeOptions.leases }
     }
 }

@@ -121,8 +121,8 @@ package struct Setting: Hashable, Sendable {
         help: "Bytes of memory for the key-value store's memtables, indexes and cached blocks.")
     static let threads = Setting(
         "threads", kind: .number(1...1024, unit: "threads"),
-        standard: "the processors that it may use; without peers one less",
-        help: "Threads in each of the two groups of event loops: one for gRPC, one for all other connections.")
+        standard: "one less than the processors that it may use; all with peers over gRPC",
+        help: "Threads in each of the three groups of event loops: for gRPC and Kafka, for peers, and for the rest.")
     package static let leases = Setting(
         "leases", kind: .words(LeaseMode.self), standard: "off",
         help: "Leases for reads with consistency=lease: off or on; the same on all nodes.")

@@ -54,7 +54,7 @@ package struct PeerHandshake: Sendable {
                         try dial.secure(channel, alpn: ["h2"])
                     }
                 }
-            })
+            }, eventLoopGroup: PeerLoops.group)
     }
 
     /// Replaces the host's name by an IP address. Of several, it takes the first that accepts a connection.
@@ -81,7 +81,7 @@ package struct PeerHandshake: Sendable {
 
     /// Throws unless the address accepts a TCP connection. This is cheaper than creating a gRPC client.
     private func probe(_ address: ListenAddress) async throws {
-        let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+        let channel = try await ClientBootstrap(group: PeerLoops.group)
             .connectTimeout(liveness.connectTimeout)
             .connect(host: address.host, port: address.port).get()
         channel.close(promise: nil)

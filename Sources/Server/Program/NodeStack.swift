@@ -41,7 +41,6 @@ struct NodeStack {
         let layer = RequestLayer(timer: metrics.requests.stages) { gate.keyValue }
         let etcd = Self.etcd(configuration, gate, layer, runtime.inbox, metrics, authenticator)
         let fatal = FatalSignal(logger: logger)
-        let group = MultiThreadedEventLoopGroup.singleton
         // Bind the peer listener before its port is advertised. A node without peers doesn't need it.
         var listeners: [any Service] = []
         if runtimeOptions.transport == .tcp,
@@ -49,14 +48,15 @@ struct NodeStack {
         {
             let listener = try await TCPPeerListener(
                 host: configuration.address.host, port: configuration.peerPort, directory: directory,
-                inbox: runtime.inbox, connections: connections, group: group, logger: logger)
+                inbox: runtime.inbox, connections: connections, group: PeerLoops.group, logger: logger)
             directory.tcpAddress =
                 configuration.advertised.addresses[.peers]
                 ?? ListenAddress(host: "", port: listener.port)
             listeners.append(listener)
         }
         let transport = PeerNetwork(
-            kind: runtimeOptions.transport, directory: directory, inbox: runtime.inbox, group: group, logger: logger
+            kind: runtimeOptions.transport, directory: directory, inbox: runtime.inbox, group: PeerLoops.group,
+            logger: logger
         ) { reason in
             fatal.fail(.refused(reason))
         }
@@ -73,8 +73,8 @@ struct NodeStack {
         if let resp = configuration.resp {
             services.append(
                 RESPListener(
-                    address: resp, layer: layer, status: gate, group: group, requests: metrics.requests,
-                    diagnostics: runtime.inbox.diagnostics, connections: connections,
+                    address: resp, layer: layer, status: gate, group: MultiThreadedEventLoopGroup.singleton,
+                    requests: metrics.requests, diagnostics: runtime.inbox.diagnostics, connections: connections,
                     authenticator: authenticator, logger: logger))
         }
         if let certificates {

@@ -14,10 +14,12 @@ extension ResourceLimits {
 
     /// The default of `threads`. SwiftNIO's own variable goes before the count of processors.
     ///
-    /// A single node leaves one processor to the log writers and the kernel, because one busy loop costs less than two
-    /// half-idle ones. A member takes all: while one loop runs a long turn, another still reads the peers' heartbeats.
-    func eventLoops(hasPeers: Bool) -> Int {
+    /// One processor is left to the log writers and the kernel, because one busy loop costs less than two half-idle
+    /// ones.
+    /// - Parameter hasGRPCPeers: peers share the loops of gRPC's clients. The node then takes all processors, so that
+    ///   one loop may read heartbeats while another is busy.
+    func eventLoops(hasGRPCPeers: Bool) -> Int {
         let asked = ProcessInfo.processInfo.environment["NIO_SINGLETON_GROUP_LOOP_COUNT"].flatMap { Int($0) }
-        return min(max(1, asked ?? (hasPeers ? processors : processors - 1)), 1024)
+        return min(max(1, asked ?? (hasGRPCPeers ? processors : processors - 1)), 1024)
     }
 }

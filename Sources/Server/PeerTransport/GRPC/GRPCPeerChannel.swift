@@ -19,7 +19,7 @@ final class GRPCPeerChannel<Transport: ClientTransport>: PeerChannel {
     private let connection: ClientConnection
     /// Snapshot batches are enqueued from this event loop. Waking a stream may start a thread in the pool that serves
     /// clients, and on Linux that thread would inherit the low priority of the snapshot reader.
-    private let loop = MultiThreadedEventLoopGroup.singleton.next()
+    private let loop = PeerLoops.group.next()
 
     /// `snapshotPeer` is a second client to the same node. `connection` belongs to `peer`.
     init(
