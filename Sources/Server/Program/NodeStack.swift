@@ -60,23 +60,27 @@ struct NodeStack {
         ) { reason in
             fatal.fail(.refused(reason))
         }
+        let isRejoining = folder.identity.cluster?.members.count ?? 1 > 1
+        let resp = configuration.resp.map { address in
+            let listener = RESPListener(
+                address: address, layer: layer, status: gate, group: MultiThreadedEventLoopGroup.singleton,
+                requests: metrics.requests, diagnostics: runtime.inbox.diagnostics, connections: connections,
+                authenticator: authenticator, logger: logger)
+            return LateListener(delay: isRejoining ? LateListener.standardDelay : .zero) {
+                try await listener.run(listening: $0)
+            }
+        }
         var services: [any Service] = [
             NodeService(
                 configuration: configuration, folder: folder, starts: starts, directory: directory, runtime: runtime,
                 transport: transport, gate: gate, fileSystem: fileSystem, runtimeOptions: runtimeOptions, fatal: fatal,
-                logger: logger),
+                late: resp, logger: logger),
             try Self.grpc(configuration, gate, layer, etcd, runtime.inbox, metrics.requests, authenticator, logger),
         ]
         if let audit = authenticator.audit { services.insert(audit, at: 0) }
         services += listeners
         services += Self.http(configuration, gate, layer, etcd, runtime.inbox, metrics, authenticator, logger)
-        if let resp = configuration.resp {
-            services.append(
-                RESPListener(
-                    address: resp, layer: layer, status: gate, group: MultiThreadedEventLoopGroup.singleton,
-                    requests: metrics.requests, diagnostics: runtime.inbox.diagnostics, connections: connections,
-                    authenticator: authenticator, logger: logger))
-        }
+        if let resp { services.append(resp) }
         if let certificates {
             let host = try? ListenAddress(parsing: member.address).host
             services.append(CertificateReload(certificates: certificates, host: host, logger: logger))

@@ -33,11 +33,15 @@ package struct RESPListener: Service {
         self.logger = logger
     }
 
-    package func run() async throws {
+    package func run() async throws { try await run {} }
+
+    /// - Parameter listening: called once the port is bound.
+    package func run(listening: () -> Void) async throws {
         let server = try await RESPServer.start(
             host: address.host, port: address.port, group: group, layer: layer, status: status,
             requests: requests, diagnostics: diagnostics, gate: connections, authenticator: authenticator)
         logger.info("RESP is listening", metadata: ["port": "\(server.port)"])
+        listening()
         try? await gracefulShutdown()
         await server.close()
     }

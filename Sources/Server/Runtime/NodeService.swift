@@ -29,11 +29,13 @@ package struct NodeService: Service {
     package let runtimeOptions: RuntimeOptions
     let fatal: FatalSignal
     let logger: Logger
+    /// Opened just before the node takes requests.
+    private let late: LateListener?
 
     package init(
         configuration: ServerConfiguration, folder: DataFolder, starts: StartRecord, directory: PeerDirectory,
         runtime: NodeRuntime, transport: PeerNetwork, gate: ServiceGate, fileSystem: any FileSystem,
-        runtimeOptions: RuntimeOptions, fatal: FatalSignal, logger: Logger
+        runtimeOptions: RuntimeOptions, fatal: FatalSignal, late: LateListener? = nil, logger: Logger
     ) {
         self.configuration = configuration
         self.folder = folder
@@ -45,6 +47,7 @@ package struct NodeService: Service {
         self.fileSystem = fileSystem
         self.runtimeOptions = runtimeOptions
         self.fatal = fatal
+        self.late = late
         self.logger = logger
     }
 
@@ -128,6 +131,7 @@ package struct NodeService: Service {
             }
             try folder.noteRegistry()
             if isRejoining { await waitForLeader(in: services.statuses) }
+            await late?.open()
             gate.open(services)
             logger.info(
                 "node is running",
