@@ -9,7 +9,7 @@ final class SegmentFile: File {
     /// Fewer bytes than this wait for their write.
     static let waitingBytesMax: Int = 16 * 1024
 
-    /// Bytes that belong at a position of the file. They stay after a failed write, so no sync can succeed without them.
+    /// Bytes and their position in the file. They stay after a failed write, so no sync can succeed without them.
     private struct Waiting: Sendable {
         var position: UInt64 = 0
         var bytes: [UInt8] = []

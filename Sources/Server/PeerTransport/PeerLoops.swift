@@ -1,5 +1,5 @@
-// The event loops of the connections between nodes. They serve no clients, so a heartbeat never queues behind a client's
-// request. Nor does a request queue behind a handshake, which is slow while a starting node runs it for the first time.
+// The event loops of the connections between nodes. They serve no clients, so a heartbeat never queues behind a request.
+// Nor does a request queue behind a handshake, which is slow while a starting node runs it for the first time.
 import NIOCore
 package import NIOPosix
 

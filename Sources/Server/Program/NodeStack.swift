@@ -41,26 +41,21 @@ struct NodeStack {
         let layer = RequestLayer(timer: metrics.requests.stages) { gate.keyValue }
         let etcd = Self.etcd(configuration, gate, layer, runtime.inbox, metrics, authenticator)
         let fatal = FatalSignal(logger: logger)
+        let isRejoining = folder.identity.cluster?.members.count ?? 1 > 1
         // Bind the peer listener before its port is advertised. A node without peers doesn't need it.
         var listeners: [any Service] = []
-        if runtimeOptions.transport == .tcp,
-            !configuration.peers.isEmpty || folder.identity.cluster?.members.count ?? 1 > 1
-        {
+        if runtimeOptions.transport == .tcp, !configuration.peers.isEmpty || isRejoining {
             let listener = try await TCPPeerListener(
                 host: configuration.address.host, port: configuration.peerPort, directory: directory,
                 inbox: runtime.inbox, connections: connections, group: PeerLoops.group, logger: logger)
             directory.tcpAddress =
-                configuration.advertised.addresses[.peers]
-                ?? ListenAddress(host: "", port: listener.port)
+                configuration.advertised.addresses[.peers] ?? ListenAddress(host: "", port: listener.port)
             listeners.append(listener)
         }
         let transport = PeerNetwork(
             kind: runtimeOptions.transport, directory: directory, inbox: runtime.inbox, group: PeerLoops.group,
             logger: logger
-        ) { reason in
-            fatal.fail(.refused(reason))
-        }
-        let isRejoining = folder.identity.cluster?.members.count ?? 1 > 1
+        ) { fatal.fail(.refused($0)) }
         let resp = configuration.resp.map { address in
             let listener = RESPListener(
                 address: address, layer: layer, status: gate, group: MultiThreadedEventLoopGroup.singleton,

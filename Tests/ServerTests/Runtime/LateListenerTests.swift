@@ -5,7 +5,7 @@ import Testing
 
 @testable import ServerRuntime
 
-@Suite(.shared) struct LateListenerTests {
+@Suite(.exclusive) struct LateListenerTests {
     private final class Steps: Sendable {
         let taken = Mutex<[String]>([])
 
