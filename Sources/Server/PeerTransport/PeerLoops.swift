@@ -1,4 +1,4 @@
-// The event loops of the connections between nodes. They serve no clients, so a heartbeat never queues behind a request.
+// The event loops of the connections between nodes. They serve no clients, so no heartbeat queues behind a request.
 // Nor does a request queue behind a handshake, which is slow while a starting node runs it for the first time.
 import NIOCore
 package import NIOPosix
