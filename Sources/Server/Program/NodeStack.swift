@@ -42,9 +42,10 @@ struct NodeStack {
         let etcd = Self.etcd(configuration, gate, layer, runtime.inbox, metrics, authenticator)
         let fatal = FatalSignal(logger: logger)
         let isRejoining = folder.identity.cluster?.members.count ?? 1 > 1
-        // Bind the peer listener before its port is advertised. A node without peers doesn't need it.
+        let hasPeers = isRejoining || !configuration.peers.isEmpty
+        // Bind the peer listener before its port is advertised. A node without peers needs neither it nor their loops.
         var listeners: [any Service] = []
-        if runtimeOptions.transport == .tcp, !configuration.peers.isEmpty || isRejoining {
+        if runtimeOptions.transport == .tcp, hasPeers {
             let listener = try await TCPPeerListener(
                 host: configuration.address.host, port: configuration.peerPort, directory: directory,
                 inbox: runtime.inbox, connections: connections, group: PeerLoops.group, logger: logger)
@@ -53,8 +54,8 @@ struct NodeStack {
             listeners.append(listener)
         }
         let transport = PeerNetwork(
-            kind: runtimeOptions.transport, directory: directory, inbox: runtime.inbox, group: PeerLoops.group,
-            logger: logger
+            kind: runtimeOptions.transport, directory: directory, inbox: runtime.inbox,
+            group: hasPeers ? PeerLoops.group : MultiThreadedEventLoopGroup.singleton, logger: logger
         ) { fatal.fail(.refused($0)) }
         let resp = configuration.resp.map { address in
             let listener = RESPListener(

@@ -66,12 +66,13 @@ import Testing
         #expect(configuration.threads == 3)
     }
 
-    @Test func onlyANodeWithoutPeersHasALoopLessThanProcessors() throws {
-        let counts = try [[:], ["STRATA_ADDRESS": ":1", "STRATA_PEERS": ":2"]].map { (environment: [String: String]) in
+    @Test func onlyANodeWithPeersOverGRPCHasALoopForEachProcessor() throws {
+        let member = ["STRATA_ADDRESS": ":1", "STRATA_PEERS": ":2"]
+        let counts = try [[:], member, member.merging(["STRATA_TRANSPORT": "grpc"]) { $1 }].map { environment in
             try EffectiveSettings([SettingValues(environment: environment)]).configuration().threads
         }
         let processors = ResourceLimits.own.processors
-        #expect(counts == [max(1, processors - 1), processors])
+        #expect(counts == [max(1, processors - 1), max(1, processors - 1), processors])
     }
 
     @Test func theDoctorComparesTheSettingsWithTheLimits() {
