@@ -1,4 +1,4 @@
-// A file whose newest bytes wait in memory reads like one that has them, and holds back only a few.
+// A file whose newest bytes wait in memory reads like one that has them, and only a few wait.
 import Base
 import FileIO
 import SimulatedIO

@@ -62,7 +62,10 @@ import Testing
     @Test func aFollowerThatNobodyAsksGetsKeysALittleLater() throws {
         let run = try Run(seed: 2)
         let (leader, before) = (try #require(run.cluster.leader), run.spareAppends)
-        for value in 1...20 as ClosedRange<UInt8> { #expect(try put(value, on: leader, run) < 6 * Self.millisecond) }
+        let times = try (1...20).map { try put($0, on: leader, run) }
+        let other = try Run(seed: 2, isShort: false)
+        let usual = try (1...20).map { try put($0, on: try #require(other.cluster.leader), other) }
+        #expect(zip(times, usual).allSatisfy { $0 < $1 + 5 * Self.millisecond }, "\(times) against \(usual)")
         #expect(run.spareAppends >= before + 10)
         run.world.run(for: 30 * Self.millisecond)
         for node in run.cluster.nodes { #expect(try get(.stale, on: node, run) == [20]) }
