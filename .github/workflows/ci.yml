@@ -22,9 +22,9 @@ jobs:
         run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git iproute2 python3-pip sudo
       - uses: actions/checkout@v5
       - name: Trust the checkout, which belongs to another account
-        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+        run: for path in "$GITHUB_WORKSPACE" "$GITHUB_WORKSPACE/.git"; do git config --global --add safe.directory "$path"; done
       - uses: actions/cache@v4
         with:
-          path: .build/repositories
+          path: ~/.cache/strata/ci/.build/repositories
           key: dependencies-${{ hashFiles('Package.swift') }}
       - run: .ci/run
