@@ -76,16 +76,26 @@ package final class KeyDispatcher {
         if mustWaitForUsers(request.caller) || order?.mustWait == true || put.isConditional && !put.isWithinLimits {
             return submit(put.owned, request)
         }
-        guard let write = open.begin(request, isWrite: true) else { return }
+        guard var write = open.begin(request, isWrite: true) else { return }
         guard !request.caller.isChecked || admit(put.withoutValues.owned, bytes: put.byteCount, write) != nil,
             let reads = started(for: write)
         else { return }
-        if put.isConditional, request.caller.isUser, case .keyspace(let reading, _, _) = put.withoutValues.owned {
-            var write = write
-            write.keyspace = OpenRequest.Keyspace(reading)
-            return send(put, write, in: order, reads.store)
+        guard put.isConditional || order?.isBusy == true else {
+            // A plain put is never deferred, so it needs a chain only behind a write that may be.
+            do throws(RequestError) {
+                try writes.append(put)
+            } catch {
+                return open.answer(write, with: .failed(error))
+            }
+            return addWriter(write)
         }
-        send(put, write, in: order, reads.store)
+        if put.isConditional, request.caller.isUser, case .keyspace(let reading, _, _) = put.withoutValues.owned {
+            write.keyspace = OpenRequest.Keyspace(reading)
+        }
+        let isConditional = put.isConditional
+        add(write, in: order, reads.store, isDeferrable: isConditional, isKeyspace: isConditional, hasSession: false) {
+            (chain, countsNet) throws(RequestError) in try writes.append(put, in: chain, countsNet: countsNet)
+        }
     }
 
     /// Submits a read. The buffer is read only during the call.
@@ -217,15 +227,6 @@ package final class KeyDispatcher {
     // MARK: Writes
 
     private func send(
-        _ put: BorrowedPut, _ write: consuming OpenRequest, in order: WriteOrder?, _ store: any KeyValueBatchService
-    ) {
-        send(write, in: order, store, isDeferrable: put.isConditional, isKeyspace: put.isConditional, hasSession: false)
-        {
-            (chain, countsNet) throws(RequestError) in try writes.append(put, in: chain, countsNet: countsNet)
-        }
-    }
-
-    private func send(
         _ operation: KeyOperation, _ write: consuming OpenRequest, in order: WriteOrder?,
         _ store: any KeyValueBatchService
     ) {
@@ -233,14 +234,13 @@ package final class KeyDispatcher {
             guardsHistory: order != nil && store.allowsChains && store.keepsHistory)
         let (isKeyspace, hasSession) =
             if case .keyspace(_, let session, _) = operation { (true, session != nil) } else { (false, false) }
-        send(write, in: order, store, isDeferrable: isDeferrable, isKeyspace: isKeyspace, hasSession: hasSession) {
+        add(write, in: order, store, isDeferrable: isDeferrable, isKeyspace: isKeyspace, hasSession: hasSession) {
             (chain, countsNet) throws(RequestError) in try writes.append(operation, in: chain, countsNet: countsNet)
         }
     }
 
-    /// Adds a write whose turn has come to the pass's writes.
-    @inline(__always)  // a plain put then skips all that concerns chains
-    private func send(
+    /// Adds a write whose turn has come to the pass's writes, in its connection's chain if it needs one.
+    private func add(
         _ write: consuming OpenRequest, in order: WriteOrder?, _ store: any KeyValueBatchService, isDeferrable: Bool,
         isKeyspace: Bool, hasSession: Bool, append: (ChainID?, _ countsNet: Bool) throws(RequestError) -> Void
     ) {
