@@ -167,6 +167,7 @@ let package = Package(
         .target(
             name: "CLua", path: "Sources/Server/CLua", cSettings: [.define("_GNU_SOURCE")],
             linkerSettings: [.linkedLibrary("lua5.1-cjson"), .linkedLibrary("lua5.1")]),
+        .target(name: "CSwiftRuntime", path: "Sources/Server/CSwiftRuntime"),
         .target(name: "CEngine", path: "Sources/Engine/CEngine", cSettings: [.define("_GNU_SOURCE")]),
         .target(name: "CBuildInfo", cSettings: [.define("STRATA_COMMIT", to: "\"\(commit)\"")]),
         .target(name: "BuildInfo", dependencies: ["CBuildInfo"], swiftSettings: settings),
@@ -239,10 +240,10 @@ let package = Package(
         part(
             "ServerRuntime", in: "Server/Runtime",
             [
-                "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit",
-                "GroupService", "KeyValue", "Memory", "PeerNetworking", "PosixIO", "Raft", "ReplicatedStore",
-                "SegmentedLog", "ServerConfig", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry",
-                "UserInput", grpcTransport, lifecycle, logging, signals,
+                "AccessControl", "Base", "Broker", "BuildInfo", "CSwiftRuntime", "Cluster", "ConsumerGroups", "FileIO",
+                "FrontEndKit", "GroupService", "KeyValue", "Memory", "PeerNetworking", "PosixIO", "Raft",
+                "ReplicatedStore", "SegmentedLog", "ServerConfig", "Storage", "StrataClient", "StrataNode",
+                "StrataProtocol", "Telemetry", "UserInput", grpcTransport, lifecycle, logging, signals,
             ] + grpc),
         part(
             "RESPFrontEnd", in: "Server/RESP",
