@@ -1,7 +1,7 @@
 // Kafka's wire protocol on the gRPC port. The front end translates: it keeps no state beyond its connections, and the
 // request layer decides who may do what.
 //
-//   socket - the gate's handlers - ConnectionMeter - WriteCoalescer - KafkaConnection - a handler for each API
+//   socket - the gate's handlers - ConnectionMeter - KafkaConnection - a handler for each API
 package import Broker
 package import Cluster
 package import FrontEndKit
@@ -130,7 +130,7 @@ package final class KafkaServer: SharedPortProtocol {
         // A producer with acks=0 may close before the node has started all of its requests.
         try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
         let session = KafkaSession(self, connection, localAddress: channel.localAddress, on: channel.eventLoop)
-        try channel.pipeline.syncOperations.addHandlers(WriteCoalescer(), KafkaConnection(session, executor: executor))
+        try channel.pipeline.syncOperations.addHandler(KafkaConnection(session, executor: executor))
     }
 
     /// Whether half of the budget is used. Connections then hold one request at a time, so that none has to be closed.

@@ -130,7 +130,8 @@ package final class ConnectionFlow {
         owner?.flowChanged(to: .open)
     }
 
-    /// Lets ``send(_:)`` pass the pipeline by, if there is no TLS. No handler below the protocol may change its output.
+    /// Lets ``send(_:isAwaited:)`` pass the pipeline by, if there is no TLS. No handler below the protocol may change
+    /// its output.
     package func sendDirectly() {
         if gate.certificates == nil, let channel { direct = DirectOutput(channel) }
     }
@@ -244,13 +245,14 @@ extension ConnectionFlow {
     }
 
     /// Writes and flushes.
-    package func send(_ bytes: ByteBuffer) {
+    /// - Parameter isAwaited: as for a write, if the socket does not take all bytes at once.
+    package func send(_ bytes: ByteBuffer, isAwaited: Bool = false) {
         guard let channel else { return }
         let sent = direct?.send(bytes, on: channel) ?? 0
         guard sent < bytes.readableBytes else { return }
         var rest = bytes
         rest.moveReaderIndex(forwardBy: sent)
-        write(NIOAny(rest), bytes: rest.readableBytes)
+        write(NIOAny(rest), bytes: rest.readableBytes, isAwaited: isAwaited)
         flush()
     }
 

@@ -77,7 +77,7 @@ extension KafkaConnection {
             let handle = NIOLoopBound(self, eventLoop: loop)
             self.handle = handle
             mailbox = KafkaMailbox { handle.eventLoop.execute { handle.value.collectAnswers() } }
-            return
+            return flow.sendDirectly()
         }
         (isStalled, input) = (false, ByteBuffer())
         answers.exclusive?.end.reach()
@@ -274,17 +274,14 @@ extension KafkaConnection {
         if isAnswered { mailbox = nil }
     }
 
+    /// Only the small answers to Produce come together, so a large one is never copied.
     private func writeAnswers() {
-        var frames: [ByteBuffer] = []
+        var frames: ByteBuffer?
         while let answer = answers.popDue() {
-            if let frame = answer.frame { frames.append(frame) }
+            if let frame = answer.frame { frames.setOrWriteImmutableBuffer(frame) }
             if let reason = answer.closesBecause { finish(because: reason) }
         }
-        guard !frames.isEmpty else { return }
-        for (place, frame) in frames.enumerated() {
-            flow.write(NIOAny(frame), bytes: frame.readableBytes, isAwaited: place == frames.count - 1)
-        }
-        flow.flush()
+        if let frames { flow.send(frames, isAwaited: true) }
     }
 
     /// Counts what the connection holds. If the node's budget is exceeded, the connection that holds most is closed.
