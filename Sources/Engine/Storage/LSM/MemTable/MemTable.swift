@@ -47,19 +47,14 @@ final class MemTable: Sendable {
         var deleteCount: UInt64 = 0
         var cursor = BatchCursor(batch.bytes)
         var sequence = firstSequence
-        let isScattered = batch.count > 1 && list.isScattered
         // Reserved nodes must all be used.
         let skipsRepeats = hasWorkingIndex && !list.needsReservation
         var wasRepeat = skipsRepeats
         var searched: UInt32 = 0
         while cursor.seen < batch.count {
             let position = cursor.seen % SkipList.approachMax
-            if isScattered, position == 0 {
-                var ahead = cursor
-                while ahead.seen < cursor.seen + SkipList.approachMax, let operation = ahead.next() {
-                    index.prefetch(keyHash(operation.key))
-                }
-                searched = list.approach(cursor, withEmptyPuts: !wasRepeat, by: walks)
+            if position == 0, batch.count > 1 {
+                searched = list.isScattered ? approach(cursor, withEmptyPuts: !wasRepeat) : 0
             }
             guard let operation = cursor.next() else { break }
             defer { sequence += 1 }
@@ -79,6 +74,39 @@ final class MemTable: Sendable {
         return deleteCount
     }
 
+    /// Prepares the inserts of a batch's next group of keys, so that their cache misses overlap.
+    ///
+    /// A new version of a key goes right before the version that the index names. If its node has one level, as three
+    /// of four have, it needs no search.
+    /// - Returns: a bit for each position in the group whose key was searched for.
+    private func approach(_ operations: BatchCursor, withEmptyPuts: Bool) -> UInt32 {
+        // Unsafe: the buffer is used only during the call, and a hash is read only after it was written.
+        withUnsafeTemporaryAllocation(of: UInt64.self, capacity: SkipList.approachMax) { hashes in
+            var (ahead, count, comingLow) = (operations, 0, list.comingLowNodes)
+            var (repeats, low, known): (UInt32, UInt32, UInt32) = (0, 0, 0)
+            while count < SkipList.approachMax, let operation = ahead.next() {
+                hashes[count] = keyHash(operation.key)
+                index.prefetch(hashes[count])
+                if withEmptyPuts || !operation.isEmptyPut {
+                    low |= (comingLow & 1) &<< count
+                    comingLow &>>= 1
+                } else {
+                    repeats |= 1 &<< count
+                }
+                count += 1
+            }
+            for position in 0..<count {
+                let older = index.likelyNode(of: hashes[position])
+                list.prefetch(older)
+                known |= (older == 0 ? 0 : 1) &<< position
+            }
+            for position in 0..<count where (known & low) &>> position & 1 == 1 {
+                list.prefetch(list.node(before: index.likelyNode(of: hashes[position])))
+            }
+            return list.approach(operations, skipping: repeats | known & low, by: walks)
+        }
+    }
+
     /// Also inserts a point delete of the first key, so that a memtable or table with range deletes is never empty.
     private func insertRange(_ operation: BatchOperation, sequence: UInt64) -> Bool {
         guard compare(operation.key, operation.value) < 0 else { return true }
@@ -92,9 +120,11 @@ final class MemTable: Sendable {
     func insert(
         key: UnsafeRawBufferPointer, sequence: UInt64, kind: OperationKind, value: UnsafeRawBufferPointer
     ) -> Bool {
-        let node = list.insertNode(key: key, sequence: sequence, kind: kind, value: value)
+        let hash = index.isOn ? keyHash(key) : 0
+        let hint = index.likelyNode(of: hash)
+        let node = list.insertNode(key: key, sequence: sequence, kind: kind, value: value, hint: hint)
         guard node != 0 else { return false }
-        if index.isOn { index.insert(key, hash: keyHash(key), node: node, in: list) }
+        if index.isOn { index.insert(key, hash: hash, node: node, in: list) }
         return true
     }
 

@@ -43,18 +43,39 @@ extension SkipList {
     /// A smaller list stays in the caches by itself.
     private static var approachBytesMin: Int { 1 << 20 }
 
-    /// Whether ``approach(_:withEmptyPuts:by:)`` pays: the list is large, and the last keys were not near each other.
+    /// Whether searches miss the caches: the list is large, and the last keys were not near each other.
     var isScattered: Bool { usedBytes >= Self.approachBytesMin && splice.credit == 0 }
 
+    /// A bit for each of the next ``approachMax`` inserts whose node will have one level, and so can use a hint.
+    var comingLowNodes: UInt32 {
+        var (low, random, reserved) = (UInt32(0), splice.random, splice.reserved)
+        for position in 0..<Self.approachMax {
+            let levels = reserved == 0 ? SkipListSplice.nextHeight(&random) : fields(reserved).levels
+            if reserved != 0 { reserved = node(after: reserved) }
+            low |= (levels == 1 ? 1 : 0) &<< position
+        }
+        return low
+    }
+
+    /// Starts to load a node's links and the beginning of its key. Node 0 stands for the head.
+    func prefetch(_ node: SkipListNode) {
+        let node = node == 0 ? head : node
+        let memory = if let heap { address(node, heap) } else { address(node, InArena()) }
+        strata_prefetch(memory)
+        strata_prefetch(memory + (NodeField.key + 8))
+    }
+
     /// Searches for the next ``approachMax`` keys of a batch. For the writer, before it inserts them.
+    /// - Parameter skipped: a bit for each position in the group whose key needs no search.
     /// - Returns: a bit for each position in the group whose key was searched for.
-    func approach(_ operations: BatchCursor, withEmptyPuts: Bool = true, by group: borrowing SkipListWalks) -> UInt32 {
-        if let heap { return approach(operations, withEmptyPuts, group, heap) }
-        return approach(operations, withEmptyPuts, group, InArena())
+    func approach(_ operations: BatchCursor, skipping skipped: UInt32 = 0, by group: borrowing SkipListWalks) -> UInt32
+    {
+        if let heap { return approach(operations, skipped, group, heap) }
+        return approach(operations, skipped, group, InArena())
     }
 
     private func approach(
-        _ operations: BatchCursor, _ withEmptyPuts: Bool, _ group: borrowing SkipListWalks,
+        _ operations: BatchCursor, _ skipped: UInt32, _ group: borrowing SkipListWalks,
         _ placement: some NodePlacement
     ) -> UInt32 {
         var operations = operations
@@ -63,7 +84,7 @@ extension SkipList {
         let first = next(head, top, placement)
         for position in 0..<Self.approachMax {
             guard let operation = operations.next() else { break }
-            guard withEmptyPuts || !operation.isEmptyPut else { continue }
+            guard skipped &>> position & 1 == 0 else { continue }
             (group.walks + position).initialize(
                 to: SkipListWalks.Walk(
                     query: SkipListQuery(operation.key, trailer: .max), current: head, following: first,

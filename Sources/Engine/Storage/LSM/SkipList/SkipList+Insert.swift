@@ -17,27 +17,50 @@ extension SkipList {
     }
 
     /// As ``insert(key:sequence:kind:value:)``; returns the node, or 0 when there is no room.
+    /// - Parameter hint: the node that will probably follow the new one, or 0. A wrong hint only costs the search.
     @inline(__always)  // only chooses the placement
     func insertNode(
-        key: UnsafeRawBufferPointer, sequence: UInt64, kind: OperationKind, value: UnsafeRawBufferPointer
+        key: UnsafeRawBufferPointer, sequence: UInt64, kind: OperationKind, value: UnsafeRawBufferPointer,
+        hint: SkipListNode = 0
     ) -> SkipListNode {
         let trailer = sequence &<< 8 | UInt64(kind.rawValue)
-        if let heap { return insertNode(key: key, trailer: trailer, value: value, heap) }
-        return insertNode(key: key, trailer: trailer, value: value, InArena())
+        if let heap { return insertNode(key: key, trailer: trailer, value: value, hint: hint, heap) }
+        return insertNode(key: key, trailer: trailer, value: value, hint: hint, InArena())
     }
 
     @inline(never)  // keeps the code of each placement in a function of its own
     func insertNode(
-        key: UnsafeRawBufferPointer, trailer: UInt64, value: UnsafeRawBufferPointer, _ placement: some NodePlacement
+        key: UnsafeRawBufferPointer, trailer: UInt64, value: UnsafeRawBufferPointer, hint: SkipListNode,
+        _ placement: some NodePlacement
     ) -> SkipListNode {
         let query = SkipListQuery(key, trailer: trailer)
         let splice = splice
         let (node, levels) = placement.allocateNode(keyBytes: key.count, valueBytes: value.count, in: self)
         guard node != 0 else { return 0 }
         Self.writeNode(at: address(node, placement), key: key, trailer: trailer, value: value, levels: levels)
-        moveSplice(query, splice, placement)
-        publish(node, levels: levels, splice, placement)
+        if hint == 0 || levels > 1 || !publish(node, query, before: hint, placement) {
+            moveSplice(query, splice, placement)
+            publish(node, levels: levels, splice, placement)
+        }
+        let count = atomicWord(at: StateField.count)
+        count.pointee.store(count.pointee.load(ordering: .relaxed) &+ 1, ordering: .relaxed)
         return node
+    }
+
+    /// Links a node of one level without a search, as the backward link of `following` names its other neighbour.
+    /// - Returns: false if the node belongs elsewhere, or between the splice's neighbours, which must stay adjacent.
+    @inline(__always)  // one caller
+    private func publish(
+        _ node: SkipListNode, _ query: SkipListQuery, before following: SkipListNode, _ placement: some NodePlacement
+    ) -> Bool {
+        guard following != splice.next(0), !precedes(following, query, placement) else { return false }
+        let previous = back(following, placement).pointee.load(ordering: .relaxed)
+        guard previous == 0 || precedes(previous, query, placement) else { return false }
+        back(node, placement).pointee.store(previous, ordering: .relaxed)
+        link(node, 0, placement).pointee.store(following, ordering: .relaxed)
+        link(previous == 0 ? head : previous, 0, placement).pointee.store(node, ordering: .releasing)
+        back(following, placement).pointee.store(node, ordering: .releasing)
+        return true
     }
 
     /// Makes the splice enclose the query: nothing to do when its lowest level does.
@@ -163,7 +186,5 @@ extension SkipList {
         }
         // A concurrent backward reader may skip the new node, which is newer than that reader's sequence.
         (following == 0 ? last : back(following, placement)).pointee.store(node, ordering: .releasing)
-        let count = atomicWord(at: StateField.count)
-        count.pointee.store(count.pointee.load(ordering: .relaxed) &+ 1, ordering: .relaxed)
     }
 }

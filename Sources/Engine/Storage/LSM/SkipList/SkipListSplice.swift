@@ -54,14 +54,22 @@ struct SkipListSplice {
         nonmutating set { memory.storeBytes(of: newValue, toByteOffset: Self.reservedField, as: UInt32.self) }
     }
 
+    /// The state from which the next heights follow.
+    @inline(__always)
+    var random: UInt64 {
+        get { memory.load(fromByteOffset: Self.randomField, as: UInt64.self) }
+        nonmutating set { memory.storeBytes(of: newValue, toByteOffset: Self.randomField, as: UInt64.self) }
+    }
+
+    @inline(__always)
+    func randomHeight() -> Int { Self.nextHeight(&random) }
+
     /// 1 with probability 3/4, each further level a quarter of the one before (xorshift64*).
     @inline(__always)
-    func randomHeight() -> Int {
-        var word = memory.load(fromByteOffset: Self.randomField, as: UInt64.self)
+    static func nextHeight(_ word: inout UInt64) -> Int {
         word ^= word &>> 12
         word ^= word &<< 25
         word ^= word &>> 27
-        memory.storeBytes(of: word, toByteOffset: Self.randomField, as: UInt64.self)
         let bits = (word &* 0x2545_f491_4f6c_dd1d) &>> 32
         return Swift.min(1 &+ bits.trailingZeroBitCount &>> 1, SkipList.heightMax)
     }
