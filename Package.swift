@@ -393,9 +393,7 @@ let package = Package(
             ]),
         tests(
             "ClusterTests", ["Base", "CEngine", "Cluster", "Raft", "SegmentedLog", "SimulatedIO", "FileIO", "Memory"]),
-        tests(
-            "NodeTests",
-            node + ["Memory", "SimulatedIO", "SteppedNodes"]),
+        tests("NodeTests", node + ["Memory", "SimulatedIO", "SteppedNodes"]),
         support(
             "NodeSimulation", in: "Tests/Simulation/NodeSimulation",
             node + ["LabKit", "SimulatedIO"], engineSettings),
