@@ -437,7 +437,7 @@ let package = Package(
             "ClusterProcessTests",
             [
                 "Server", "LoadGen", "FileIO", "LabCluster", "LabKit", "LoadCore", "PosixIO", "SegmentedLog",
-                "StrataClient", "TestSupport", "LockAndWatch",
+                "ProcessLimits", "StrataClient", "TestSupport", "LockAndWatch",
             ]),
         tests("TimeBoundTests", ["Base", "LabCluster", "LabKit", "LoadCore", "StrataClient", "TestSupport"]),
         tests("LongTests", ["Server", "LoadGen", "StrataClient", "TestSupport"]),

@@ -1,5 +1,6 @@
 // A real node sizes its store and its event loops by its settings, or else by its control group.
 import Foundation
+import ProcessLimits
 import SuiteTraits
 import TestSupport
 import Testing
@@ -35,6 +36,19 @@ extension ProcessTests {
             cluster.nodes[0].entry = OwnMounts.entry(Self.falseLimits)
             try cluster.start()
             try expect(cluster.nodes[0], storeBytes: Double(64 << 20), threads: 1)
+        }
+
+        @Test func onlyHTTPHasALoopForEachProcessor() throws {
+            let cluster = try TestCluster(size: 1)
+            try cluster.start()
+            let node = cluster.nodes[0]
+            try node.put("a", "b")
+            let id = try #require(node.program?.identifier)
+            let names = try Program.shell("cat /proc/\(id)/task/*/comm", folder: node.folder).output
+            let loops = names.split(separator: "\n").filter { $0.hasPrefix("NIO-") }
+            let sizes = Dictionary(grouping: loops) { $0.prefix { $0 != "#" } }.values.map(\.count).sorted()
+            let processors = ResourceLimits.own.processors
+            #expect(sizes == (processors == 1 ? [1, 1] : [processors - 1, processors - 1, processors]))
         }
     }
 }

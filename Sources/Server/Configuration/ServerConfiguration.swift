@@ -43,7 +43,9 @@ package struct ServerConfiguration: Sendable {
     package var compression = BlockCompression.none
     /// The memory budget of the key-value store, and the size of each group of event loops.
     package var storeBytes = ResourceLimits.own.storeBytes
-    package var threads = ResourceLimits.own.eventLoops(hasGRPCPeers: false)
+    package var threads = ResourceLimits.own.eventLoops(takesAll: false)
+    /// The event loops of HTTP. Their number differs from `threads` only by default.
+    package var httpThreads: Int = ResourceLimits.own.eventLoops(takesAll: true)
     /// The most partitions that the node may hold; nil for no limit. Derived from the open-file limit, not configured.
     package var partitionsMax: Int?
     /// Nanoseconds after which a log write that is not done counts as a stuck disk.
@@ -177,7 +179,8 @@ package struct ServerConfiguration: Sendable {
         }
         if let bytes = try text(.storeMemory).flatMap({ Int($0) }) { storeBytes = bytes }
         let hasGRPCPeers = !peers.isEmpty && runtimeOptions.transport != .tcp
-        threads = try text(.threads).flatMap { Int($0) } ?? ResourceLimits.own.eventLoops(hasGRPCPeers: hasGRPCPeers)
+        threads = ResourceLimits.own.eventLoops(takesAll: hasGRPCPeers)
+        if let count = try text(.threads).flatMap({ Int($0) }) { (threads, httpThreads) = (count, count) }
         if let word = try text(.leases) { runtimeOptions.leases = .init(rawValue: word) ?? runtimeOptions.leases }
     }
 }

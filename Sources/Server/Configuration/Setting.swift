@@ -121,7 +121,7 @@ package struct Setting: Hashable, Sendable {
         help: "Bytes of memory for the key-value store's memtables, indexes and cached blocks.")
     static let threads = Setting(
         "threads", kind: .number(1...1024, unit: "threads"),
-        standard: "one less than the processors that it may use; all with peers over gRPC",
+        standard: "one less than the processors that it may use; all for HTTP, and with peers over gRPC",
         help: "Threads in each of the three groups of event loops: for gRPC and Kafka, for peers, and for the rest.")
     package static let leases = Setting(
         "leases", kind: .words(LeaseMode.self), standard: "off",

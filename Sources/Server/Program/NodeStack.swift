@@ -122,9 +122,13 @@ struct NodeStack {
             authenticator.mode == .off
             ? nil : BootstrapToken(data: configuration.data, authenticator: authenticator, logger: logger)
         let users = UserRoutes(service: gate, authenticator: authenticator, bootstrapToken: token)
+        // Like the other groups of loops, it runs until the process ends.
+        let loops =
+            configuration.httpThreads == configuration.threads
+            ? .singleton : MultiThreadedEventLoopGroup(numberOfThreads: configuration.httpThreads)
         let server = HTTPServer(
             address: address, layer: layer, node: gate, hashes: gate, cluster: gate, pending: .shared,
-            group: MultiThreadedEventLoopGroup.singleton, diagnostics: inbox.diagnostics, logger: logger,
+            group: loops, diagnostics: inbox.diagnostics, logger: logger,
             authenticator: authenticator, routes: [console.addRoutes, users.add], requests: metrics.requests,
             addresses: configuration.toldAddresses, connections: authenticator.connections,
             exposure: configuration.exposure, etcd: etcd,

@@ -16,10 +16,10 @@ extension ResourceLimits {
     ///
     /// One processor is left to the log writers and the kernel, because one busy loop costs less than two half-idle
     /// ones.
-    /// - Parameter hasGRPCPeers: peers share the loops of gRPC's clients. The node then takes all processors, so that
-    ///   one loop may read heartbeats while another is busy.
-    func eventLoops(hasGRPCPeers: Bool) -> Int {
+    /// - Parameter takesAll: leaves none. HTTP needs that, because its codecs keep a loop busy. So do peers that share
+    ///   the loops of gRPC's clients, so that one loop may read heartbeats while another is busy.
+    func eventLoops(takesAll: Bool) -> Int {
         let asked = ProcessInfo.processInfo.environment["NIO_SINGLETON_GROUP_LOOP_COUNT"].flatMap { Int($0) }
-        return min(max(1, asked ?? (hasGRPCPeers ? processors : processors - 1)), 1024)
+        return min(max(1, asked ?? (takesAll ? processors : processors - 1)), 1024)
     }
 }
