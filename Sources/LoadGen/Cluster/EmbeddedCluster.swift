@@ -277,6 +277,12 @@ package final class EmbeddedCluster {
         return now
     }
 
+    /// Kills nodes as a power cut does: while one of them exits, the others must not finish their syncs.
+    package func killTogether(_ indices: [Int]) {
+        for index in indices { nodes[index].process?.send(SIGSTOP) }
+        for index in indices { _ = kill(index) }
+    }
+
     /// SIGTERM to all, then waits for each.
     /// - Returns: the names of nodes that had to be killed.
     package func stopAll() -> [String] {

@@ -94,7 +94,7 @@ package struct ManyPartitionsScenario {
             "\(outcome.orphans) leaders killed at once, all replaced after "
                 + "\(NumberText.milliseconds(outcome.replacedSeconds)) ms")
         try waitUntilQuiet()
-        for index in cluster.nodes.indices { _ = cluster.kill(index) }
+        cluster.killTogether(Array(cluster.nodes.indices))
         let started = MonotonicClock.now()
         try cluster.startAll()
         outcome.startSeconds = try writeToAll(since: started)

@@ -127,10 +127,7 @@ package struct Nemesis {
         _ step: ChaosStep, _ victims: [Int], _ random: inout SeededRandom
     ) throws(LoadGenError) -> String? {
         switch step.fault {
-        case .kill:
-            // A power cut stops all at once. While one victim exits, the others must not finish their syncs.
-            for victim in victims { cluster.pause(victim) }
-            for victim in victims { _ = cluster.kill(victim) }
+        case .kill: cluster.killTogether(victims)
         case .graceful:
             for victim in victims { _ = try cluster.inject(.graceful, at: victim) }
         case .pause: for victim in victims { cluster.pause(victim) }

@@ -350,7 +350,7 @@ package final class Suite {
     func restartNodes() throws(LoadGenError) {
         guard let cluster = target.cluster else { return }
         progress.say("verify: killing and restarting all \(plan.nodes) nodes, then reading back")
-        for index in cluster.nodes.indices { _ = cluster.kill(index) }
+        cluster.killTogether(Array(cluster.nodes.indices))
         try cluster.startAll()
         _ = try cluster.waitForLeader()
         watchNodes()
