@@ -122,7 +122,7 @@ package struct Setting: Hashable, Sendable {
     static let threads = Setting(
         "threads", kind: .number(1...1024, unit: "threads"),
         standard: "one less than the processors that it may use; all for HTTP, and with peers over gRPC",
-        help: "Threads in each of the three groups of event loops: for gRPC and Kafka, for peers, and for the rest.")
+        help: "Threads in each group of event loops: for gRPC and Kafka, for peers, and for RESP and HTTP.")
     package static let leases = Setting(
         "leases", kind: .words(LeaseMode.self), standard: "off",
         help: "Leases for reads with consistency=lease: off or on; the same on all nodes.")
