@@ -31,6 +31,7 @@ spec:
             - run
             - kv-a
             - --endpoints=strata:9092
+            - --wait=120
             - --seed=$(JOB_COMPLETION_INDEX)
             - --meet=$(JOB)/4
             - --duration=30

@@ -1,6 +1,7 @@
 // An external cluster, discovered from the address of any listener and described by its members. This type only reads;
 // `Footprint` tracks and removes the data that a run writes.
 import Base
+import Glibc
 package import LabKit
 package import LoadCore
 package import StrataClient
@@ -12,6 +13,8 @@ package struct RunningCluster: Sendable {
         /// Nil when it has no such listener.
         package var resp: SocketAddress?
         package var details: NodeDetails
+        /// All members of its cluster, whether they answered or not.
+        fileprivate var clusterSize: Int
     }
 
     /// The members that answered.
@@ -47,6 +50,27 @@ package struct RunningCluster: Sendable {
         }
         if ClusterAccess.current.tls == nil { problems.append("a secured cluster needs --ca-file or --tls") }
         throw .cluster("no cluster answers; is a Server running there? " + problems.joined(separator: "; "))
+    }
+
+    /// Asks again until all members answer and the keys have a leader. When the time is over, any cluster will do.
+    package static func awaited(
+        endpoints: [String], resp: [SocketAddress], seconds: Double, say: (String) -> Void
+    ) throws(LoadGenError) -> RunningCluster {
+        let deadline = ContinuousClock.now + .seconds(seconds)
+        var told = ""
+        while ContinuousClock.now < deadline {
+            var state = "no node answers"
+            // The last attempt reports the reason. Before it, even a name may be unknown yet.
+            if let cluster = try? RunningCluster(endpoints: endpoints, resp: resp) {
+                let (count, size) = (cluster.members.count, cluster.members[0].clusterSize)
+                if count == size, cluster.members.contains(where: \.details.leadsKeys) { return cluster }
+                state = count == size ? "the keys have no leader" : "\(count) of \(size) nodes answer"
+            }
+            try Interruption.check()
+            if exchange(&told, with: state) != state { say("waiting for the cluster: \(state)") }
+            usleep(250_000)
+        }
+        return try RunningCluster(endpoints: endpoints, resp: resp)
     }
 
     private static func members(behind address: SocketAddress) throws(LoadGenError) -> [Member] {
@@ -124,7 +148,7 @@ package struct RunningCluster: Sendable {
         }
         var members: [Member] = []
         for (address, details) in found.sorted(by: { $0.0 < $1.0 }) {
-            var member = Member(grpc: address, details: details)
+            var member = Member(grpc: address, details: details, clusterSize: advertised.count)
             if let resp = details.listeners["resp"] { member.resp = try SocketAddress(parsing: resp) }
             members.append(member)
         }
@@ -143,7 +167,9 @@ package struct RunningCluster: Sendable {
 
     /// The member that leads the keys now.
     package func leadingMember() throws(LoadGenError) -> Member? {
-        try Self.describe(grpcEndpoints).first { $0.details.leadsKeys }
+        // The cluster has answered before, so a busy moment gets a second chance.
+        if let members = try? Self.describe(grpcEndpoints) { return members.first { $0.details.leadsKeys } }
+        return try Self.describe(grpcEndpoints).first { $0.details.leadsKeys }
     }
 
     /// The values of the members' options.

@@ -17,6 +17,11 @@ package struct LabOptions: ParsableArguments {
             """)
     package var endpoints: String?
 
+    @Option(
+        help: "With --endpoints: wait up to this long for a Strata cluster that is still starting.",
+        transform: TypedOption.seconds)
+    var wait: Double?
+
     @Option(help: "Deprecated: with --endpoints, send keys to these RESP addresses instead of the advertised ones.")
     var respEndpoints: String?
 
@@ -298,6 +303,9 @@ package struct LabOptions: ParsableArguments {
             throw .usage("\(flag) is for servers that LoadGen starts; those behind --endpoints have their own options")
         }
         if endpoints == nil, serverProcesses != nil { throw .usage("--server-processes needs --endpoints") }
+        if let wait, endpoints == nil || !(0...3600).contains(wait) {
+            throw .usage("--wait needs --endpoints, and a time of at most an hour")
+        }
         // It would continue a node that a fault has paused.
         if servers.stoppedShare > 0, plan.isAboutFaults { throw .usage("--slow-down can't be combined with faults") }
         // The end of a fault takes every rule of the links back.
@@ -363,6 +371,9 @@ package struct LabOptions: ParsableArguments {
         }
         ClusterAccess.current = try ClusterAccess(
             arguments: access.arguments, environment: ProcessInfo.processInfo.environment)
-        return .running(try RunningCluster(endpoints: addresses, resp: resp))
+        let cluster = try RunningCluster.awaited(endpoints: addresses, resp: resp, seconds: wait ?? 0) {
+            if progress != .json, progress != .silent { StandardError.write($0 + "\n") }
+        }
+        return .running(cluster)
     }
 }
