@@ -190,6 +190,29 @@ package struct EffectiveSettings: Sendable {
 
     /// - Throws: ``ServerError`` or ``CommandError`` when the values don't fit together.
     package func configuration() throws -> ServerConfiguration {
-        try ServerConfiguration(self)
+        do { return try ServerConfiguration(self) } catch { throw restated(error) }
+    }
+
+    /// Refusals name settings by their flags. This names the variables instead, if one of those settings came from the
+    /// environment, or if all given ones did, as in a container.
+    package func restated(_ error: any Error) -> any Error {
+        if case ServerError.configuration(let text) = error { return ServerError.configuration(restated(text)) }
+        guard var failure = error as? CommandError else { return error }
+        failure.description = restated(failure.description)
+        return failure
+    }
+
+    private func restated(_ message: String) -> String {
+        let words = message.split(separator: " ", omittingEmptySubsequences: false)
+        let named = words.map { word in
+            Setting.all.first { $0.flag == word.prefix { $0 == "-" || $0.isLetter } }
+        }
+        func isVariable(_ setting: Setting) -> Bool { given(setting)?.source == SettingValues.environmentName }
+        let hasOnlyVariables = sources.filter { !$0.texts.isEmpty }.map(\.source) == [SettingValues.environmentName]
+        guard hasOnlyVariables || named.contains(where: { $0.map(isVariable) == true }) else { return message }
+        return zip(words, named).map { word, setting -> String in
+            guard let setting, isVariable(setting) || given(setting) == nil else { return String(word) }
+            return "\(setting.variable)\(setting.kind == .flag ? "=true" : "")\(word.dropFirst(setting.flag.count))"
+        }.joined(separator: " ")
     }
 }

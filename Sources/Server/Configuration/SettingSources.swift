@@ -36,10 +36,12 @@ package struct SettingValues: Sendable {
 // MARK: - The environment
 
 extension SettingValues {
+    static let environmentName: String = "the environment"
+
     /// Reads the variables that begin with `STRATA_`.
     /// - Throws: `ServerError` if a variable is unknown or has an invalid value.
     package init(environment: [String: String]) throws(ServerError) {
-        self.init(source: "the environment")
+        self.init(source: Self.environmentName)
         let known = Setting.all.map(\.variable) + [Setting.fileVariable]
         // Foundation has replaced or dropped what is not UTF-8. Unsafe: only `getenv` has the original bytes.
         for variable in known where getenv(variable).map({ String(validatingCString: $0) == nil }) == true {

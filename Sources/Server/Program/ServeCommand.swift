@@ -27,6 +27,10 @@ struct ServeCommand: AsyncParsableCommand {
         ExclusivityChecks.endInRelease()
         let sources = try node.sources()
         let settings = try sources.effective()
+        do { try await serve(settings, from: sources) } catch { throw settings.restated(error) }
+    }
+
+    private func serve(_ settings: EffectiveSettings, from sources: SettingSources) async throws {
         var configuration = try settings.configuration()
         let (level, format) = (LogLevelControl(configuration.logLevel), configuration.logFormat)
         LoggingSystem.bootstrap { NodeLogHandler(label: $0, format: format, control: level) }

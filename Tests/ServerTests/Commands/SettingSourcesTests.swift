@@ -20,6 +20,20 @@ import Testing
         try EffectiveSettings([SettingValues(environment: values)]).configuration()
     }
 
+    @Test func aRefusalNamesEachSettingAsItWasGiven() throws {
+        func refusal(_ variables: [String: String], _ flags: [Setting: String] = [:]) throws -> String {
+            var line = SettingValues(source: "the command line")
+            for (setting, text) in flags { line.set(setting, text) }
+            let settings = try EffectiveSettings([line, SettingValues(environment: variables)])
+            return #expect(throws: ServerError.self) { try settings.configuration() }?.description ?? ""
+        }
+        #expect(try refusal(["STRATA_JOIN": "true"]).hasPrefix("STRATA_JOIN=true needs STRATA_PEERS: some"))
+        #expect(try refusal(["STRATA_ID": "a"], [.join: "true"]).hasPrefix("--join needs --peers: some"))
+        #expect(try refusal(["STRATA_TLS_KEY": "a"]).contains("STRATA_TLS_CERTIFICATE"))
+        let mixed = try refusal(["STRATA_HISTORY": "on"], [.engine: "hashlog"])
+        #expect(mixed.hasPrefix("STRATA_HISTORY on needs --engine lsm"))
+    }
+
     @Test(arguments: [
         #"{"strata":{"id":"a","address":":1","peers":[":2",":3"],"peer":{"port":4},"join":true,"stall":{"limit":50}}}"#,
         #"{"strata":{"id":"a","address":":1","peers":":2, :3","peer":{"port":"4"},"join":"true","#
