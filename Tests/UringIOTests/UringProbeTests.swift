@@ -1,6 +1,7 @@
 // The probe tells the truth about the kernel, and the backend really uses the ring when the kernel grants one.
 // SimulatedIOTests compares the results of its operations with those of the other backends.
 import FileIO
+import Glibc
 import SuiteTraits
 import TestSupport
 import Testing
@@ -47,6 +48,16 @@ import Testing
             case let refused: refused
             }
         #expect(UringProbe.run(needing: UringProbe.operations + [("FUTURE", 250)]) == expected)
+    }
+
+    @Test(arguments: [
+        (ENOSYS, 2, ["0"], "a seccomp filter forbids io_uring;"), (EPERM, 2, [], "a seccomp filter forbids io_uring;"),
+        (ENOSYS, 2, [], "a seccomp filter forbids io_uring, or"), (ENOSYS, 0, [], "the kernel has no"),
+        (EPERM, 2, ["2"], "the sysctl"), (EACCES, 2, ["0"], "a security module"),
+    ])
+    func aRefusalNamesWhoRefused(code: Int32, seccomp: Int, disabled: [String], start: String) {
+        let reason = UringProbe.reason(code) { $0.hasSuffix("status") ? ["Seccomp:\t\(seccomp)"] : disabled }
+        #expect(reason.hasPrefix(start))
     }
 
     @Test func aSmallBatchUsesSystemCalls() throws {

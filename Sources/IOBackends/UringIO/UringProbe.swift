@@ -1,7 +1,8 @@
 // Checks whether the running kernel offers io_uring, with the operations that the backend uses. It sets up a small ring
-// and sends one request through it. It does no file I/O and leaves nothing behind; it must never claim a feature that
-// the kernel did not grant.
+// and sends one request through it. It leaves nothing behind, and must never claim a feature that the kernel did not
+// grant.
 import CLiburing
+import Glibc
 
 /// The running kernel's support for io_uring.
 public enum UringProbe: Sendable, Hashable, CustomStringConvertible {
@@ -84,13 +85,31 @@ public enum UringProbe: Sendable, Hashable, CustomStringConvertible {
         return nil
     }
 
-    private static func reason(_ code: Int32) -> String {
-        switch code {
+    /// A seccomp filter chooses its own error: podman's says ENOSYS, as an old kernel does, and Docker's says EPERM.
+    /// - Parameter lines: reads a file of the kernel; a missing one has no lines.
+    static func reason(_ code: Int32, lines: (String) -> [String] = lines(ofFile:)) -> String {
+        // Linux has this setting from 6.6 on, if it has io_uring.
+        let disabled = lines("/proc/sys/kernel/io_uring_disabled").first
+        let isFiltered = lines("/proc/self/status").contains("Seccomp:\t2")
+        let seccomp =
+            "a seccomp filter forbids io_uring\(code == ENOSYS && disabled == nil ? ", or the kernel has none" : ""); "
+            + "start a container with --security-opt seccomp=Deploy/docker/seccomp.json"
+        return switch code {
+        case EPERM where disabled ?? "0" != "0": "the sysctl kernel.io_uring_disabled forbids io_uring"
+        case ENOSYS where isFiltered, EPERM where isFiltered: seccomp
         case ENOSYS: "the kernel has no io_uring (Linux 5.6 or later is needed)"
-        case EPERM, EACCES: "io_uring is forbidden here (sysctl kernel.io_uring_disabled, or a seccomp filter)"
+        case EPERM, EACCES: "a security module, such as SELinux or AppArmor, forbids io_uring"
         case ENOMEM: "the limit on locked memory is too low for a ring (ulimit -l)"
         default: "io_uring_setup failed with errno \(code)"
         }
+    }
+
+    static func lines(ofFile path: String) -> [String] {
+        guard let file = fopen(path, "re") else { return [] }
+        defer { fclose(file) }
+        var bytes = [UInt8](repeating: 0, count: 16 << 10)
+        let count = fread(&bytes, 1, bytes.count, file)
+        return bytes[..<count].split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
     }
 
     /// The flags and features, or the reason why io_uring is unavailable, in one line.

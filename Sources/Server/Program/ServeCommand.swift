@@ -48,7 +48,7 @@ struct ServeCommand: AsyncParsableCommand {
         for fault in configuration.faults {
             fileSystem = fault.wrap(fileSystem, folder: configuration.data, seed: seed)
         }
-        configuration.runtimeOptions.io = backend.kind
+        let wantedBackend = exchange(&configuration.runtimeOptions.io, with: backend.kind)
         if !configuration.faults.isEmpty {
             configuration.runtimeOptions.fault = configuration.faults.map { "\($0)" }.joined(separator: ",")
         }
@@ -78,11 +78,8 @@ struct ServeCommand: AsyncParsableCommand {
             configuration: configuration, folder: folder, starts: starts, member: member, fileSystem: fileSystem,
             certificates: certificates, tracer: tracer, logger: logger)
         Self.warnOfRisks(in: configuration, faultSeed: seed, logger)
-        if let found {
-            logger.notice(
-                "listens on every address of the machine and tells peers and clients this one; see --advertise",
-                metadata: ["address": "\(found)"])
-        }
+        if wantedBackend == .uring, backend.kind != .uring { logger.warning("the disk backend is \(backend.reason)") }
+        Self.log(told: told, isChosen: found != nil, to: logger)
         Self.log(descriptors, to: logger)
         logger.info("starting", metadata: Self.summary(of: configuration, backend))
         if released > 0 {
@@ -94,6 +91,16 @@ struct ServeCommand: AsyncParsableCommand {
             sources: sources, started: settings, node: configuration, level: level, logger: logger)
         try await Self.run([reload] + stack.services, logger: logger)
         logger.info("stopped")
+    }
+
+    private static func log(told address: ListenAddress, isChosen: Bool, to logger: Logger) {
+        if isChosen {
+            logger.notice(
+                "listens on every address of the machine and tells peers and clients this one; see --advertise",
+                metadata: ["address": "\(address)"])
+        } else if !address.isDialable, address.port != 0 {
+            logger.notice("has no address to tell clients; behind a published port, set STRATA_ADVERTISE to its host")
+        }
     }
 
     private static func log(_ limit: DescriptorLimit, to logger: Logger) {
