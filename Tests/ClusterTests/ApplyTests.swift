@@ -1,4 +1,5 @@
 // While a worker applies entries, the host keeps running, log order is kept, and no reader sees a half-applied state.
+import Base
 import Raft
 import SegmentedLog
 import SuiteTraits
@@ -22,6 +23,36 @@ import Testing
     private func isDone(_ answer: Answer<UInt64>) -> Bool {
         if case .success? = answer.result { return true }
         return false
+    }
+
+    @Test func aFollowerWithASlowStoreKeepsItsBacklogOnDisk() throws {
+        let (memory, machine) = (MemoryPlan(totalBytes: 1 << 20), ScriptedMachine())
+        let node = try LoneHost(size: 3, memory: memory)
+        try node.add(.keyValue, machine)
+        (machine.slow, node.holdsApply) = ([1], true)
+        let payloads = (1...100).map { [UInt8](repeating: UInt8($0), count: 10_000) }
+        for (index, payload) in zip(LogIndex(1)..., payloads) {
+            var (frames, writer) = (FrameBatch(), ByteWriter())
+            frames.append(kind: .command, index: index, term: 1, baseOffset: 0, recordCount: 0, payload: payload)
+            var message = Message(.append, from: node.members[1].id, to: node.members[0].id, term: 1)
+            (message.index, message.logTerm, message.commit) = (index - 1, min(index - 1, 1), index)
+            PeerCodec.encode(message, group: .keyValue, frames: frames, into: &writer)
+            node.inbox.post(.received(from: message.from, messages: writer.bytes))
+            node.run(turns: 2)
+        }
+        #expect(node.host.group(.keyValue)?.log.memoryBytes ?? .max <= memory.tailBytes && machine.applied.isEmpty)
+        node.releaseApply()
+        node.run()
+        #expect(machine.applied == payloads)
+    }
+
+    @Test func aSmallNodeTakesOneLargeProposalAtATime() throws {
+        let node = try LoneHost(memory: MemoryPlan(totalBytes: 80_000))
+        try node.add(Self.group, ScriptedMachine())
+        node.run(turns: 100)
+        let answers = (0..<2).map { _ in node.propose([UInt8](repeating: 1, count: 20_000), to: Self.group) }
+        node.run()
+        #expect(isDone(answers[0]) && answers[1].error != nil)
     }
 
     @Test func aWorkerKeepsTheOrderAndDelaysNobodyElse() throws {

@@ -33,12 +33,14 @@ final class ProduceBudget: Sendable {
 
         var waitingCount: Int { waiting.count - head }
 
-        static func hasCapacity(for count: Int, beside used: Int) -> Bool {
-            used == 0 || used + count <= ProduceBudget.bytesMax
+        static func hasCapacity(for count: Int, beside used: Int, within limit: Int) -> Bool {
+            used == 0 || used + count <= limit
         }
 
-        mutating func enterAtOnce(bytes count: Int) -> Bool {
-            guard waitingCount == 0, !isReleasing, Self.hasCapacity(for: count, beside: bytes) else { return false }
+        mutating func enterAtOnce(bytes count: Int, within limit: Int) -> Bool {
+            guard waitingCount == 0, !isReleasing, Self.hasCapacity(for: count, beside: bytes, within: limit) else {
+                return false
+            }
             bytes += count
             return true
         }
@@ -64,9 +66,14 @@ final class ProduceBudget: Sendable {
 
     private let state = Mutex(State())
     private let clock: @Sendable () -> UInt64
+    private let limit: Int
+    private let waitingLimit: Int
 
     /// - Parameter clock: monotonic nanoseconds.
-    init(clock: @escaping @Sendable () -> UInt64) {
+    init(memory: MemoryPlan = .unlimited, clock: @escaping @Sendable () -> UInt64) {
+        // Half of the proposals' share is left to keys.
+        limit = min(Self.bytesMax, memory.proposalBytes / 2)
+        waitingLimit = min(Self.waitingBytesMax, memory.inputBytes)
         self.clock = clock
     }
 
@@ -74,7 +81,7 @@ final class ProduceBudget: Sendable {
     var usage: (bytes: Int, waiting: Int) { state.withLock { ($0.bytes, $0.waitingBytes) } }
 
     /// Returns whether a batch may begin now. If not, call ``enter(bytes:begin:refuse:)``.
-    func enterAtOnce(bytes: Int) -> Bool { state.withLock { $0.enterAtOnce(bytes: bytes) } }
+    func enterAtOnce(bytes: Int) -> Bool { state.withLock { $0.enterAtOnce(bytes: bytes, within: limit) } }
 
     /// Lets a batch begin when there is room: now, or later in order. Exactly one of the two closures is called.
     func enter(
@@ -83,8 +90,8 @@ final class ProduceBudget: Sendable {
         enum Outcome { case begins, waits, refused }
         let now = clock()
         let outcome: Outcome = state.withLock { state in
-            if state.enterAtOnce(bytes: bytes) { return .begins }
-            guard state.waitingBytes + bytes <= Self.waitingBytesMax, state.waitingCount < Self.waitingMax else {
+            if state.enterAtOnce(bytes: bytes, within: limit) { return .begins }
+            guard state.waitingBytes + bytes <= waitingLimit, state.waitingCount < Self.waitingMax else {
                 return .refused
             }
             state.append(Waiting(bytes: bytes, deadline: now + Self.waitMax, begin: begin, refuse: refuse))
@@ -114,7 +121,7 @@ final class ProduceBudget: Sendable {
     private func nextToBegin() -> Waiting? {
         state.withLock { state in
             let used = state.bytes
-            let next = state.removeFirst { State.hasCapacity(for: $0.bytes, beside: used) }
+            let next = state.removeFirst { State.hasCapacity(for: $0.bytes, beside: used, within: limit) }
             if let next { state.bytes += next.bytes } else { state.isReleasing = false }
             return next
         }

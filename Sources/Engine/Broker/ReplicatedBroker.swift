@@ -70,7 +70,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
         self.disk = disk
         retention = Retention(topics: topics, statuses: statuses, inbox: inbox, blocking: blocking)
         intervalFlush = IntervalFlush(topics: topics, blocking: blocking)
-        budget = ProduceBudget(clock: clock)
+        budget = ProduceBudget(memory: inbox.memory, clock: clock)
         producerIDs = ProducerIDs(inbox: inbox)
         transactionGate = TransactionGate(coordinators: coordinators, inbox: inbox)
         transactionWatch = TransactionWatch(

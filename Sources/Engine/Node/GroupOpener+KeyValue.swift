@@ -57,7 +57,8 @@ extension GroupOpener {
         do throws(StorageError) {
             let machine = try KeyValueMachine(
                 store: opened.store, snapshots: opened.snapshots, limits: options.sessions, diagnostics: diagnostics,
-                clock: clock, wallClock: options.wallClock, seed: options.seed)
+                clock: clock, wallClock: options.wallClock, seed: options.seed,
+                ringBytes: min(WatchLimits.ringBytes, host.inbox.memory.changeBytes))
             opened.group.start(.keyValue, on: host, machine: machine, durability: options.durability)
             return (opened.store, machine)
         } catch {

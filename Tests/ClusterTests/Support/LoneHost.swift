@@ -65,9 +65,9 @@ final class LoneHost: HostEnvironment {
     var reaches: () -> Bool = { true }
     private(set) var sent: [(lane: PeerLane, peer: NodeID, messages: [PeerMessage])] = []
 
-    init(size: Int = 1, timer: (any WriteTimer)? = nil) throws {
+    init(size: Int = 1, timer: (any WriteTimer)? = nil, memory: MemoryPlan = .unlimited) throws {
         members = (1...size).map { Member(name: "node\($0)", incarnation: "\($0)", address: "host:\($0)") }
-        inbox = HostInbox(diagnostics: Diagnostics(), timer: timer, wake: {}, takeTurn: {})
+        inbox = HostInbox(diagnostics: Diagnostics(), timer: timer, memory: memory, wake: {}, takeTurn: {})
         try fileSystem.createDirectory("data")
         host = ClusterHost(
             member: members[0], members: MembershipTable(ClusterMembership(founders: members)), founders: members,

@@ -10,7 +10,7 @@ struct Applier {
     private(set) var committed: LogIndex
     /// Everything that is known to be committed is applied.
     var isCurrent: Bool { applied == committed }
-    /// Entries read back from disk, after a restart.
+    /// Entries read back from disk, after a restart or on a follower that is far behind.
     private var fetched = FrameBatch()
     private(set) var isFetching = false
     /// A worker has the state machine; see ``ApplyTask``.

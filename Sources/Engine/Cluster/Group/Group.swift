@@ -218,6 +218,11 @@ final class Group {
     func evict() {
         guard log.memoryBytes > LogTail.spareBytes else { return }
         log.evict(applied: applier.applied, replicated: ask { $0.replicatedIndex }, keeping: context.schedule.tailBytes)
+        // A leader slows its writers down for its own store, but not for a follower's. So a follower that is far
+        // behind with applying reads its entries from disk, as after a restart.
+        let bytesMax = min(LogTail.nodeBytesMax, context.memory.tailBytes)
+        guard log.memoryBytes > bytesMax, core.role != .leader, machine.replay == .everyEntry else { return }
+        log.evict(applied: applier.committed, replicated: 0, keeping: bytesMax)
     }
 
     // MARK: what others see
@@ -325,7 +330,7 @@ extension Group {
         // The core skips entries that are committed here, and the preceding entry may be trimmed.
         let isBehind = append.index < core.commitIndex
         guard isBehind || ask({ $0.term(at: append.index) }) == append.logTerm else { return nil }
-        // Entries before those in memory are applied, so every leader has the same.
+        // Entries before those in memory are committed, so every leader has the same.
         var place = max(first.index, min(log.firstInMemory ?? .max, core.lastIndex + 1))
         if isBehind { place = max(place, core.commitIndex + 1) }
         guard place <= frames.lastIndex else { return nil }

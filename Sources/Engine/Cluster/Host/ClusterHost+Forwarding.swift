@@ -143,7 +143,7 @@ extension ClusterHost {
         guard group(id) != nil || proposal.addressee ?? member.id != member.id else {
             return proposal.answer(.failure(.notLeader(leader: nil)))
         }
-        guard let admitted = proposal.admitted(by: context.counters) else {
+        guard let admitted = proposal.admitted(by: context.counters, within: inbox.memory) else {
             return proposal.answer(.failure(.unavailable("too many writes are waiting on the leader; slow down")))
         }
         accept(admitted, for: forward.group)

@@ -190,7 +190,7 @@ public final class ClusterHost {
         groups.sort { $0.id < $1.id }
         groupByID[id] = group
         if group.snapshots != nil { groupsWithSnapshots.append(group) }
-        schedule.setGroupCount(groups.count)
+        schedule.setGroupCount(groups.count, within: inbox.memory)
         if !hardStateFile.isSettled || !log.isEndMarked { noteUnsealed(group) }
         endOutage(of: id)
     }
@@ -202,7 +202,7 @@ public final class ClusterHost {
         groupsWithSnapshots.removeAll { $0 === group }
         unsealed.removeAll { $0 === group }
         groupByID[group.id] = nil
-        schedule.setGroupCount(groups.count)
+        schedule.setGroupCount(groups.count, within: inbox.memory)
         schedule.remove(group)
     }
 

@@ -44,7 +44,9 @@ final class GroupSchedule {
     /// Bytes of log that each group may cache in memory. Depends on the number of groups.
     private(set) var tailBytes = LogTail.keptBytesMax
 
-    func setGroupCount(_ count: Int) { tailBytes = LogTail.keptBytes(ofGroups: count) }
+    func setGroupCount(_ count: Int, within memory: MemoryPlan) {
+        tailBytes = LogTail.keptBytes(ofGroups: count, within: memory)
+    }
 
     var hasDirty: Bool { !dirty.isEmpty }
 

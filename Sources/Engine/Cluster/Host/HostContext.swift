@@ -32,6 +32,8 @@ final class HostContext {
     /// See ``HostInbox/isDiskLow``.
     var isDiskLow: Bool { inbox.isDiskLow.load(ordering: .relaxed) }
 
+    var memory: MemoryPlan { inbox.memory }
+
     /// See ``HostInbox/shortOfProcessorsUntil``.
     var isShortOfProcessors: Bool { now < inbox.shortOfProcessorsUntil.load(ordering: .relaxed) }
 

@@ -156,6 +156,7 @@ public final class HostInbox: Sendable {
     public let diagnostics: Diagnostics
     /// Nil if the stages of writes are not timed.
     package let timer: (any WriteTimer)?
+    package let memory: MemoryPlan
     private let content = Mutex(Content())
     private let writes: (any WriteWait)?
     private let wake: @Sendable () -> Void
@@ -172,8 +173,9 @@ public final class HostInbox: Sendable {
     /// - Parameter takeTurn: called in place of `wake` on a thread that may run the host's turn.
     package init(
         diagnostics: Diagnostics, timer: (any WriteTimer)? = nil, writes: (any WriteWait)? = nil,
-        wake: @escaping @Sendable () -> Void, takeTurn: @escaping @Sendable () -> Void
+        memory: MemoryPlan = .unlimited, wake: @escaping @Sendable () -> Void, takeTurn: @escaping @Sendable () -> Void
     ) {
+        self.memory = memory
         self.writes = writes
         self.timer = timer
         self.diagnostics = diagnostics
@@ -223,7 +225,7 @@ public final class HostInbox: Sendable {
     /// Charges a proposal to the budget, or refuses it.
     private func admit(_ event: HostEvent) -> HostEvent? {
         guard case .propose(let group, let proposal) = event else { return event }
-        if let admitted = proposal.admitted(by: counters) { return .propose(group, admitted) }
+        if let admitted = proposal.admitted(by: counters, within: memory) { return .propose(group, admitted) }
         event.refuse(Self.tooManyWrites)
         return nil
     }

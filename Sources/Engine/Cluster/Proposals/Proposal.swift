@@ -91,9 +91,10 @@ public struct Proposal: Sendable {
     private var countedBytes: UInt64 { UInt64((countedPayload ?? payload.count) + Self.overheadBytes) }
 
     /// Charges the proposal to the node's budget for unanswered proposals; nil if the budget is exhausted.
-    func admitted(by counters: HostCounters) -> Proposal? {
+    /// One proposal is always admitted, however small the node's memory is.
+    func admitted(by counters: HostCounters, within memory: MemoryPlan) -> Proposal? {
         let bytes = counters.clientBytes.add(countedBytes, ordering: .relaxed).newValue
-        guard bytes <= HostInbox.clientBytesMax else {
+        guard bytes <= HostInbox.clientBytesMax, bytes <= memory.proposalBytes || bytes == countedBytes else {
             counters.clientBytes.subtract(countedBytes, ordering: .relaxed)
             return nil
         }
