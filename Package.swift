@@ -227,9 +227,9 @@ let package = Package(
         part(
             "FrontEndKit", in: "Server/FrontEnd",
             [
-                "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "KeyValue", "PosixIO", "ProcessLimits",
-                "Raft", "Records", "ServerConfig", "Telemetry", "UserInput", embeddedNIO, grpcCore, httpTypes,
-                lifecycle, logging, system, tracing,
+                "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "KeyValue", "PosixIO", "Raft", "Records",
+                "ServerConfig", "Telemetry", "UserInput", embeddedNIO, grpcCore, httpTypes, lifecycle, logging, system,
+                tracing,
             ] + nio + tls + cryptography),
         part(
             "PeerNetworking", in: "Server/PeerTransport",
@@ -240,10 +240,10 @@ let package = Package(
         part(
             "ServerRuntime", in: "Server/Runtime",
             [
-                "AccessControl", "Base", "Broker", "BuildInfo", "CSwiftRuntime", "Cluster", "ConsumerGroups", "FileIO",
-                "FrontEndKit", "GroupService", "KeyValue", "Memory", "PeerNetworking", "PosixIO", "Raft",
-                "ReplicatedStore", "SegmentedLog", "ServerConfig", "Storage", "StrataClient", "StrataNode",
-                "StrataProtocol", "Telemetry", "UserInput", grpcTransport, lifecycle, logging, signals,
+                "AccessControl", "Base", "Broker", "BuildInfo", "CJemalloc", "CSwiftRuntime", "Cluster",
+                "ConsumerGroups", "FileIO", "FrontEndKit", "GroupService", "KeyValue", "Memory", "PeerNetworking",
+                "PosixIO", "Raft", "ReplicatedStore", "SegmentedLog", "ServerConfig", "Storage", "StrataClient",
+                "StrataNode", "StrataProtocol", "Telemetry", "UserInput", grpcTransport, lifecycle, logging, signals,
             ] + grpc),
         part(
             "RESPFrontEnd", in: "Server/RESP",
@@ -268,7 +268,7 @@ let package = Package(
             "KafkaFrontEnd", in: "Server/Kafka",
             [
                 "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FrontEndKit", "GroupService",
-                "KafkaProtocol", "ProcessLimits", "Records", "ServerConfig", logging,
+                "KafkaProtocol", "Records", "ServerConfig", logging,
             ] + nio),
         part(
             "HTTPFrontEnd", in: "Server/HTTP",

@@ -46,6 +46,9 @@ package struct ServerConfiguration: Sendable {
     package var threads = ResourceLimits.own.eventLoops(takesAll: false)
     /// The event loops of HTTP. Their number differs from `threads` only by default.
     package var httpThreads: Int = ResourceLimits.own.eventLoops(takesAll: true)
+    /// Follows the memory limit, or else the machine's memory.
+    package let memory: MemoryPlan = MemoryPlan(
+        totalBytes: Int(clamping: ResourceLimits.own.memoryLimitBytes ?? ResourceLimits.own.machineBytes))
     /// The most partitions that the node may hold; nil for no limit. Derived from the open-file limit, not configured.
     package var partitionsMax: Int?
     /// Nanoseconds after which a log write that is not done counts as a stuck disk.

@@ -38,6 +38,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         var expectsContinue: Bool
         /// Its answer says that it is the last.
         var isLast = false
+        /// What has arrived of its body. Nil once the answer has begun, because the body of a stream has no end.
+        var bodyBytes: Int? = 0
     }
 
     let flow: ConnectionFlow
@@ -51,6 +53,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     private var decoderStep: RequestDecoder.NextStep = .proceed
     /// The deadline of that body; nil before its first part. Hummingbird times out slow heads and idle connections.
     private var bodyDeadline: NIODeadline?
+    /// The sum over all exchanges.
+    private var bodyBytes: Int = 0
     private let connection: AcceptedConnection?
 
     init(connection: AcceptedConnection? = nil, gate: ConnectionGate = ConnectionGate()) {
@@ -89,14 +93,20 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
                 Exchange(
                     isHead: head.method == .HEAD, keepsAlive: head.isKeepAlive && decoderStep != .discard, isOld: isOld,
                     expectsContinue: !isOld && head.headers.contains(name: "Expect")))
-        case .body:
+        case .body(let bytes):
             let now = context.eventLoop.now
             if let bodyDeadline, now > bodyDeadline { return context.close(promise: nil) }
             bodyDeadline = bodyDeadline ?? now + ConnectionLimits.requestTimeMax
+            if let count = exchanges.last?.bodyBytes {
+                exchanges[exchanges.count - 1].bodyBytes = count + bytes.readableBytes
+                bodyBytes += bytes.readableBytes
+            }
         case .end: (isReading, bodyDeadline) = (false, nil)
         }
         context.fireChannelRead(data)
     }
+
+    private func countBodies() { flow.holdInput(bytes: bodyBytes, awaitsAnswer: !isReading || exchanges.count > 1) }
 
     /// Tells the decoder how to go on after the parts that it has passed on. A restart is asked for once.
     func nextDecoderStep() -> RequestDecoder.NextStep {
@@ -133,6 +143,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     func read(context: ChannelHandlerContext) { flow.read() }
 
     func channelReadComplete(context: ChannelHandlerContext) {
+        countBodies()
         // The route may have stopped reading.
         if !flow.takesAnswers { flow.read() }
         context.fireChannelReadComplete()
@@ -191,12 +202,14 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
             }
             let isLast = isCutShort || endsByClose || !exchange.keepsAlive || !head.isKeepAlive
             exchanges[0].isLast = isLast
+            bodyBytes -= exchanges[0].bodyBytes.take() ?? 0
             if isLast {
                 head.headers.replaceOrAdd(name: "Connection", value: "close")
             } else if exchange.isOld {
                 head.headers.replaceOrAdd(name: "Connection", value: "keep-alive")
             }
             context.write(wrapOutboundOut(.head(head)), promise: promise)
+            countBodies()
         case .body(let body):
             if exchange.isHead {
                 promise?.succeed()
@@ -207,6 +220,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
             exchanges.removeFirst()
             flow.write(data, bytes: Self.frameBytes, isAwaited: true, promise: promise)
             if exchange.isLast { flow.end() } else { answerRefused(context) }
+            countBodies()
         }
     }
 

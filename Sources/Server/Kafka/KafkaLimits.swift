@@ -1,7 +1,6 @@
 // The bounds of Kafka connections. Those that all listeners share are in `ConnectionLimits`.
 import FrontEndKit
 import NIOCore
-import ProcessLimits
 import ServerConfig
 
 enum KafkaLimits {
@@ -14,11 +13,6 @@ enum KafkaLimits {
     /// Requests of one connection without an answer, and their bytes. Beyond either, the node stops reading.
     static let pipelinedRequestsMax: Int = 1024
     static let pipelinedBytesMax: Int = 32 * 1024 * 1024
-    /// Bytes of unanswered requests of all connections. The largest request always fits.
-    static let nodeBytesMax: Int = max(
-        128 << 20, min(512 << 20, Int(clamping: ResourceLimits.own.memoryLimitBytes ?? .max) / 4))
-    /// A connection that holds less is not counted against ``nodeBytesMax``, which saves a lock for each request.
-    static let uncountedBytesMax: Int = 16 * 1024
     /// What a Fetch may return however little of the node's ``OutputBudget`` is left.
     static let fetchBytesMin: Int = 64 * 1024
     /// Topics that one Metadata request creates. The client asks again for the others.

@@ -87,20 +87,17 @@ package final class KafkaServer: SharedPortProtocol {
     let entries: [Int16: Entry]
     /// Counts requests that end their connection before a handler sees them.
     let refused: OperationMetrics
-    /// Bytes of unanswered requests.
-    let budget: SharedBudget
-    private let budgetBytes: Int
+    /// The largest Produce request, which is smaller on a node with little memory.
+    let produceBytesMax: Int
     /// The Fetch requests that run or wait.
     let fetches: Atomic<Int> = Atomic(0)
     let wokenProducers: WokenProducers = WokenProducers()
 
     package convenience init(services: KafkaServices, authenticator: Authenticator, logger: Logger) {
-        self.init(
-            services: services, authenticator: authenticator, logger: logger, apis: KafkaAPI.all,
-            budgetBytes: KafkaLimits.nodeBytesMax)
+        self.init(services: services, authenticator: authenticator, logger: logger, apis: KafkaAPI.all)
     }
 
-    init(services: KafkaServices, authenticator: Authenticator, logger: Logger, apis: [KafkaAPI], budgetBytes: Int) {
+    init(services: KafkaServices, authenticator: Authenticator, logger: Logger, apis: [KafkaAPI]) {
         self.services = services
         self.authenticator = authenticator
         self.logger = logger
@@ -114,8 +111,8 @@ package final class KafkaServer: SharedPortProtocol {
         }
         self.entries = entries
         refused = named["Other"] ?? services.metrics.operation("Other", of: .kafka)
-        self.budgetBytes = budgetBytes
-        budget = SharedBudget(totalMax: budgetBytes)
+        let budget = authenticator.connections.input.bytesMax
+        produceBytesMax = min(KafkaLimits.produceBytesMax, max(KafkaLimits.requestBytesMax, budget))
     }
 
     /// A request begins with the highest byte of its length, which is below 7. Larger lengths are taken too, so
@@ -132,9 +129,6 @@ package final class KafkaServer: SharedPortProtocol {
         let session = KafkaSession(self, connection, localAddress: channel.localAddress, on: channel.eventLoop)
         try channel.pipeline.syncOperations.addHandler(KafkaConnection(session, executor: executor))
     }
-
-    /// Whether half of the budget is used. Connections then hold one request at a time, so that none has to be closed.
-    var isShortOfMemory: Bool { budget.available < budgetBytes / 2 }
 
     /// One Fetch's share of what is left of the budget for unsent bytes.
     var fetchBytesMax: Int {

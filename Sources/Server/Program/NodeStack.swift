@@ -24,9 +24,10 @@ struct NodeStack {
         configuration: ServerConfiguration, folder: DataFolder, starts: StartRecord, member: Member,
         fileSystem: any FileSystem, certificates: NodeCertificates? = nil, tracer: TraceFile? = nil, logger: Logger
     ) async throws {
-        let runtimeOptions = configuration.runtimeOptions
+        let (runtimeOptions, memory) = (configuration.runtimeOptions, configuration.memory)
         let connections = ConnectionGate(
-            certificates: certificates, isSecured: configuration.isSecured, limits: configuration.connectionLimits)
+            certificates: certificates, isSecured: configuration.isSecured, limits: configuration.connectionLimits,
+            memory: memory)
         let metrics = NodeMetrics(
             runtimeOptions: runtimeOptions, connections: connections, exposure: configuration.exposure, tracer: tracer,
             logger: logger)
@@ -34,11 +35,11 @@ struct NodeStack {
             member: member, expected: configuration.peers.count + 1, isJoining: configuration.isJoining,
             timing: configuration.timing, featureLevel: configuration.featureLevel, run: starts.run,
             knownRuns: starts.peers, formed: folder.identity.cluster, certificates: certificates)
-        let runtime = NodeRuntime(logger: logger, metrics: metrics, fileSystem: fileSystem)
+        let runtime = NodeRuntime(logger: logger, metrics: metrics, fileSystem: fileSystem, memory: memory)
         let gate = ServiceGate(directory: directory, needsUsers: configuration.access.mode != .off)
         let authenticator = try Authenticator.ofNode(
             configuration, gate: gate, inbox: runtime.inbox, connections: connections, logger: logger)
-        let layer = RequestLayer(timer: metrics.requests.stages) { gate.keyValue }
+        let layer = RequestLayer(timer: metrics.requests.stages, output: connections.output) { gate.keyValue }
         let etcd = Self.etcd(configuration, gate, layer, runtime.inbox, metrics, authenticator)
         let fatal = FatalSignal(logger: logger)
         let isRejoining = folder.identity.cluster?.members.count ?? 1 > 1

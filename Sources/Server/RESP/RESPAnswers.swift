@@ -35,6 +35,7 @@ struct RESPAnswers {
     var count: Int { queue.count }
     /// Those of them that are with the store.
     var inFlight: Int { queue.openCount }
+    var inFlightBytes: Int { queue.openBytes }
     /// The tag of the oldest of them, or else of the next request.
     var oldest: UInt64 { queue.oldest }
 

@@ -104,6 +104,9 @@ extension RESPConnection {
             }
             guard writeAnswers(), isStalled || isBackedUp else { break }
         }
+        flow.holdInput(
+            bytes: (parser?.bufferedBytes ?? 0) + transaction.queuedBytes + answers.inFlightBytes,
+            awaitsAnswer: isStalled || !isAnswered)
         if flow.isInputClosed, !isStalled, isAnswered { flow.end() }
     }
 }

@@ -1,6 +1,7 @@
 // Splits a byte stream into commands: RESP2 arrays of bulk strings, and inline commands as typed into `nc`. It is
 // incremental: a command may arrive byte by byte, and parsing resumes where it stopped. Bulk arguments are ranges of
 // its buffer, not copies. It must reject any length above the limits, because lengths decide how much is buffered.
+import FrontEndKit
 import NIOCore
 
 /// A protocol violation, which ends the connection.
@@ -121,7 +122,7 @@ struct RESPParser {
         buffer.moveReaderIndex(forwardBy: progress.offset)
         progress.reset()
         // The channel reads into the same memory again, unless somebody else still holds it.
-        if buffer.readableBytes == 0 { buffer = ByteBuffer() }
+        if buffer.readableBytes == 0 { buffer = ByteBuffer() } else { buffer.dropReadStorage() }
     }
 
     /// Lends the keys of the whole GET commands that come next, and drops the commands that `serve` says it has served.

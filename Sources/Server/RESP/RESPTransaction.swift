@@ -45,6 +45,7 @@ final class RESPTransaction {
 
     /// The database of the commands that are queued from here on, if one of them has selected it.
     var database: KeyDatabase? { queue.database }
+    var queuedBytes: Int { queue.bytes }
 
     /// Queues or refuses a request. Returns nil for one that the connection has to handle itself.
     func intercept(_ request: RESPRequest, _ parser: RESPParser, in database: KeyDatabase) -> RESPReply? {

@@ -1,12 +1,27 @@
 // Makes a node shrink again after a peak, for example after many connections have closed.
+import CJemalloc
+package import Cluster
 import Foundation
 import Memory
 
 /// Memory that the process has freed and that `malloc` still holds.
 package enum FreedMemory {
-    /// Has it returned to the kernel in the background, unless the operator has chosen in `MALLOC_CONF`.
-    package static func returnInBackground() {
+    /// A node with less memory keeps no freed pages. Under large values they would be a third of its limit.
+    static let keepingBytesMin: Int = 512 << 20
+
+    /// Has it returned to the kernel, unless the operator has chosen how in `MALLOC_CONF`.
+    package static func startReturning(within memory: MemoryPlan) {
         let chosen = ProcessInfo.processInfo.environment["MALLOC_CONF"] ?? ""
         if !chosen.contains("background_thread:") { MallocPurging.start() }
+        if memory.totalBytes < keepingBytesMin, !chosen.contains("dirty_decay_ms:") { returnAtOnce() }
+    }
+
+    /// The first name is for future arenas. jemalloc refuses the names of those that do not exist yet.
+    private static func returnAtOnce() {
+        var (count, size, milliseconds) = (UInt32(0), MemoryLayout<UInt32>.size, 0)
+        _ = mallctl("arenas.narenas", &count, &size, nil, 0)
+        for name in ["arenas"] + (0..<count).map({ "arena.\($0)" }) {
+            _ = mallctl("\(name).dirty_decay_ms", nil, nil, &milliseconds, MemoryLayout<Int>.size)
+        }
     }
 }

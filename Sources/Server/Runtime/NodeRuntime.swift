@@ -62,11 +62,11 @@ package final class NodeRuntime: Sendable {
     private let logger: Logger
     private let metrics: NodeMetrics
 
-    package init(logger: Logger, metrics: NodeMetrics, fileSystem: any FileSystem) {
+    package init(logger: Logger, metrics: NodeMetrics, fileSystem: any FileSystem, memory: MemoryPlan = .unlimited) {
         let (runner, writes) = (HostRunner(), ShortWriteWait())
         let inbox = HostInbox(
             diagnostics: DiagnosticsLog(logger: logger).diagnostics, timer: metrics.requests.stages, writes: writes,
-            wake: { runner.wake() }, takeTurn: { runner.takeTurn() })
+            memory: memory, wake: { runner.wake() }, takeTurn: { runner.takeTurn() })
         self.runner = runner
         self.inbox = inbox
         self.logger = logger

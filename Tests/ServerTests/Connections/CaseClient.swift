@@ -208,7 +208,7 @@ final class CaseClient {
         })
         return KafkaServer(
             services: services, authenticator: authenticator, logger: Logger(label: "test"),
-            apis: KafkaAPI.session + [produce], budgetBytes: 1 << 30)
+            apis: KafkaAPI.session + [produce])
     }
 }
 

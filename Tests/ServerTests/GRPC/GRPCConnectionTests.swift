@@ -41,6 +41,32 @@ private final class LargeValues: PlainKeysOnly {
             isStranger: isStranger)
     }
 
+    @Test func aLargeMessageIsRefusedWhileOthersFillTheBudget() throws {
+        let gate = ConnectionGate(memory: MemoryPlan(totalBytes: 800_000))
+        let wire = try GRPCWire(RequestLayer { .success(LargeValues()) }, window: 1 << 30, gate: gate)
+        let part = ByteBuffer(bytes: [0, 0, 16, 0, 0] + [UInt8](repeating: 0, count: 60_000))
+        for stream in [1, 3] { try wire.call("KeyValue/Put", on: stream, part, isLast: false) }
+        try wire.write(part, on: 1)
+        try wire.call("KeyValue/Get", on: 5)
+        #expect(try wire.sent().filter { $0.contains("status") } == ["3 status 8", "5 status 0"])
+        try wire.finish()
+        #expect(gate.input.usedBytes == 0)
+    }
+
+    @Test func aLargeReadWaitsUntilAnUnreadAnswerIsDropped() throws {
+        let gate = ConnectionGate(memory: MemoryPlan(totalBytes: 800_000))
+        let layer = RequestLayer(output: gate.output) { .success(LargeValues()) }
+        let (deaf, reader) = try (GRPCWire(layer, window: 0, gate: gate), GRPCWire(layer, window: 1 << 30, gate: gate))
+        for wire in [deaf, reader] { try wire.call("KeyValue/Get", on: 1) }
+        reader.wait(seconds: 1)
+        #expect(try reader.sent().isEmpty)
+        deaf.wait(seconds: 10)
+        #expect(try deaf.sent().contains("1 reset 2") && gate.output.usedBytes == 0)
+        reader.wait(seconds: 1)
+        #expect(try reader.sent() == ["1 200", "1 data", "1 status 0"])
+        for wire in [deaf, reader] { try wire.finish() }
+    }
+
     @Test func whatIsNoCallIsRefusedAndTheConnectionLivesOn() throws {
         let wire = try connect()
         try wire.call("KeyValue/Get", on: 1, fields: [("content-type", "text/html")])

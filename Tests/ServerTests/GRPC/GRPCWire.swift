@@ -27,9 +27,8 @@ final class GRPCWire {
     init(
         _ layer: RequestLayer, etcd: EtcdService? = nil, broker: FakeBroker? = nil, window: Int,
         acceptsSettings: Bool = true,
-        isStranger: Bool = false
+        isStranger: Bool = false, gate: ConnectionGate = ConnectionGate()
     ) throws {
-        let gate = ConnectionGate()
         let keys = KeyMethods(
             layer: layer, authenticator: .off, operations: KeyMetrics(RequestMetrics(), of: .grpc), tracer: nil)
         let accepted = AcceptedConnection(channel, id: 1, listener: .grpc, awaitsAuthentication: isStranger)

@@ -23,8 +23,7 @@ private final class Stage: Sendable {
 
     func reply(_ number: Int) -> KafkaReply<ProduceRequest> { started.withLock { $0[number].reply } }
 
-    func server(_ authenticator: Authenticator = .off, budgetBytes: Int = 1 << 30, apis: [KafkaAPI] = []) -> KafkaServer
-    {
+    func server(_ authenticator: Authenticator = .off, apis: [KafkaAPI] = []) -> KafkaServer {
         let member = Member(name: "n1", incarnation: "a", address: "127.0.0.1:1")
         let gate = ServiceGate(directory: PeerDirectory(member: member, expected: 1, formed: nil))
         let services = KafkaServices(
@@ -35,7 +34,7 @@ private final class Stage: Sendable {
         })
         return KafkaServer(
             services: services, authenticator: authenticator, logger: Logger(label: "test"),
-            apis: KafkaAPI.session + [produce] + apis, budgetBytes: budgetBytes)
+            apis: KafkaAPI.session + [produce] + apis)
     }
 }
 
@@ -211,27 +210,40 @@ private struct Client {
         #expect(stage.count == 1 && !client.channel.isActive)
     }
 
-    @Test func theConnectionThatHoldsMostIsClosedWhenTheBudgetIsExceeded() throws {
-        let server = stage.server(budgetBytes: 100_000)
-        let clients = try [70_000, 40_000].map { bytes in
+    /// Clients that have each sent 60,000 bytes of a request, to a node whose budget has 100,000.
+    private func crowd(_ count: Int) throws -> (clients: [Client], server: KafkaServer, budget: InputBudget) {
+        let gate = ConnectionGate(memory: MemoryPlan(totalBytes: 800_000))
+        let server = stage.server(Authenticator(AccessSettings(), connections: gate))
+        let clients = try (0..<count).map { _ in
             let client = try Client(server)
-            try client.channel.writeInbound(ByteBuffer(bytes: [0, 16, 0, 0] + [UInt8](repeating: 0, count: bytes - 4)))
+            try client.channel.writeInbound(ByteBuffer(bytes: [0, 16, 0, 0] + [UInt8](repeating: 0, count: 59_996)))
             return client
         }
-        #expect(clients.map(\.channel.isActive) == [false, true] && server.budget.available == 60_000)
-        clients[1].channel.close(promise: nil)
-        #expect(server.budget.available == 100_000)
+        return (clients, server, gate.input)
     }
 
-    @Test func aNodeThatIsShortOfMemoryTakesOneRequestOfAConnectionAtATime() throws {
-        let server = stage.server(budgetBytes: 100_000)
-        let (holder, client) = (try Client(server), try Client(server))
-        try holder.channel.writeInbound(ByteBuffer(bytes: [6, 0, 0, 0] + [UInt8](repeating: 0, count: 60_000)))
-        try client.produce(0..<2)
-        #expect(stage.count == 1 && !client.isReading && holder.isReading && holder.channel.isActive)
-        stage.reply(0).send(.init())
-        #expect(try client.answeredIDs() == [0])
-        #expect(stage.count == 2)
+    @Test func largeRequestsTakeTurnsWhileSmallOnesPass() throws {
+        let (clients, server, budget) = try crowd(3)
+        #expect(clients.map(\.isReading) == [true, false, false])
+        #expect(clients.map(\.channel.isActive) == [true, true, false] && budget.usedBytes == 120_000)
+        let small = try Client(server)
+        try small.produce(0..<2)
+        #expect(stage.count == 2 && small.isReading)
+        let reads = clients[1].socket.reads
+        clients[0].channel.close(promise: nil)
+        clients[1].channel.embeddedEventLoop.run()
+        #expect(clients[1].socket.reads == reads + 1)
+        clients[1].channel.close(promise: nil)
+        #expect(budget.usedBytes == 0)
+    }
+
+    @Test func aClientThatStopsInItsRequestIsClosedOnlyIfOthersWait() throws {
+        let clients = try crowd(2).clients
+        #expect(clients[0].isReading)
+        clients[0].channel.embeddedEventLoop.advanceTime(by: .seconds(30))
+        #expect(clients[0].channel.isActive && !clients[1].isReading)
+        for client in clients.reversed() { client.channel.embeddedEventLoop.advanceTime(by: .seconds(10)) }
+        #expect(clients.map(\.channel.isActive) == [false, true] && clients[1].isReading)
     }
 
     @Test func aRateDelaysRequestsAndSetsTheThrottleTime() throws {

@@ -24,6 +24,11 @@ package struct ConnectionLimits: Hashable, Sendable {
     package static let readerBytesMin = 32 * 1024
     /// How long a client may take to send one request.
     package static let requestTimeMax = TimeAmount.seconds(120)
+    /// On a node with no more memory than this, each buffer of a client's socket gets one share of the memory.
+    package static let smallMemoryBytes: Int = 1 << 30
+    package static let socketShares: Int = 4096
+    /// A smaller buffer does not hold two of loopback's packets.
+    package static let socketBytesMin: Int = 64 << 10
 
     /// Connections of clients; 0: no limit.
     package var connectionsMax: Int
@@ -67,7 +72,7 @@ package enum ConnectionDrop: String, CaseIterable, Sendable {
     /// There are too many connections, in all or from its address.
     case limit
     /// It was an unauthenticated connection, and a newer connection needed its place; or it held most of a
-    /// ``SharedBudget``.
+    /// ``SharedBudget``; or the ``InputBudget`` needed its share.
     case evicted
     /// It was an unauthenticated connection for too long.
     case deadline

@@ -94,6 +94,7 @@ package final class ConnectionFlow {
     private var isAdvanceWanted: Bool = false
     private var isAdvanceScheduled: Bool = false
 
+    private var input: InputShare
     private let unsent: UnsentBytes
     private var uncountedBytes: Int = 0
     /// Of the writes with a promise.
@@ -105,12 +106,14 @@ package final class ConnectionFlow {
     private var deadline: Scheduled<Void>?
     private var readerCheck: Scheduled<Void>?
     private var requestCheck: Scheduled<Void>?
+    private var inputCheck: Scheduled<Void>?
     private var unfinished: UnfinishedRequest = UnfinishedRequest()
     private var idle: (next: UInt64, since: NIODeadline)?
 
     package init(_ timeouts: Timeouts, gate: ConnectionGate) {
         self.timeouts = timeouts
         self.gate = gate
+        input = InputShare(in: gate.input)
         unsent = UnsentBytes(in: gate.output)
     }
 
@@ -139,7 +142,8 @@ package final class ConnectionFlow {
     /// The channel is closed, or another handler has taken it over.
     package func detach() {
         guard stage != .closed else { return }
-        for timer in [deadline.take(), readerCheck.take(), requestCheck.take()] { timer?.cancel() }
+        for timer in [deadline.take(), readerCheck.take(), requestCheck.take(), inputCheck.take()] { timer?.cancel() }
+        input.hold(0, awaitsAnswer: false)
         unsent.change(by: -unsent.count)
         (context, channel, direct) = (nil, nil, nil)
         enter(.closed)
@@ -186,10 +190,39 @@ extension ConnectionFlow {
         if isAdvanceWanted { proceedLater() }
     }
 
-    /// Passes a read on to the channel, or keeps it pending until the owner takes input again.
+    /// Passes a read on to the channel, or keeps it pending until the owner and the node's budget take input again.
     package func read() {
-        isReadWanted = stage == .open && owner?.takesInput == false
+        isReadWanted = stage == .open && (owner?.takesInput == false || input.isCounted && !hasTurn())
         if !isReadWanted { context?.read() }
+    }
+
+    /// Counts the connection's unanswered requests, whole or not, against the node's ``InputBudget``.
+    /// - Parameter awaitsAnswer: some of them will end without further input.
+    package func holdInput(bytes: Int, awaitsAnswer: Bool) {
+        guard bytes > InputBudget.uncountedBytesMax || input.isCounted, stage != .closed else { return }
+        input.hold(bytes, awaitsAnswer: awaitsAnswer)
+        if inputCheck == nil { watchInput() }
+        if isReadWanted { read() }
+    }
+
+    private func hasTurn() -> Bool {
+        guard let loop = context?.eventLoop else { return false }
+        let flow = NIOLoopBound(self, eventLoop: loop)
+        let verdict = input.ask { flow.eventLoop.execute { flow.value.proceed() } }
+        if verdict == .close { evict() }
+        return verdict == .read
+    }
+
+    private func watchInput() {
+        inputCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: InputShare.period) { [self] in
+            inputCheck = nil
+            if input.isBlockingOthers() { evict() } else if input.isCounted { watchInput() }
+        }
+    }
+
+    private func evict() {
+        gate.count(.evicted)
+        cut()
     }
 
     /// Counts input that comes too late to be served.

@@ -5,6 +5,7 @@
 // A node without certificates only counts, and adds no handler to the connections that it admits. The gate must never
 // refuse a connection by throwing: the HTTP library has built its async channel by then, and one that is dropped
 // unused ends the process. It closes the connection as soon as it is active instead.
+package import Cluster
 package import NIOCore
 package import ServerConfig
 import Synchronization
@@ -16,8 +17,10 @@ package final class ConnectionGate: Sendable {
     package let certificates: NodeCertificates?
     /// Whether a connection is an unauthenticated connection until it is marked as authenticated.
     package let isSecured: Bool
-    package let output: OutputBudget = OutputBudget()
+    package let output: OutputBudget
+    package let input: InputBudget
 
+    private let memory: MemoryPlan
     private let unauthenticatedStreams = SharedBudget(totalMax: ConnectionLimits.unauthenticatedStreamsMax)
     private let unfinishedBytes = SharedBudget(totalMax: ConnectionLimits.unfinishedBytesMax)
     private let newest = Atomic<UInt64>(0)
@@ -29,8 +32,12 @@ package final class ConnectionGate: Sendable {
     private let handshakeObserver: Mutex<HandshakeObserver?> = Mutex(nil)
 
     package init(
-        certificates: NodeCertificates? = nil, isSecured: Bool = false, limits: ConnectionLimits = ConnectionLimits()
+        certificates: NodeCertificates? = nil, isSecured: Bool = false, limits: ConnectionLimits = ConnectionLimits(),
+        memory: MemoryPlan = .unlimited
     ) {
+        self.memory = memory
+        output = OutputBudget(memory: memory)
+        input = InputBudget(bytesMax: memory.inputBytes)
         self.certificates = certificates
         self.isSecured = isSecured && certificates?.mode == .require
         table = Mutex(ConnectionTable(limits: limits))
@@ -46,6 +53,7 @@ package final class ConnectionGate: Sendable {
             awaitsAuthentication: isSecured)
         let key = ObjectIdentifier(channel)
         index.withLock { $0[key] = connection }
+        if listener != .peers, memory.totalBytes <= ConnectionLimits.smallMemoryBytes { shrinkBuffers(of: channel) }
         // Where TLS is required the limits apply after the handshake, which tells peers from clients.
         let isRefused = certificates?.mode != .require && !admit(connection)
         connection.whenClosed { [self] in
@@ -61,6 +69,20 @@ package final class ConnectionGate: Sendable {
                 SocketGuard(connection, gate: self, certificates: certificates, barrier: barrier), position: .first)
         }
         return connection
+    }
+
+    /// Bounds what a connection holds outside of the budgets. Linux would grow its socket's buffers to megabytes, and
+    /// control groups of version 2 count them. NIO would read 256 KiB before the budget is asked.
+    private func shrinkBuffers(of channel: any Channel) {
+        guard let socket = channel as? any SocketOptionProvider, let options = channel.syncOptions else { return }
+        let bytes = CInt(max(ConnectionLimits.socketBytesMin, memory.totalBytes / ConnectionLimits.socketShares))
+        // An option fails only on a channel that is closed already. Unsafe only by name: both take an `int`.
+        for name in [NIOBSDSocket.Option.so_rcvbuf, .so_sndbuf] {
+            _ = socket.unsafeSetSocketOption(level: .socket, name: name, value: bytes)
+        }
+        try? options.setOption(.maxMessagesPerRead, value: 1)
+        try? options.setOption(
+            .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 256, maximum: 32 << 10))
     }
 
     /// Counts a new HTTP/2 stream if it is an unauthenticated connection's.
@@ -113,6 +135,8 @@ package final class ConnectionGate: Sendable {
         for reason in ConnectionDrop.allCases {
             text.sample("strata_connections_dropped_total", [("reason", reason.rawValue)], Double(dropped(for: reason)))
         }
+        text.family("strata_connections_waiting", .gauge, "Connections whose large requests wait for memory.")
+        text.sample("strata_connections_waiting", [], Double(input.waitingCount))
         certificates?.write(to: &text)
     }
 

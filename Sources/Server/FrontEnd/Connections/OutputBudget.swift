@@ -1,21 +1,27 @@
 // The node's one budget for answers and events that wait for their clients, over every protocol. Spending it refuses
-// nobody: watches pause, fetches shrink, and connections that hold a share and do not read are cut soon.
-import ProcessLimits
+// nobody: watches pause, fetches shrink, and connections that hold a share and do not read are cut soon. Reads of
+// large values wait only when the node is short of memory.
+package import Cluster
 import ServerConfig
 import Synchronization
 
 /// The unsent bytes of all connections. Any thread may use it.
 package final class OutputBudget: Sendable {
     /// A message that many connections share counts for each.
-    package static let defaultBytesMax: Int = max(
-        128 << 20, min(256 << 20, Int(clamping: ResourceLimits.own.memoryLimitBytes ?? .max) / 4))
+    package static let defaultBytesMax: Int = 256 << 20
     /// How long a client that holds a share may not read while the budget is spent.
     package static let holdSecondsMax: Int = 5
 
     package let bytesMax: Int
+    /// From here on, reads of large values wait.
+    let exhaustedBytes: Int
     private let used: Atomic<Int> = Atomic(0)
+    private let reserved: Atomic<Int> = Atomic(0)
 
-    package init(bytesMax: Int = OutputBudget.defaultBytesMax) { self.bytesMax = bytesMax }
+    package init(bytesMax: Int = OutputBudget.defaultBytesMax, memory: MemoryPlan = .unlimited) {
+        self.bytesMax = min(bytesMax, memory.outputBytes)
+        exhaustedBytes = memory.outputBytes
+    }
 
     package var usedBytes: Int { used.load(ordering: .relaxed) }
     package var availableBytes: Int { max(0, bytesMax - usedBytes) }
@@ -24,6 +30,15 @@ package final class OutputBudget: Sendable {
     package var isHalfSpent: Bool { usedBytes >= bytesMax / 2 }
 
     package func change(by bytes: Int) { used.add(bytes, ordering: .relaxed) }
+
+    /// Sets memory aside for an answer that is being read. Returns false if answers have exhausted their share.
+    package func reserve(_ bytes: Int) -> Bool {
+        if reserved.add(bytes, ordering: .relaxed).oldValue + usedBytes < exhaustedBytes { return true }
+        endReservation(of: bytes)
+        return false
+    }
+
+    package func endReservation(of bytes: Int) { reserved.subtract(bytes, ordering: .relaxed) }
 }
 
 /// The unsent bytes of one connection, on its event loop. The node counts whole steps, so small answers share nothing.

@@ -20,9 +20,6 @@ package final class SharedBudget: Sendable {
 
     package init(totalMax: Int) { self.totalMax = totalMax }
 
-    /// What no connection holds.
-    package var available: Int { max(totalMax - shares.withLock { $0.total }, 0) }
-
     /// Adds to a connection's share.
     /// - Returns: the connection that the caller must close, if any. Its share is released already.
     package func acquire(_ amount: Int, for connection: AcceptedConnection) -> AcceptedConnection? {

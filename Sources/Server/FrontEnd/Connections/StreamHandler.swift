@@ -60,3 +60,12 @@ extension StreamHandler {
 private final class Bytes: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 }
+
+extension ByteBuffer {
+    /// Frees a large request that has been read. The first bytes of the next would keep it alive, unknown to the
+    /// ``InputBudget``.
+    package mutating func dropReadStorage() {
+        guard readerIndex > 128 << 10, readableBytes < readerIndex / 4 else { return }
+        self = ByteBuffer(bytes: readableBytesView)
+    }
+}

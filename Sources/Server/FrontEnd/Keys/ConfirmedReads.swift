@@ -21,6 +21,7 @@ final class ConfirmedReads {
     let store: any KeyValueBatchService
     private let open: OpenRequests
     private let users: UsersWait
+    private let large: LargeReads
     /// By client. They have no deadline: like the requests in its socket, they wait as long as the connection lives.
     private var withoutCapacity: [ObjectIdentifier: [(read: OpenRequest, key: [UInt8])]] = [:]
     private var forDisk = CircularBuffer<RequestBatch>()
@@ -32,6 +33,7 @@ final class ConfirmedReads {
         self.store = store
         self.open = open
         self.users = users
+        large = LargeReads(open)
     }
 
     func serve(_ batch: RequestBatch, after confirmation: Result<Void, RequestError>) {
@@ -158,6 +160,9 @@ final class ConfirmedReads {
     // MARK: Permissions
 
     private func release(_ answer: KeyspaceAnswer, to read: OpenRequest, _ request: KeyspaceRequest) {
+        if large.mustWait(read), case let bytes = answer.encoded.count, bytes > LargeReads.smallBytesMax {
+            return large.enqueue(read, key: .noKey, bytes: bytes, for: self)
+        }
         let caller = read.request.caller
         guard caller.isUser else { return open.answer(read, with: .keyspace(answer)) }
         let answerIfAllowed: () -> Void = { [open] in
@@ -177,6 +182,9 @@ final class ConfirmedReads {
 
     /// Passes on what was read if the caller may still read it: the read may have waited.
     private func release(_ value: UnsafeRawBufferPointer?, to read: OpenRequest, key: UnsafeRawBufferPointer) {
+        if let bytes = value?.count, bytes > LargeReads.smallBytesMax, large.mustWait(read) {
+            return large.enqueue(read, key: key, bytes: bytes, for: self)
+        }
         guard read.isCheckedAgain else { return open.answer(read, with: .value(value)) }
         let key = Array(key)
         if read.request.caller.isConfirmed { return answerIfAllowed(read, value, key: key) }

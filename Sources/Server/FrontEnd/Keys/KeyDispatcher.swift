@@ -35,11 +35,11 @@ package final class KeyDispatcher {
     private var isHandOverDue = false
     private var traffic: PassTraffic = PassTraffic()
 
-    init(on loop: any EventLoop, timer: WriteStageMetrics?, store: @escaping RequestLayer.Store) {
+    init(on loop: any EventLoop, timer: WriteStageMetrics?, output: OutputBudget, store: @escaping RequestLayer.Store) {
         self.loop = loop
         self.timer = timer
         findStore = store
-        open = OpenRequests(on: loop)
+        open = OpenRequests(on: loop, output: output)
         users = UsersWait(open)
     }
 
@@ -129,7 +129,9 @@ package final class KeyDispatcher {
         guard !caller.isChecked, operation.tracer == nil, let store = reads?.store else { return 0 }
         var sent = 0
         let count = store.withValuesAtOnce(of: keys) { value in
-            guard accept(value) else { return false }
+            guard value?.count ?? 0 <= LargeReads.smallBytesMax || open.outputRoom > 0, accept(value) else {
+                return false
+            }
             sent += value?.count ?? 0
             return true
         }

@@ -37,6 +37,8 @@ struct OpenRequest {
     var deadline: UInt64
     /// The caller's permission is checked once more after the value is read.
     var isCheckedAgain = false
+    /// The read has had its turn among the ``LargeReads``.
+    var hasWaitedForMemory: Bool = false
     /// Set for every such read, and for a write whose answer is checked or audited.
     var keyspace: Keyspace?
 }
@@ -91,7 +93,8 @@ final class OpenRequests {
     /// The unanswered requests of one event loop; one more is refused as unavailable.
     static let requestsMax = 262_144
 
-    private let loop: any EventLoop
+    let loop: any EventLoop
+    private let output: OutputBudget
     private(set) lazy var mailbox = Mailbox(of: self, on: loop)
     private var count = 0
     /// Oldest first.
@@ -99,6 +102,8 @@ final class OpenRequests {
     private var isSweepDue = false
     /// The clients that have answers to send; nil while answers are given inside a client's own call.
     private var answered: [any KeyClient]?
+    /// The bytes of those answers, which the node's budget does not know yet.
+    private var answeredBytes: Int = 0
 
     /// Successes of one operation that arrived together, and are not in the metrics yet.
     private var tally: (operation: OperationMetrics?, begun: UInt64, count: UInt64, received: Int, sent: Int) = (
@@ -106,7 +111,10 @@ final class OpenRequests {
     )
     private var isTallying: Bool = false
 
-    init(on loop: any EventLoop) { self.loop = loop }
+    init(on loop: any EventLoop, output: OutputBudget) { (self.loop, self.output) = (loop, output) }
+
+    /// The bytes that answers may still take of the node's memory; negative if they have taken more.
+    var outputRoom: Int { output.exhaustedBytes - output.usedBytes - answeredBytes }
 
     /// Nil if there are too many requests; the request is answered then.
     func begin(_ request: KeyTicket, isWrite: Bool) -> OpenRequest? {
@@ -136,7 +144,10 @@ final class OpenRequests {
         }
         if open.isWrite, let change = open.keyspace?.request { request.caller.record(change, answer) }
         let sent = request.client.accept(answer, to: request.tag)
-        if answered != nil, answered?.last !== request.client { answered?.append(request.client) }
+        if answered != nil {
+            answeredBytes += sent
+            if answered?.last !== request.client { answered?.append(request.client) }
+        }
         if request.caller.isChecked, request.operation != nil, outcome == .ok { request.caller.count(bytes: sent) }
         end(open, outcome, sent: sent)
     }
@@ -184,10 +195,11 @@ final class OpenRequests {
     }
 
     /// Runs `body`, and then lets each client send its answers together.
-    fileprivate func deliver(_ body: () -> Void) {
+    func deliver(_ body: () -> Void) {
         answered = []
         tallying(body)
         for client in answered.take() ?? [] { client.sendAnswers() }
+        answeredBytes = 0
     }
 
     // MARK: Deadlines

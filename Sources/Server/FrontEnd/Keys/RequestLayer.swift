@@ -12,15 +12,18 @@ package final class RequestLayer: Sendable {
 
     private let store: Store
     private let timer: WriteStageMetrics?
+    private let output: OutputBudget
     private let loops = Mutex<[ObjectIdentifier: NIOLoopBound<KeyDispatcher>]>([:])
 
-    package init(timer: WriteStageMetrics? = nil, store: @escaping Store) { (self.timer, self.store) = (timer, store) }
+    package init(timer: WriteStageMetrics? = nil, output: OutputBudget = OutputBudget(), store: @escaping Store) {
+        (self.timer, self.output, self.store) = (timer, output, store)
+    }
 
     /// Call it on `loop`, once for each connection.
     package func requests(on loop: any EventLoop) -> KeyDispatcher {
         let bound = loops.withLock { loops in
             if let known = loops[ObjectIdentifier(loop)] { return known }
-            let new = NIOLoopBound(KeyDispatcher(on: loop, timer: timer, store: store), eventLoop: loop)
+            let new = NIOLoopBound(KeyDispatcher(on: loop, timer: timer, output: output, store: store), eventLoop: loop)
             loops[ObjectIdentifier(loop)] = new
             return new
         }

@@ -21,7 +21,7 @@ struct CallState {
     private var answerShare: AnyObject?
     private(set) var isUnauthenticated: Bool = false
     private(set) var isStreaming: Bool = false
-    private var unfinishedBytes: Int = 0
+    private(set) var unfinishedBytes: Int = 0
     private var unfinished: UnfinishedRequest = UnfinishedRequest()
     /// Since the client last made progress with the answer.
     private var stalledSeconds: Int = 0
@@ -35,6 +35,13 @@ struct CallState {
     func isUnderWay(now: NIODeadline) -> Bool {
         now - opened >= .milliseconds(FloodGuard.earlyCancelMilliseconds) && service?.hasStarted != false
     }
+
+    /// Whether a client's call is under way. The calls of peers have bounds of their own.
+    var servesClient: Bool {
+        key != nil || etcd != nil || produce != nil || service?.path.hasPrefix(Self.peerService) == false
+    }
+
+    private static let peerService: String = "/strata.v1.Peer/"
 
     mutating func noteUnauthenticated() { isUnauthenticated = true }
 

@@ -150,6 +150,7 @@ extension GRPCConnection {
                 }
             if stream.call.isOverdue(awaited, now: loop.now) { reset(stream, .cancel) }
         }
+        keys?.tick()
         etcd?.tick()
         flush()
     }
@@ -181,7 +182,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
         case (.key(let method), _):
             let bytesMax =
                 method == .pipeline ? KeyPipeline.requestBytesMax : requestBytesMax(isBulk: method == .put)
-            if keys == nil { keys = KeyStreams(self, keyMethods) }
+            if keys == nil { keys = KeyStreams(self, keyMethods, output: gate.output) }
             keys?.begin(KeyCall(method, call, trace: keyMethods.trace(in: headers), bytesMax: bytesMax), on: stream)
         case (.etcd(let method), let service?):
             guard !method.isLasting || admitStreamingCall(on: stream) else { return }
@@ -199,6 +200,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
 
     func streamReceived(_ bytes: UnsafeRawBufferPointer, on stream: HTTP2Stream) {
         do throws(RPCError) {
+            try admit(bytes.count, on: stream)
             switch stream.call.route {
             case .key: try stream.call.key?.receive(bytes)
             case .etcd: try stream.call.etcd?.receive(bytes)
@@ -208,6 +210,18 @@ extension GRPCConnection: HTTP2SessionDelegate {
         } catch {
             fail(stream, error)
         }
+    }
+
+    /// Counts a part of a large message, or refuses its call if the node has no memory for it.
+    private func admit(_ bytes: Int, on stream: HTTP2Stream) throws(RPCError) {
+        let held = stream.call.unfinishedBytes
+        guard held + bytes > InputBudget.uncountedBytesMax, stream.call.servesClient else { return }
+        if gate.input.admitsMessage(holding: held) { return hold(held + bytes, for: stream) }
+        let reason = "too many large requests are arriving for this node's memory"
+        // The earlier messages of a stream may be stored.
+        if stream.call.isStreaming { throw RPCError(code: .unavailable, message: reason + "; open a new stream") }
+        if case .etcd = stream.call.route { throw EtcdMethod.tooManyRequests }
+        throw RPCError(AccessRefusal(.limited, reason + "; nothing was stored; try again"))
     }
 
     func frameEnded(on stream: HTTP2Stream) {
@@ -224,7 +238,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
     func streamSent(bytes: Int, on stream: HTTP2Stream) {
         control.noteAnswer()
         switch stream.call.route {
-        case .key: keys?.noteSent(bytes)
+        case .key: keys?.noteSent(bytes, on: stream)
         case .etcd: etcd?.noteSent(bytes, on: stream)
         case .produce: stream.call.produce?.noteSent()
         case .service: stream.call.service?.noteSent(bytes: bytes)
@@ -307,10 +321,12 @@ extension GRPCConnection {
         }
     }
 
-    /// Sets a stream's part of the budget for unfinished messages. A message that arrives in one frame takes no lock.
+    /// Sets a stream's part of the budget for unfinished messages. A small message in one frame takes no lock.
     func hold(_ bytes: Int, for stream: HTTP2Stream) {
         let change = stream.call.setUnfinishedBytes(bytes)
-        if change != 0 { gate.changeUnfinishedBytes(by: change, of: accepted) }
+        guard change != 0 else { return }
+        gate.input.changeCallBytes(by: change)
+        gate.changeUnfinishedBytes(by: change, of: accepted)
     }
 
     /// Ends a call with the status OK, after its messages.

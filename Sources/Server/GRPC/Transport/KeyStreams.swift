@@ -17,7 +17,7 @@ final class KeyStreams {
     private let keys: KeyMethods
     private let requests: KeyDispatcher
 
-    private var unsentBytes = 0
+    private let unsent: UnsentBytes
     private var isBackedUp = false
     private var cancelledCalls = 0
     /// The calls of `Pipeline` whose operations are submitted.
@@ -26,7 +26,8 @@ final class KeyStreams {
     private var pipelined = 0
     private var answeredPipelines: [Int32] = []
 
-    init(_ connection: GRPCConnection, _ keys: KeyMethods) {
+    init(_ connection: GRPCConnection, _ keys: KeyMethods, output: OutputBudget) {
+        unsent = UnsentBytes(in: output)
         self.connection = connection
         self.keys = keys
         session = connection.session
@@ -99,9 +100,26 @@ final class KeyStreams {
         noteSent(pipeline.heldBytes)
     }
 
-    func noteSent(_ bytes: Int) {
-        unsentBytes -= bytes
-        guard isBackedUp, unsentBytes < Self.unsentBytesMax else { return }
+    func noteSent(_ bytes: Int, on stream: HTTP2Stream) {
+        stream.call.noteSent(bytes, left: stream.unsentBytes)
+        noteSent(bytes)
+    }
+
+    /// Resets the calls that are not read while the node's budget is spent.
+    func tick() {
+        guard unsent.isOverBudget else { return }
+        for stream in session.streams.values where stream.unsentBytes > 0 {
+            guard case .key = stream.call.route,
+                stream.call.noteStall(tickSeconds: ConnectionControl.tickSeconds) >= OutputBudget.holdSecondsMax
+            else { continue }
+            connection.reset(stream, .internalError)
+            noteSent(session.dropOutbox(of: stream))
+        }
+    }
+
+    private func noteSent(_ bytes: Int) {
+        unsent.change(by: -bytes)
+        guard isBackedUp, unsent.count < Self.unsentBytesMax else { return }
         isBackedUp = false
         resumeLater()
     }
@@ -138,7 +156,7 @@ extension KeyStreams: KeyClient {
 
     func capacity(for tag: UInt64) -> AnswerCapacity {
         guard session.streams[Tag(tag).id]?.call.key?.method != nil else { return .gone }
-        guard unsentBytes >= Self.unsentBytesMax else { return .free }
+        guard unsent.count >= Self.unsentBytesMax else { return .free }
         isBackedUp = true
         return .full
     }
@@ -152,7 +170,7 @@ extension KeyStreams: KeyClient {
             return sent
         }
         do throws(RPCError) {
-            unsentBytes += session.send(try method.response(answer), on: stream)
+            unsent.change(by: session.send(try method.response(answer), on: stream))
             connection.succeed(stream)
         } catch {
             connection.finish(stream, with: error)
@@ -164,7 +182,7 @@ extension KeyStreams: KeyClient {
 
     private func noteResult(bytes: Int, of id: Int32) {
         pipelined -= 1
-        unsentBytes += bytes
+        unsent.change(by: bytes)
         if answeredPipelines.last != id { answeredPipelines.append(id) }
     }
 
@@ -173,7 +191,7 @@ extension KeyStreams: KeyClient {
         while let id = answeredPipelines.popLast() {
             guard let stream = session.streams[id], let messages = pipelines[id]?.drainMessages() else { continue }
             for (message, estimate) in messages {
-                unsentBytes += session.send(message, on: stream)
+                unsent.change(by: session.send(message, on: stream))
                 noteSent(estimate)
             }
             if pipelines[id]?.openCount == 0 { connection.succeed(stream) }

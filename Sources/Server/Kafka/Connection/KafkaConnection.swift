@@ -44,8 +44,6 @@ final class KafkaConnection: StreamHandler {
 
     private var input: ByteBuffer = ByteBuffer()
     private var answers: AnswerQueue<StartedRequest, KafkaAnswer> = AnswerQueue()
-    /// What the connection holds of the node's budget for requests.
-    private var budgetedBytes: Int = 0
 
     init(_ session: KafkaSession, executor: EventLoopExecutor) {
         self.session = session
@@ -67,7 +65,7 @@ extension KafkaConnection {
         }
     }
 
-    var takesInput: Bool { !isStalled || throttle.readsAhead(of: input) && !server.isShortOfMemory }
+    var takesInput: Bool { !isStalled || throttle.readsAhead(of: input) }
     var isAnswered: Bool { answers.count == 0 }
 
     var nextRequest: (number: UInt64, isUnfinished: Bool) { (answers.next, !isStalled && input.readableBytes > 0) }
@@ -85,7 +83,6 @@ extension KafkaConnection {
         guard stage == .closed else { return }
         handle = nil
         if isAnswered { mailbox = nil }
-        server.budget.release(exchange(&budgetedBytes, with: 0), of: session.connection)
     }
 
     func advance() {
@@ -100,7 +97,7 @@ extension KafkaConnection {
             answers.exclusive?.end.reach()
             if !isStalled { flow.finish() }
         }
-        settleBudget()
+        flow.holdInput(bytes: input.readableBytes + answers.openBytes, awaitsAnswer: isStalled || !isAnswered)
     }
 }
 
@@ -110,8 +107,7 @@ extension KafkaConnection {
     /// Starts the requests that have arrived. Returns whether one is left that must wait.
     private func startRequests() throws -> Bool {
         while flow.stage == .open, let length = try nextLength() {
-            let hasCapacity =
-                answers.allowsRequest(isPipelined: true) && (isAnswered || !server.isShortOfMemory)
+            let hasCapacity = answers.allowsRequest(isPipelined: true)
             if length > KafkaLimits.unauthenticatedRequestBytesMax {
                 // The rest of a large request is read only when it can start, and only from a client that may send it.
                 guard hasCapacity else { return true }
@@ -122,7 +118,7 @@ extension KafkaConnection {
             guard hasCapacity, flow.isWritable, try start(frame) else { return true }
             guard flow.stage == .open else { break }
             input.moveReaderIndex(to: first + length)
-            if input.readableBytes == 0 { input = ByteBuffer() }
+            if input.readableBytes == 0 { input = ByteBuffer() } else { input.dropReadStorage() }
         }
         return false
     }
@@ -132,7 +128,7 @@ extension KafkaConnection {
         guard let length: Int = input.peekInteger(as: UInt32.self).map({ Int($0) }) else { return nil }
         let key: Int16? = input.getInteger(at: input.readerIndex + KafkaFrame.lengthBytes)
         let mayBeProduce: Bool = key == nil || key == KafkaAPIKey.produce.rawValue
-        let limit: Int = mayBeProduce ? KafkaLimits.produceBytesMax : KafkaLimits.requestBytesMax
+        let limit: Int = mayBeProduce ? server.produceBytesMax : KafkaLimits.requestBytesMax
         guard length <= limit else { throw Violation(description: "a request has \(length) bytes; \(limit) may come") }
         return length
     }
@@ -282,18 +278,5 @@ extension KafkaConnection {
             if let reason = answer.closesBecause { finish(because: reason) }
         }
         if let frames { flow.send(frames, isAwaited: true) }
-    }
-
-    /// Counts what the connection holds. If the node's budget is exceeded, the connection that holds most is closed.
-    private func settleBudget() {
-        guard flow.stage != .closed else { return }
-        let held = input.readableBytes + answers.openBytes + answers.heldBytes
-        let counted = held > KafkaLimits.uncountedBytesMax ? held : 0
-        let change = counted - exchange(&budgetedBytes, with: counted)
-        if change < 0 { server.budget.release(-change, of: session.connection) }
-        guard change > 0, let largest = server.budget.acquire(change, for: session.connection)
-        else { return }
-        server.authenticator.connections.count(.evicted)
-        largest.close()
     }
 }

@@ -13,6 +13,10 @@ struct FetchHandler {
     private static let leaderCheckMilliseconds: Int64 = 1000
     /// A shorter wait has its own timer, because `PendingRequests` notices a deadline up to 50 ms late.
     private static let coarseWaitMillisecondsMin: Int64 = 500
+    /// What a read sets aside, because it returns a whole batch however little it asks for: the usual largest batch of
+    /// Kafka's clients, and its copy in the answer.
+    private static let reservedBytes: Int = 2 << 20
+    private static let memoryCheckPeriod: Duration = .milliseconds(10)
 
     /// Some clients of older versions, such as kafka-python 2.0 and kafka-go, show a marker as a record.
     private static let markerVersionMin: Int16 = 11
@@ -91,6 +95,11 @@ struct FetchHandler {
 
     private func read() async -> FetchedPartitions {
         guard let engine else { return FetchedPartitions(failing: 0, with: .unavailable("no topic may be read")) }
+        let output = context.session.server.authenticator.connections.output
+        guard await reserve(in: output) else {
+            return FetchedPartitions(failing: positions.count, with: .unavailable("unread answers fill the memory"))
+        }
+        defer { output.endReservation(of: Self.reservedBytes) }
         let result = await context.services.pending.run(.read) { done in
             engine.broker.fetch(positions, maxBytes: maxBytes, isolation: isolation) { done(.success($0)) }
         }
@@ -98,6 +107,15 @@ struct FetchHandler {
         case .success(let fetched): return fetched
         case .failure(let error): return FetchedPartitions(failing: positions.count, with: error)
         }
+    }
+
+    private func reserve(in output: OutputBudget) async -> Bool {
+        let deadline = NIODeadline.now() + .milliseconds(PendingRequests.defaultMilliseconds)
+        while !output.reserve(Self.reservedBytes) {
+            guard NIODeadline.now() < deadline, !context.end.isReached else { return false }
+            try? await Task.sleep(for: Self.memoryCheckPeriod)
+        }
+        return true
     }
 
     /// A client must learn of an error at once, because it then looks for another leader.

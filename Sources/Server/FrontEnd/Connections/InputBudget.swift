@@ -1,0 +1,190 @@
+// The node's one budget for large requests, over every protocol.
+//
+// While half of it is in use, connections of RESP, HTTP and Kafka take turns: the others are not read, and TCP slows
+// their clients down. Unfinished requests alone could fill the budget for ever, so one connection at a time may
+// overdraw it to finish its request.
+//
+// gRPC can't pause one call, because the client may fill the window of each. So its calls are refused instead.
+import NIOCore
+import Synchronization
+
+/// The bytes of requests that all connections hold. Any thread may use it.
+package final class InputBudget: Sendable {
+    package static let defaultBytesMax: Int = 512 << 20
+    /// A connection or a call that holds no more is never delayed or refused, and takes no lock.
+    package static let uncountedBytesMax: Int = 16 << 10
+    /// What a connection may read in one turn, or as much as it holds already if that is more.
+    static let turnBytes: Int = 1 << 20
+
+    enum Verdict {
+        case read, wait
+        /// So many connections wait that their first bytes exceed the budget.
+        case close
+    }
+
+    private struct Share {
+        var heldBytes: Int = 0
+        /// What it may hold at the end of its turn.
+        var allowedBytes: Int = 0
+        /// Set while it is in the queue.
+        var wake: (@Sendable () -> Void)?
+
+        var countedBytes: Int { max(heldBytes, allowedBytes) }
+        var waitingBytes: Int { wake == nil ? 0 : heldBytes }
+    }
+
+    private struct Ledger {
+        private var shares: [UInt64: Share] = [:]
+        private(set) var usedBytes: Int = 0
+        private(set) var waitingBytes: Int = 0
+        var queue: CircularBuffer<UInt64> = CircularBuffer()
+        /// Never nil while a connection is in the queue.
+        var overdrawer: UInt64?
+
+        subscript(id: UInt64) -> Share {
+            get { shares[id] ?? Share() }
+            set {
+                let old = self[id]
+                usedBytes += newValue.countedBytes - old.countedBytes
+                waitingBytes += newValue.waitingBytes - old.waitingBytes
+                shares[id] = newValue.heldBytes == 0 ? nil : newValue
+            }
+        }
+
+        mutating func endTurn(of id: UInt64) {
+            self[id].allowedBytes = 0
+            if overdrawer == id { overdrawer = nil }
+        }
+
+        /// Returns the shares to wake.
+        mutating func beginTurns(within bytesMax: Int) -> [Share] {
+            var woken: [Share] = []
+            while let id = queue.first {
+                let share = self[id]
+                let more = max(share.heldBytes, InputBudget.turnBytes)
+                let fits = usedBytes + more <= bytesMax
+                guard fits || overdrawer == nil else { break }
+                if !fits { overdrawer = id }
+                self[id] = Share(heldBytes: share.heldBytes, allowedBytes: fits ? share.heldBytes + more : 0)
+                queue.removeFirst()
+                woken.append(share)
+            }
+            return woken
+        }
+    }
+
+    package let bytesMax: Int
+    private let callBytesMax: Int
+    private let ledger: Mutex<Ledger> = Mutex(Ledger())
+    private let callBytes: Atomic<Int> = Atomic(0)
+
+    init(bytesMax: Int) {
+        self.bytesMax = min(bytesMax, Self.defaultBytesMax)
+        // A message stops counting when it is whole, while a connection's request counts until its answer.
+        callBytesMax = min(bytesMax / 2, Self.defaultBytesMax)
+    }
+
+    package var usedBytes: Int { ledger.withLock { $0.usedBytes } + callBytes.load(ordering: .relaxed) }
+    package var waitingCount: Int { ledger.withLock { $0.queue.count } }
+
+    // MARK: Connections
+
+    private static let newestID: Atomic<UInt64> = Atomic(0)
+
+    static func makeID() -> UInt64 { newestID.wrappingAdd(1, ordering: .relaxed).newValue }
+
+    /// Sets what a connection holds. Once it has given up half of that, its turn is over.
+    func hold(_ bytes: Int, for id: UInt64) {
+        update { ledger in
+            if bytes <= ledger[id].heldBytes / 2 { ledger.endTurn(of: id) }
+            if bytes == 0, ledger[id].wake != nil { ledger.queue.removeAll { $0 == id } }
+            ledger[id].heldBytes = bytes
+        }
+    }
+
+    func endTurn(of id: UInt64) { update { $0.endTurn(of: id) } }
+
+    /// Decides whether a connection that holds some bytes may read more.
+    /// - Parameters:
+    ///   - awaitsAnswer: it asks again after its next answer, and so takes no place in the queue.
+    ///   - wake: called once, on any thread, when its turn begins.
+    func ask(for id: UInt64, awaitsAnswer: Bool, wake: @escaping @Sendable () -> Void) -> Verdict {
+        ledger.withLock { ledger in
+            let share = ledger[id]
+            assert(share.heldBytes > 0, "a connection without a share needs no permission")
+            if ledger.queue.isEmpty, ledger.usedBytes < bytesMax / 2 { return .read }
+            if awaitsAnswer || share.wake != nil { return .wait }
+            if share.heldBytes < share.allowedBytes { return .read }
+            ledger.overdrawer = ledger.overdrawer ?? id
+            if ledger.overdrawer == id { return .read }
+            guard ledger.waitingBytes + share.heldBytes <= bytesMax else { return .close }
+            ledger[id].wake = wake
+            ledger.queue.append(id)
+            return .wait
+        }
+    }
+
+    private func update(_ change: (inout Ledger) -> Void) {
+        let woken = ledger.withLock { ledger in
+            change(&ledger)
+            return ledger.beginTurns(within: bytesMax / 2)
+        }
+        for share in woken { share.wake?() }
+    }
+
+    // MARK: gRPC's calls
+
+    /// Counts the bytes of unfinished messages. They have an account of their own, so that neither kind of client can
+    /// starve the other.
+    package func changeCallBytes(by bytes: Int) { callBytes.add(bytes, ordering: .relaxed) }
+
+    /// Whether a large message may grow. New ones are refused first, so that those under way can end.
+    package func admitsMessage(holding bytes: Int) -> Bool {
+        callBytes.load(ordering: .relaxed) - bytes <= callBytesMax / (bytes > Self.uncountedBytesMax ? 1 : 2)
+    }
+}
+
+/// One connection's part of the ``InputBudget``. It lives on the connection's event loop.
+struct InputShare {
+    /// While others wait, a client in the middle of a large request must send this much in each period.
+    static let progressBytesMin: Int = 64 << 10
+    static let period: TimeAmount = .seconds(5)
+
+    private let budget: InputBudget
+    private let id: UInt64 = InputBudget.makeID()
+    private var heldBytes: Int = 0
+    private var awaitsAnswer: Bool = false
+    private var isWaiting: Bool = false
+    /// Since the last check: by how much the share has changed, and whether the node has held the client up.
+    private var movedBytes: Int = 0
+    private var wasDelayed: Bool = false
+
+    init(in budget: InputBudget) { self.budget = budget }
+
+    var isCounted: Bool { heldBytes > 0 }
+
+    mutating func hold(_ bytes: Int, awaitsAnswer: Bool) {
+        let counted = bytes > InputBudget.uncountedBytesMax ? bytes : 0
+        self.awaitsAnswer = awaitsAnswer
+        wasDelayed = wasDelayed || awaitsAnswer || counted == 0
+        guard counted != heldBytes else { return }
+        movedBytes += abs(counted - exchange(&heldBytes, with: counted))
+        budget.hold(counted, for: id)
+    }
+
+    mutating func ask(wake: @escaping @Sendable () -> Void) -> InputBudget.Verdict {
+        let verdict = budget.ask(for: id, awaitsAnswer: awaitsAnswer, wake: wake)
+        isWaiting = verdict == .wait
+        wasDelayed = wasDelayed || isWaiting
+        return verdict
+    }
+
+    /// Call it once in each period. Returns whether the client keeps others waiting by its own fault.
+    mutating func isBlockingOthers() -> Bool {
+        defer { (movedBytes, wasDelayed) = (0, isWaiting || awaitsAnswer) }
+        guard isCounted, movedBytes < Self.progressBytesMin, budget.waitingCount > 0 else { return false }
+        // An answer may take minutes, as that of a lock does.
+        if awaitsAnswer { budget.endTurn(of: id) }
+        return !wasDelayed
+    }
+}

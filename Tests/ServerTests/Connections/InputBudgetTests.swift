@@ -1,0 +1,54 @@
+// Seeded crowds of clients with large requests: each request ends, and the node's memory stays within its bound.
+import Base
+import SuiteTraits
+import Synchronization
+import Testing
+
+@testable import FrontEndKit
+
+@Suite(.shared) struct InputBudgetTests {
+    private final class Sleepers: Sendable {
+        let ids = Mutex<Set<Int>>([])
+    }
+
+    @Test(arguments: [100_000, 1_000_000, 17_000_000], [UInt64(1), 2])
+    func everyRequestEndsWithinTheBound(sizeMax: Int, seed: UInt64) throws {
+        var random = SeededRandom(seed: seed)
+        let (budget, sleepers, chunk) = (InputBudget(bytesMax: 4 << 20), Sleepers(), 32 << 10)
+        let sizes = (0..<50).map { _ in Int.random(in: sizeMax / 2...sizeMax, using: &random) }
+        var (held, open, peak) = (sizes.map { _ in 0 }, Array(sizes.indices), 0)
+        while !open.isEmpty {
+            let asleep = sleepers.ids.withLock { $0 }
+            let chosen = open.filter { !asleep.contains($0) }.randomElement(using: &random)
+            let id = try #require(chosen, "all clients wait for each other")
+            if held[id] >= sizes[id] {
+                held[id] = 0
+                open.removeAll { $0 == id }
+            } else if held[id] == 0 {
+                held[id] = chunk
+            } else {
+                let verdict = budget.ask(for: UInt64(id), awaitsAnswer: false) {
+                    sleepers.ids.withLock { _ = $0.remove(id) }
+                }
+                try #require(verdict != .close)
+                if verdict == .read { held[id] += chunk } else { sleepers.ids.withLock { _ = $0.insert(id) } }
+            }
+            budget.hold(held[id], for: UInt64(id))
+            peak = max(peak, budget.usedBytes)
+        }
+        #expect(peak <= budget.bytesMax / 2 + sizes.count * chunk + sizeMax)
+        #expect(budget.usedBytes == 0 && budget.waitingCount == 0)
+    }
+
+    @Test func aLongWaitForAnAnswerPassesTheTurnOn() {
+        let budget = InputBudget(bytesMax: 100_000)
+        var (first, second) = (InputShare(in: budget), InputShare(in: budget))
+        first.hold(60_000, awaitsAnswer: false)
+        second.hold(60_000, awaitsAnswer: false)
+        let verdicts = [first.ask {}, second.ask {}]
+        #expect(verdicts == [.read, .wait])
+        first.hold(60_000, awaitsAnswer: true)
+        let (isBlamed, next) = (first.isBlockingOthers(), second.ask {})
+        #expect(!isBlamed && next == .read)
+    }
+}
