@@ -1,6 +1,6 @@
 # An image with a node (`strata`) and the load generator (`strata-loadgen`). Build it from the repository's root:
 #     docker build --file Deploy/docker/Dockerfile --tag strata .
-# The packages of the second stage are what the programs load: Tests/Scripts/check-deploy starts a node with no others.
+# The packages of the second stage are what the programs load.
 FROM swift:6.3.1-bookworm AS build
 
 # Bookworm's security updates are wanted, so no versions are named.
@@ -14,8 +14,12 @@ WORKDIR /source
 COPY . .
 # What `strata --version` says: --build-arg STRATA_COMMIT="$(git rev-parse HEAD)".
 ARG STRATA_COMMIT=""
-RUN swift build --configuration release --static-swift-stdlib --target Programs \
-    && folder="$(swift build --configuration release --static-swift-stdlib --show-bin-path)" \
+# The programs are stripped, so debug information would only cost time.
+ENV DEBUG_INFO=none
+# The cache keeps the compiled dependencies for the next build.
+RUN --mount=type=cache,target=/source/.build \
+    Scripts/build --static-swift-stdlib --target Programs \
+    && folder="$(Scripts/build --static-swift-stdlib --show-bin-path)" \
     && install -D --strip "$folder/Server" /image/usr/bin/strata \
     && install -D --strip "$folder/LoadGen" /image/usr/bin/strata-loadgen
 RUN mkdir -p /image/usr/share/man/man1 \
@@ -28,6 +32,7 @@ RUN mkdir -p /image/usr/share/man/man1 \
 
 FROM debian:bookworm-slim
 
+# Anybody may write to the data's folder, because platforms such as OpenShift choose the user.
 # hadolint ignore=DL3008
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends \
@@ -35,7 +40,8 @@ RUN apt-get update \
         zlib1g \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 10001 strata \
-    && useradd --uid 10001 --gid 10001 --home-dir /var/lib/strata --create-home --shell /usr/sbin/nologin strata
+    && useradd --uid 10001 --gid 10001 --home-dir /var/lib/strata --shell /usr/sbin/nologin strata \
+    && install --directory --owner=10001 --group=0 --mode=1777 /var/lib/strata
 COPY --from=build /image/ /
 
 # In a container every address is inside: the engine's published ports decide who reaches it. Still the node starts only
@@ -57,7 +63,5 @@ STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=3s --start-period=60s --retries=3 \
     CMD ["sh", "-c", "curl -fsSk -o /dev/null http${STRATA_TLS_CERTIFICATE:+s}://127.0.0.1:8080/healthz"]
 
-# io_uring: the seccomp profiles of Docker (from 25.0) and containerd forbid its calls. The default, STRATA_IO=posix,
-# needs none; `auto` finds that out and says so in the log. To use it, run with a copy of the engine's profile that
-# allows io_uring_setup, io_uring_enter and io_uring_register (--security-opt seccomp=FILE).
+# The engines' seccomp profiles forbid io_uring. For STRATA_IO=uring, run with the seccomp.json beside this file.
 ENTRYPOINT ["/usr/bin/strata"]

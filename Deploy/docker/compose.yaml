@@ -16,8 +16,11 @@ x-node: &node
   <<: *image
   restart: unless-stopped
   stop_grace_period: 15s
-  ulimits:
-    nofile: 65536
+
+x-settings: &settings
+  STRATA_INSECURE_LISTEN: "true"
+  # etcd's clients need it.
+  STRATA_HISTORY: "on"
 
 services:
   node1:
@@ -26,8 +29,8 @@ services:
       context: ../..
       dockerfile: Deploy/docker/Dockerfile
     environment:
+      <<: *settings
       STRATA_ID: node1
-      STRATA_INSECURE_LISTEN: "true"
       STRATA_ADVERTISE: ${NODE_NETWORK:-10.92.92}.11
       STRATA_PEERS: node2:9092,node3:9092,node4:9092,node5:9092
     networks:
@@ -38,8 +41,8 @@ services:
   node2:
     <<: *node
     environment:
+      <<: *settings
       STRATA_ID: node2
-      STRATA_INSECURE_LISTEN: "true"
       STRATA_ADVERTISE: ${NODE_NETWORK:-10.92.92}.12
       STRATA_PEERS: node1:9092,node3:9092,node4:9092,node5:9092
     networks:
@@ -49,8 +52,8 @@ services:
   node3:
     <<: *node
     environment:
+      <<: *settings
       STRATA_ID: node3
-      STRATA_INSECURE_LISTEN: "true"
       STRATA_ADVERTISE: ${NODE_NETWORK:-10.92.92}.13
       STRATA_PEERS: node1:9092,node2:9092,node4:9092,node5:9092
     networks:
@@ -60,8 +63,8 @@ services:
   node4:
     <<: *node
     environment:
+      <<: *settings
       STRATA_ID: node4
-      STRATA_INSECURE_LISTEN: "true"
       STRATA_ADVERTISE: ${NODE_NETWORK:-10.92.92}.14
       STRATA_PEERS: node1:9092,node2:9092,node3:9092,node5:9092
     networks:
@@ -71,8 +74,8 @@ services:
   node5:
     <<: *node
     environment:
+      <<: *settings
       STRATA_ID: node5
-      STRATA_INSECURE_LISTEN: "true"
       STRATA_ADVERTISE: ${NODE_NETWORK:-10.92.92}.15
       STRATA_PEERS: node1:9092,node2:9092,node3:9092,node4:9092
     networks:
@@ -83,8 +86,8 @@ services:
     <<: *node
     profiles: [more]
     environment:
+      <<: *settings
       STRATA_ID: node6
-      STRATA_INSECURE_LISTEN: "true"
       STRATA_ADVERTISE: ${NODE_NETWORK:-10.92.92}.16
       STRATA_PEERS: node1:9092,node2:9092,node3:9092
       STRATA_JOIN: "true"
@@ -96,8 +99,8 @@ services:
     <<: *node
     profiles: [more]
     environment:
+      <<: *settings
       STRATA_ID: node7
-      STRATA_INSECURE_LISTEN: "true"
       STRATA_ADVERTISE: ${NODE_NETWORK:-10.92.92}.17
       STRATA_PEERS: node1:9092,node2:9092,node3:9092
       STRATA_JOIN: "true"
@@ -105,19 +108,29 @@ services:
       default: {ipv4_address: "${NODE_NETWORK:-10.92.92}.17"}
     volumes: ["node7:/var/lib/strata"]
 
-  # Starts only with `docker compose run`, whose further words replace the command.
+  # Starts only with `docker compose run`, whose further words replace the command. Its reports go to the repository's
+  # folder Results, or to the one that RESULTS names. It runs as that folder's owner, who can then read and delete them.
   loadgen:
     <<: *image
     profiles: [load]
     depends_on: [node1, node2, node3, node4, node5]
-    entrypoint: [strata-loadgen]
-    command: [run, kv-a, "--endpoints=node1:9092"]
+    user: root
+    entrypoint:
+      - sh
+      - -c
+      - >-
+        chown --reference=Results . &&
+        exec setpriv --reuid="$$(stat -c %u .)" --regid="$$(stat -c %g .)" --clear-groups strata-loadgen "$$@"
+      - sh
+    command: [run, kv-a, "--endpoints=node1:9092", --wait=60, --keys=10000, --duration=10]
     healthcheck: {disable: true}
-    volumes: ["loadgen:/var/lib/strata"]
+    volumes: ["loadgen:/var/lib/strata", "${RESULTS:-../../Results}:/var/lib/strata/Results"]
 
   prometheus:
     image: prom/prometheus:v3.5.0
     restart: unless-stopped
+    stop_grace_period: 15s
+    command: [--config.file=/etc/prometheus/compose.yml, --storage.tsdb.path=/prometheus]
     ports: ["127.0.0.1:9090:9090"]
     volumes:
       - ../prometheus:/etc/prometheus:ro
@@ -126,6 +139,7 @@ services:
   grafana:
     image: grafana/grafana:12.1.1
     restart: unless-stopped
+    stop_grace_period: 15s
     ports: ["127.0.0.1:3000:3000"]
     volumes:
       - ../grafana/provisioning:/etc/grafana/provisioning:ro

@@ -50,6 +50,8 @@ def parts(programs: str) -> dict[str, list[Job]]:
         # What is below Deploy, as its users would run it.
         "deploy": [
             *checks("topologies"), *checks("deploy", places=1), command("Tests/Scripts/check-manifests", Lane.WAIT)],
+        # It compares the times of stops and of LoadGen with bounds.
+        "containers": [check("containers", programs, "", older, lane=Lane.ALONE)],
         "simulations": [
             long("placement at scale", r"^SimulationTests\.PlacementScale"),
             long("keyspace seeds", r"^SimulationTests\.Keyspace"),
