@@ -14,8 +14,9 @@ package struct MemoryPlan: Hashable, Sendable {
     package var inputBytes: Int { totalBytes / 8 }
     /// Answers that clients have not read.
     package var outputBytes: Int { totalBytes / 8 }
-    /// Writes that are not answered yet.
-    package var proposalBytes: Int { totalBytes / 8 }
+    /// Writes that are not answered yet. Each is in memory up to three times. The share exceeds what connections read
+    /// before they take turns, so that their writes are slowed and not refused.
+    package var proposalBytes: Int { totalBytes / 12 }
     /// The newest entries of the logs.
     package var tailBytes: Int { totalBytes / 16 }
     /// The newest changes of keys, for watches.

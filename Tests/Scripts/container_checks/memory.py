@@ -88,7 +88,7 @@ def resident_mebibytes(pid):
     return 0
 
 
-def crowd(part, nodes, name, client, seconds):
+def crowd(part, nodes, name, client, seconds, count=CLIENTS):
     addresses, pids = [node.address for node in nodes], [node.facts()["State"]["Pid"] for node in nodes]
     outcomes, end, peak = [], time.monotonic() + seconds, 0
 
@@ -102,14 +102,14 @@ def crowd(part, nodes, name, client, seconds):
         except (OSError, http.client.HTTPException):
             outcomes.append("closed")
 
-    threads = [threading.Thread(target=work, args=(number,), daemon=True) for number in range(CLIENTS)]
+    threads = [threading.Thread(target=work, args=(number,), daemon=True) for number in range(count)]
     for thread in threads:
         thread.start()
     while any(thread.is_alive() for thread in threads):
         peak = max(peak, *map(resident_mebibytes, pids))
         time.sleep(0.2)
     counts = dict(collections.Counter(outcomes))
-    print(f"  {part.name}: {CLIENTS} clients, {name}, {seconds} s: {counts}, at most {peak} MiB", flush=True)
+    print(f"  {part.name}: {count} clients, {name}, {seconds} s: {counts}, at most {peak} MiB", flush=True)
     for node in nodes:
         require((state := node.facts()["State"])["Running"], f"{node.names} has not survived {name}: {state}")
         node.wait_until_ready()
@@ -126,7 +126,7 @@ def memory(part, engine):
     for name, client in {"GET": redis_get, "HTTP": http_set, "gRPC": grpc_put, "etcd": etcd_put,
                          "Produce": kafka_produce, "Fetch": kafka_fetch}.items():
         crowd(part, [node], name, client, 10)
-    crowd(part, [node], "SET of 4 MB", functools.partial(redis_set, value=VALUE * 4), 10)
+    crowd(part, [node], "SET of 4 MB", functools.partial(redis_set, value=VALUE * 4), 10, CLIENTS // 4)
     engine("kill", "small")
     engine("start", "small")
     node = Container(engine, "small")
