@@ -131,10 +131,10 @@ class Host:
         """A host that is not connected keeps its address, but its packets get lost."""
         run("ip", "link", "set", self.link, *(["master", "bridge"] if is_connected else ["nomaster"]), "up")
 
-    def move(self, address=None):
-        """Gives it this address or a new one, which its names lead to from now on."""
+    def move(self):
+        """Gives it a new address, which its names lead to from now on."""
         number = next(Network.numbers)
-        self.address = address or f"10.77.{number // 200}.{number % 200 + 2}"
+        self.address = f"10.77.{number // 200}.{number % 200 + 2}"
         run(*self.inside, "ip", "address", "flush", "dev", "eth0")
         run(*self.inside, "ip", "address", "add", f"{self.address}/16", "dev", "eth0")
         run(*self.inside, "ip", "link", "set", "eth0", "up")
