@@ -45,7 +45,8 @@ def run_in_namespaces(kept):
 
 
 def control_groups():
-    return {folder for folder, _, _ in os.walk("/sys/fs/cgroup") if "/libpod_parent" in folder}
+    """Those of containers, and those of builds, which stay if a build is interrupted."""
+    return {folder for folder, _, _ in os.walk("/sys/fs/cgroup") if "/libpod_parent" in folder or "/buildah-" in folder}
 
 
 class Engine:
