@@ -137,48 +137,6 @@ enum KeyMethod: CaseIterable {
     }
 }
 
-/// One call of `KeyValue`, from its headers to its answer.
-struct KeyCall {
-    let method: KeyMethod
-    let authorization: String?
-    let requestID: String?
-    let trace: InstrumentationContext?
-    let begun: UInt64 = MonotonicClock.now()
-    /// Nil while the credentials are checked.
-    var caller: Caller?
-    private let clientTimeout: UInt64?
-    private var messages: MessageReader
-
-    init(_ method: KeyMethod, _ headers: CallHeaders, trace: InstrumentationContext?, bytesMax: Int) {
-        self.method = method
-        self.trace = trace
-        (authorization, requestID, clientTimeout) = (headers.authorization, headers.requestID, headers.timeout)
-        messages = MessageReader(bytesMax: bytesMax)
-    }
-
-    var bufferedBytes: Int { messages.bufferedBytes }
-
-    /// Nanoseconds from the call's start to its deadline. The server's own limit counts from now, as the request may
-    /// have been long on its way.
-    func timeout(atMost limit: UInt64) -> UInt64 { min(clientTimeout ?? .max, MonotonicClock.now() - begun + limit) }
-
-    mutating func receive(_ bytes: UnsafeRawBufferPointer) throws(RPCError) {
-        try messages.append(bytes)
-        try messages.requireAtMostOne()
-    }
-
-    /// An unauthenticated caller gets no more than the first window.
-    mutating func drainCredit() -> Int? { caller == nil ? nil : messages.drainCredit(isAwaited: true) }
-
-    /// Decodes the request after its last frame.
-    mutating func drainRequest() throws(RPCError) -> KeyMethod.Request {
-        guard let message = messages.next() else {
-            throw messages.isInMessage ? MessageReader.cutShort : MessageReader.notOneMessage
-        }
-        return try method.request(message)
-    }
-}
-
 extension RPCError {
     /// No method of `KeyValue` asks for keys with revisions.
     static let unexpectedAnswer: RPCError = RPCError(code: .internalError, message: "the answer is of another kind")

@@ -17,7 +17,7 @@ protocol HTTP2SessionDelegate: AnyObject {
     func streamSent(bytes: Int, on stream: HTTP2Stream)
     /// The client has reset the stream, or has provoked that. `streamClosed` follows.
     func streamCancelled(_ stream: HTTP2Stream)
-    /// What its outbox still holds is never sent.
+    /// What its outbox still holds is never sent. The delegate must drop that.
     func streamClosed(_ stream: HTTP2Stream)
     /// The library answers the client's pings.
     func pingReceived(_ data: UInt64, isAnswer: Bool)
@@ -156,9 +156,7 @@ final class HTTP2Session {
     /// - Returns: the streams that were open.
     func close() -> [HTTP2Stream] {
         (isRefused, refusal) = (true, nil)
-        let open: [HTTP2Stream] = Array(exchange(&streams, with: [:]).values)
-        for stream in open { stream.outbox = Outbox() }
-        return open
+        return Array(exchange(&streams, with: [:]).values)
     }
 
     /// The library refuses a frame only if it has no memory, or if the frame's stream has ended.
@@ -258,9 +256,10 @@ extension HTTP2Session {
         return bytes
     }
 
-    /// Drops all that a stream has queued, after its reset. It is closed only when the socket takes that frame.
+    /// Drops all that a stream has queued, after it was reset or closed.
     /// - Returns: the bytes.
     func dropOutbox(of stream: HTTP2Stream) -> Int {
+        guard stream.unsentBytes > 0 else { return 0 }
         let bytes = exchange(&stream.outbox, with: Outbox()).byteCount
         unsentBytes -= bytes
         return bytes
@@ -457,8 +456,8 @@ extension HTTP2Session {
 
     private func closeStream(_ id: Int32) {
         guard let stream = streams.removeValue(forKey: id) else { return }
-        unsentBytes -= stream.outbox.byteCount
         if !stream.hasEnded { delegate?.streamCancelled(stream) }
         delegate?.streamClosed(stream)
+        assert(!streams.isEmpty || unsentBytes == 0, "only open streams have unsent bytes")
     }
 }

@@ -11,6 +11,10 @@ enum CallRoute {
     case produce(ProduceMethod)
     /// grpc-swift, by the call's path.
     case service
+    /// The service that the other nodes call. It has bounds of its own, so the limits for clients don't apply.
+    case peer
+
+    var isPeer: Bool { if case .peer = self { true } else { false } }
 
     private typealias Entry = (path: [UInt8], route: CallRoute)
 

@@ -1,73 +1,146 @@
-// What a connection keeps for the call on one stream: who serves it, and what it holds of the node's budgets.
+// The state of one gRPC call, whoever serves it. ``GRPCConnection`` takes every call through the same stages:
+//
+//   waiting - reading - answering - ended
+//
+// A stream outlives its call for as long as the answer waits for the client's window or for the socket.
 import EtcdFrontEnd
 import FrontEndKit
+import GRPCCore
 import NIOCore
 
 /// The gRPC side of an ``HTTP2Stream``.
 struct CallState {
-    /// A client reads if it takes all that waits, or else at least this much and a 64th of the rest.
+    /// A client makes progress if it reads all that waits, or else at least this much and a 64th of the rest.
     static let progressBytesMin: Int = 16 * 1024
 
-    /// It stays when the call has ended, and says whose count the stream's unsent bytes are in.
-    private(set) var route: CallRoute = .service
-    /// At most one of the four is set. Each is taken when its call ends.
-    var key: KeyCall?
-    var etcd: EtcdInput?
-    var produce: ProduceCall?
-    var service: ServiceCall?
-    private var serviceDeadline: Scheduled<Void>?
+    enum Stage {
+        /// The caller's credentials or permissions are being checked. Messages wait, and the window is not refilled.
+        case waiting
+        case reading
+        /// The call takes no more messages, but has no status yet.
+        case answering
+        /// The status is queued, or the stream is reset or closed.
+        case ended
+    }
 
-    /// What the stream holds of the node's budgets.
+    /// What a kind of call needs beyond the common state. ``EtcdCalls`` keeps that in a table of its own.
+    enum Handler {
+        case key(KeyCall)
+        case produce(ProduceCall)
+        case service(ServiceCall)
+    }
+
+    private(set) var stage: Stage = .waiting
+    /// It stays after the call's end, because it says whose limits the unsent bytes count against.
+    private(set) var route: CallRoute = .service
+    /// Nil for etcd's calls and for services, which identify their callers themselves.
+    private(set) var caller: Caller?
+    private var handler: Handler?
+    /// Nil for a ``ServiceCall``, which keeps its messages under a lock because its task reads them.
+    private var messages: MessageReader?
+    private var deadline: Scheduled<Void>?
+    private var opened: NIODeadline = .distantPast
+    private var unfinished: UnfinishedRequest = UnfinishedRequest()
+
+    /// What the stream holds of the limits of its connection and of the node.
     private var answerShare: AnyObject?
     private(set) var isUnauthenticated: Bool = false
     private(set) var isStreaming: Bool = false
     private(set) var unfinishedBytes: Int = 0
-    private var unfinished: UnfinishedRequest = UnfinishedRequest()
-    /// Since the client last made progress with the answer.
+    /// Both count from the client's last progress with the answer.
     private var stalledSeconds: Int = 0
     private var sentBytes: Int = 0
 
-    private var opened: NIODeadline = .distantPast
+    var key: KeyCall? { if case .key(let call) = handler { call } else { nil } }
+    var produce: ProduceCall? { if case .produce(let call) = handler { call } else { nil } }
+    var service: ServiceCall? { if case .service(let call) = handler { call } else { nil } }
 
-    mutating func noteOpened(at time: NIODeadline) { opened = time }
+    // MARK: Stages
+
+    mutating func noteOpened(at time: NIODeadline, isUnauthenticated: Bool) {
+        (opened, self.isUnauthenticated) = (time, isUnauthenticated)
+    }
+
+    mutating func noteStreaming() { isStreaming = true }
+
+    mutating func begin(_ route: CallRoute, _ handler: consuming Handler?, messages: consuming MessageReader?) {
+        assert(stage == .waiting && self.handler == nil, "a stream carries one call")
+        (self.route, self.handler, self.messages) = (route, handler, messages)
+    }
+
+    /// The timer is cancelled when the call ends.
+    mutating func keep(deadline: Scheduled<Void>) { self.deadline = deadline }
+
+    mutating func startReading(from caller: Caller? = nil) {
+        assert(stage == .waiting, "only a waiting call starts to read")
+        (stage, self.caller) = (.reading, caller)
+    }
+
+    mutating func pauseReading() {
+        assert(stage == .reading, "only a reading call goes back to waiting")
+        stage = .waiting
+    }
+
+    mutating func stopReading() { if stage != .ended { stage = .answering } }
+
+    mutating func end() {
+        deadline.take()?.cancel()
+        (stage, caller, handler, messages) = (.ended, nil, nil, nil)
+    }
 
     /// Whether the client has waited for the call, and the server has kept up with starting calls.
     func isUnderWay(now: NIODeadline) -> Bool {
         now - opened >= .milliseconds(FloodGuard.earlyCancelMilliseconds) && service?.hasStarted != false
     }
 
-    /// Whether a client's call is under way. The calls of peers have bounds of their own.
-    var servesClient: Bool {
-        key != nil || etcd != nil || produce != nil || service?.path.hasPrefix(Self.peerService) == false
+    // MARK: The request
+
+    var hasMessage: Bool { messages?.hasMessage == true }
+
+    /// The received bytes that count against the node's budget. The whole messages of a known producer's stream are
+    /// left out: they wait there in normal operation, and the stream's window bounds them.
+    var heldBytes: Int {
+        if case .produce(.stream) = route, caller != nil { return messages?.unfinishedBytes ?? 0 }
+        return messages?.bufferedBytes ?? 0
     }
 
-    private static let peerService: String = "/strata.v1.Peer/"
+    mutating func receive(_ bytes: UnsafeRawBufferPointer) throws(RPCError) { try messages?.append(bytes) }
 
-    mutating func noteUnauthenticated() { isUnauthenticated = true }
+    mutating func nextMessage() -> [UInt8]? { messages?.next() }
 
-    mutating func noteStreaming() { isStreaming = true }
-
-    mutating func begin(_ call: KeyCall) { (route, key) = (.key(call.method), call) }
-
-    mutating func begin(_ method: EtcdMethod, _ input: EtcdInput) { (route, etcd) = (.etcd(method), input) }
-
-    mutating func begin(_ method: ProduceMethod, _ call: ProduceCall) { (route, produce) = (.produce(method), call) }
-
-    mutating func begin(_ call: ServiceCall) { service = call }
-
-    /// Keeps the client's deadline in place of grpc-swift, whose timer is a sleeping task. Such a task stays in memory
-    /// until its time is over, even if it is cancelled.
-    mutating func cancelService(afterNanoseconds timeout: UInt64, on loop: any EventLoop) {
-        guard let service, timeout < UInt64(Int64.max / 2) else { return }
-        serviceDeadline = loop.scheduleTask(in: .nanoseconds(Int64(timeout))) { service.cancel() }
+    mutating func drainCredit(isAwaited: Bool) -> Int? {
+        stage == .reading ? messages?.drainCredit(isAwaited: isAwaited) : nil
     }
 
-    mutating func closeService() {
-        serviceDeadline.take()?.cancel()
-        service.take()?.close()
+    /// Call it when the client has closed its side, and the last whole message is taken.
+    mutating func endInput() throws(RPCError) {
+        assert(!hasMessage, "a message would be lost")
+        try messages?.checkEnd()
+        stopReading()
     }
 
-    mutating func noteKeyCaller(_ caller: Caller) { key?.caller = caller }
+    /// - Returns: by how much the count has changed.
+    mutating func setUnfinishedBytes(_ bytes: Int) -> Int {
+        assert(bytes == 0 || stage != .ended, "an ended call holds no input")
+        return bytes - exchange(&unfinishedBytes, with: bytes)
+    }
+
+    /// Whether the client takes too long to send one message. Time in which the node does not read is not its fault.
+    mutating func isOverdue(isPaused: Bool, now: NIODeadline) -> Bool {
+        unfinished.isOverdue(stage == .reading && !isPaused ? awaitedMessage : nil, now: now)
+    }
+
+    /// The number of the message for which the call waits. A stream may be silent between two messages.
+    private var awaitedMessage: UInt64? {
+        switch route {
+        case .key: 0
+        case .produce(let method): method == .stream ? messages?.unfinishedMessage : messages?.messageCount
+        case .etcd(let method): method.isStream ? messages?.unfinishedMessage : messages?.messageCount
+        case .service, .peer: service?.awaitedMessage
+        }
+    }
+
+    // MARK: The answer
 
     /// Keeps a share of a budget until the answer is sent or dropped.
     mutating func keep(_ share: AnyObject) { answerShare = share }
@@ -80,11 +153,5 @@ struct CallState {
 
     /// Notes that bytes are unsent at a tick.
     /// - Returns: for how many seconds, at least, the client has made no progress.
-    mutating func noteStall(tickSeconds: Int) -> Int { exchange(&stalledSeconds, with: stalledSeconds + tickSeconds) }
-
-    /// - Returns: by how much the count has changed.
-    mutating func setUnfinishedBytes(_ bytes: Int) -> Int { bytes - exchange(&unfinishedBytes, with: bytes) }
-
-    /// - Parameter message: the number of the message for whose rest the call waits, if any.
-    mutating func isOverdue(_ message: UInt64?, now: NIODeadline) -> Bool { unfinished.isOverdue(message, now: now) }
+    mutating func noteStall() -> Int { exchange(&stalledSeconds, with: stalledSeconds + ConnectionControl.tickSeconds) }
 }

@@ -8,25 +8,6 @@ import FrontEndKit
 import GRPCCore
 import NIOCore
 
-/// The request messages of one call that ``EtcdCalls`` has not taken yet.
-struct EtcdInput {
-    fileprivate var messages: MessageReader
-    fileprivate var hasEnded: Bool = false
-    private let bytesMax: Int
-
-    fileprivate init(bytesMax: Int) { (messages, self.bytesMax) = (MessageReader(bytesMax: bytesMax), bytesMax) }
-
-    fileprivate mutating func end() { hasEnded = true }
-
-    mutating func receive(_ bytes: UnsafeRawBufferPointer) throws(RPCError) {
-        do throws(RPCError) {
-            try messages.append(bytes)
-        } catch {
-            throw error.code == .resourceExhausted ? EtcdMethod.tooLarge(bytesMax: bytesMax) : error
-        }
-    }
-}
-
 /// A gRPC connection as the transport of etcd's calls.
 final class EtcdStreams {
     /// Bytes that may wait for the client's window or the socket, before nothing more is produced: of one stream, of
@@ -51,11 +32,11 @@ final class EtcdStreams {
     /// Nil once the connection is closed.
     private var calls: EtcdCalls?
 
-    private let unsent: UnsentBytes
+    let unsent: UnsentBytes
     /// A stream counts with at most `streamBytesMax` in the first, and whole in the second.
     private var allStreamsBytes: Int = 0
     private var wholeStreamsBytes: Int = 0
-    /// Of Put, DeleteRange and Txn. They count as unary too.
+    /// The unsent answers to Put, DeleteRange and Txn. They count in `unaryBytes` too.
     private var writeBytes: Int = 0
     private var unaryBytes: Int = 0
     /// The unary call that is left out of `unaryBytes`.
@@ -79,7 +60,7 @@ final class EtcdStreams {
 
     func close() {
         calls.take()?.close()
-        unsent.change(by: -unsent.count)
+        assert((allStreamsBytes, wholeStreamsBytes, writeBytes, unaryBytes) == (0, 0, 0, 0), "all streams are closed")
     }
 }
 
@@ -87,46 +68,39 @@ final class EtcdStreams {
 
 extension EtcdStreams {
     func begin(_ method: EtcdMethod, _ headers: EtcdHeaders, on stream: HTTP2Stream) {
-        stream.call.begin(method, EtcdInput(bytesMax: service.requestBytesMax(of: method)))
+        stream.call.begin(.etcd(method), nil, messages: MessageReader(bytesMax: service.requestBytesMax(of: method)))
+        stream.call.startReading()
         calls?.begin(stream.id, method, headers)
     }
 
-    /// Hands over the messages that the call wants. The others stay within the stream's window.
-    func deliver(on stream: HTTP2Stream) {
-        guard let calls else { return }
-        while stream.call.etcd?.messages.hasMessage == true, calls.wantsMessage(on: stream.id),
-            let message: [UInt8] = stream.call.etcd?.messages.next()
-        {
-            if writeBytes >= Self.writeBytesMax, stream.carriesWrite {
-                return connection.fail(stream, EtcdMethod.tooManyRequests)
-            }
-            calls.receive(message, on: stream.id)
-        }
-        guard let buffered = stream.call.etcd?.messages.bufferedBytes else { return }
-        connection.hold(buffered, for: stream)
-        if stream.isInputOpen {
-            guard calls.wantsMessage(on: stream.id) else { return }
-            if let credit = stream.call.etcd?.messages.drainCredit(isAwaited: true) {
-                session.credit(credit, to: stream)
-            }
-        } else if stream.call.etcd?.messages.hasMessage == false, stream.call.etcd?.hasEnded == false {
-            if stream.call.etcd?.messages.isInMessage == true { return connection.fail(stream, MessageReader.cutShort) }
-            stream.call.etcd?.end()
-            calls.endInput(of: stream.id)
+    /// Keeps a part of a request. etcd's clients recognise a message that is too long by etcd's own words.
+    func receive(_ bytes: UnsafeRawBufferPointer, of method: EtcdMethod, on stream: HTTP2Stream) throws(RPCError) {
+        do throws(RPCError) { try stream.call.receive(bytes) } catch {
+            guard error.code == .resourceExhausted else { throw error }
+            throw EtcdMethod.tooLarge(bytesMax: service.requestBytesMax(of: method))
         }
     }
 
-    /// The number of the message for which the call waits. A stream may be silent between two messages.
-    func awaitedMessage(on stream: HTTP2Stream) -> UInt64? {
-        guard let messages = stream.call.etcd?.messages, calls?.wantsMessage(on: stream.id) == true
-        else { return nil }
-        if case .etcd(let method) = stream.call.route, method.isStream, !messages.isInMessage { return nil }
-        return messages.messageCount
+    /// Hands over the messages that the call wants. The others stay within the stream's window.
+    func advance(_ stream: HTTP2Stream) throws(RPCError) {
+        guard let calls else { return }
+        while stream.call.hasMessage, calls.wantsMessage(on: stream.id), let message = stream.call.nextMessage() {
+            if writeBytes >= Self.writeBytesMax, stream.carriesWrite { throw EtcdMethod.tooManyRequests }
+            calls.receive(message, on: stream.id)
+        }
+        guard stream.call.stage == .reading else { return }
+        if stream.isInputOpen, !isPaused(stream) { return connection.settleInput(of: stream, isAwaited: true) }
+        connection.hold(stream.call.heldBytes, for: stream)
+        guard !stream.isInputOpen, !stream.call.hasMessage else { return }
+        try stream.call.endInput()
+        calls.endInput(of: stream.id)
     }
+
+    /// Whether the stream carries a call of etcd's API that takes no message at present.
+    func isPaused(_ stream: HTTP2Stream) -> Bool { calls?.wantsMessage(on: stream.id) == false }
 
     /// Tells ``EtcdCalls`` of an end that it has not asked for.
     func endCall(of stream: HTTP2Stream) {
-        guard stream.call.etcd.take() != nil else { return }
         calls?.cancel(stream.id)
         // Reads wait for room also after their call has ended. Resuming them drops those.
         guard unaryIsFull || streamsAreFull else { return }
@@ -138,61 +112,40 @@ extension EtcdStreams {
 // MARK: - Room
 
 extension EtcdStreams {
-    func noteSent(_ bytes: Int, on stream: HTTP2Stream) {
-        stream.call.noteSent(bytes, left: stream.unsentBytes)
-        release(bytes, of: stream, left: stream.unsentBytes)
-    }
-
-    /// Resets the streams that are not read. Go's clients resume a watch after INTERNAL_ERROR, but not after CANCEL.
-    func tick() {
-        guard unsent.count > 0 else { return }
-        let secondsMax = unsent.isOverBudget ? OutputBudget.holdSecondsMax : Self.stallSecondsMax
-        for stream in session.streams.values where stream.unsentBytes > 0 {
-            guard case .etcd = stream.call.route,
-                stream.call.noteStall(tickSeconds: ConnectionControl.tickSeconds) >= secondsMax
-            else { continue }
-            connection.reset(stream, .internalError)
-            noteSent(session.dropOutbox(of: stream), on: stream)
-        }
-        // Other connections may have made room in the node's budget.
-        if streamsAreFull, streamsHaveCapacity {
-            streamsAreFull = false
-            resumeLater()
-        }
+    /// A tick calls it too, because other connections may have made room in the node's budget.
+    func resumeStreamsIfPossible() {
+        guard streamsAreFull, streamsHaveCapacity else { return }
+        streamsAreFull = false
+        resumeLater()
     }
 
     private var streamsHaveCapacity: Bool {
         wholeStreamsBytes < Self.streamBytesMax || (allStreamsBytes < Self.allStreamsBytesMax && !unsent.isOverBudget)
     }
 
-    /// Counts a change of a stream's unsent bytes, of which it now has `left`.
-    private func count(_ change: Int, of stream: HTTP2Stream, left: Int) {
+    /// Counts a change that has been made to a stream's unsent bytes.
+    private func count(_ change: Int, of stream: HTTP2Stream) {
         unsent.change(by: change)
         if stream.carriesWrite { writeBytes += change }
         guard stream.carriesEtcdStream else { return }
+        let left = stream.unsentBytes
         wholeStreamsBytes += change
         allStreamsBytes += min(left, Self.streamBytesMax) - min(left - change, Self.streamBytesMax)
     }
 
     /// A full stream resumes at half of its limit, so that a slow client does not wake it for each frame.
-    private func release(_ bytes: Int, of stream: HTTP2Stream, left: Int) {
-        count(-bytes, of: stream, left: left)
+    func release(_ bytes: Int, of stream: HTTP2Stream) {
+        count(-bytes, of: stream)
         if stream.carriesEtcdStream {
-            if left <= Self.streamBytesMax / 2, fullStreams.remove(stream.id) != nil { resumeLater() }
-            guard streamsAreFull, streamsHaveCapacity else { return }
-            streamsAreFull = false
+            if stream.unsentBytes <= Self.streamBytesMax / 2, fullStreams.remove(stream.id) != nil { resumeLater() }
+            resumeStreamsIfPossible()
         } else if longAnswer == stream.id {
-            if left == 0 { longAnswer = nil }
-            return
+            if stream.unsentBytes == 0 { longAnswer = nil }
         } else {
             unaryBytes -= bytes
-            guard unaryIsFull, unaryBytes < Self.unaryBytesMax else { return }
-            unaryIsFull = false
+            if unaryBytes < Self.unaryBytesMax, exchange(&unaryIsFull, with: false) { resumeLater() }
         }
-        resumeLater()
     }
-
-    func noteClosed(_ stream: HTTP2Stream) { release(stream.unsentBytes, of: stream, left: 0) }
 
     private func resumeLater() {
         guard !exchange(&isResumeDue, with: true) else { return }
@@ -227,7 +180,7 @@ extension EtcdStreams: EtcdTransport {
             return finish(call, with: Self.answerDropped)
         }
         let bytes = session.send(head, body, on: stream)
-        count(bytes, of: stream, left: stream.unsentBytes)
+        count(bytes, of: stream)
         guard !stream.carriesEtcdStream else { return }
         if longAnswer == nil, bytes >= Self.unaryBytesMax / 2 {
             longAnswer = call
@@ -240,24 +193,22 @@ extension EtcdStreams: EtcdTransport {
 
     func finish(_ call: EtcdCallID, with failure: RPCError?) {
         guard let stream = openStream(call) else { return }
-        _ = stream.call.etcd.take()
+        // The connection would otherwise report this end back to ``EtcdCalls``.
+        stream.call.end()
         guard let failure else { return connection.succeed(stream) }
-        if stream.unsentBytes > Self.streamBytesMax / 2 {
-            let dropped = session.dropMessages(of: stream)
-            release(dropped, of: stream, left: stream.unsentBytes)
-        }
+        if stream.unsentBytes > Self.streamBytesMax / 2 { release(session.dropMessages(of: stream), of: stream) }
         connection.finish(stream, with: failure)
     }
 
     func resumeInput(of call: EtcdCallID) {
-        connection.later { [self] in if let stream = openStream(call) { deliver(on: stream) } }
+        connection.later { [self] in if let stream = openStream(call) { connection.advance(stream) } }
     }
 
     /// Writing can close streams, of which ``EtcdCalls`` must not be told inside its own call. So it follows that call.
     func flush() { connection.flushLater() }
 
     private func openStream(_ call: EtcdCallID) -> HTTP2Stream? {
-        guard let stream = session.streams[call], stream.call.etcd?.hasEnded != nil else { return nil }
+        guard let stream = session.streams[call], stream.call.stage != .ended else { return nil }
         return stream
     }
 }

@@ -1,8 +1,10 @@
-// Joins a socket to its ``HTTP2Session``, and gives each stream to what serves it. A stream is an entry in a table, not
-// a channel. ``KeyStreams``, ``EtcdStreams`` and ``ProduceCall`` answer on this event loop; all other calls become
-// a ``ServiceCall``.
+// One gRPC connection. It joins a socket to an ``HTTP2Session``, and takes the call on each stream through the stages
+// of ``CallState``. A stream is an entry in a table, not a channel.
 //
-// The session reports from inside a read or a write. Frames can be queued there, but are written only afterwards.
+// Four kinds of call differ in what they do with a message. ``KeyStreams``, ``EtcdStreams`` and ``ProduceCall`` answer
+// on this event loop, and a ``ServiceCall`` runs in a task. Budgets, timeouts and the ways to end are here, for all.
+//
+// The session calls back from inside a read or a write. Frames can be queued there, but are written only afterwards.
 import EtcdFrontEnd
 import FrontEndKit
 import GRPCCore
@@ -65,11 +67,11 @@ extension GRPCConnection {
 
     func channelActive(context: ChannelHandlerContext) { flush() }
 
-    func channelInactive(context: ChannelHandlerContext) { release() }
+    func channelInactive(context: ChannelHandlerContext) { detach() }
 
-    func handlerRemoved(context: ChannelHandlerContext) { release() }
+    func handlerRemoved(context: ChannelHandlerContext) { detach() }
 
-    private func release() {
+    private func detach() {
         context = nil
         timer.take()?.cancel()
         for stream in session.close() { streamClosed(stream) }
@@ -92,10 +94,7 @@ extension GRPCConnection {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         guard event is ConnectionDrain else { return }
         isDraining = true
-        for stream in session.streams.values {
-            stream.call.service?.cancel()
-            stream.call.produce?.drain()
-        }
+        for stream in session.streams.values { interrupt(stream, with: Self.shuttingDown) }
         perform(control.beginEnding())
         etcd?.drain()
         flush()
@@ -121,7 +120,7 @@ extension GRPCConnection {
         context.writeAndFlush(wrapOutboundOut(ByteBuffer())).whenComplete { _ in channel.close(promise: nil) }
     }
 
-    /// Runs `body` when nothing of this connection is in the middle of something, and sends what it has queued.
+    /// Runs `body` in a later task of the loop, where it re-enters nothing, and sends what it has queued.
     func later(_ body: @escaping () -> Void) {
         // Only the event loop calls this.
         loop.assumeIsolatedUnsafeUnchecked().execute {
@@ -130,7 +129,7 @@ extension GRPCConnection {
         }
     }
 
-    /// Lets what is queued until the loop's next task share one write.
+    /// Flushes in a later task of the loop, so that all answers until then share one write.
     func flushLater() {
         guard !session.isRunning, !exchange(&isFlushDue, with: true) else { return }
         later { self.isFlushDue = false }
@@ -140,19 +139,29 @@ extension GRPCConnection {
     private func tick() {
         session.advance(seconds: ConnectionControl.tickSeconds)
         perform(control.tick())
-        for stream in session.streams.values where stream.isInputOpen {
-            let awaited: UInt64? =
+        let (keysAreOver, etcdIsOver) = (keys?.unsent.isOverBudget == true, etcd?.unsent.isOverBudget == true)
+        for stream in session.streams.values {
+            if stream.isInputOpen, stream.call.isOverdue(isPaused: etcd?.isPaused(stream) == true, now: loop.now) {
+                reset(stream, .cancel)
+            }
+            let secondsMax: Int? =
                 switch stream.call.route {
-                case .key: stream.call.key?.caller == nil ? nil : 0
-                case .etcd: etcd?.awaitedMessage(on: stream)
-                case .produce: stream.call.produce?.awaitedMessage
-                case .service: stream.call.service?.awaitedMessage
+                case .key: keysAreOver ? OutputBudget.holdSecondsMax : nil
+                case .etcd: etcdIsOver ? OutputBudget.holdSecondsMax : EtcdStreams.stallSecondsMax
+                case .produce, .service, .peer: nil
                 }
-            if stream.call.isOverdue(awaited, now: loop.now) { reset(stream, .cancel) }
+            guard stream.unsentBytes > 0, let secondsMax, stream.call.noteStall() >= secondsMax else { continue }
+            // Go's clients resume a watch after INTERNAL_ERROR, but not after CANCEL.
+            reset(stream, .internalError)
+            // The stream closes only when the socket takes the reset, which may be never.
+            release(session.dropOutbox(of: stream), of: stream)
         }
-        keys?.tick()
-        etcd?.tick()
+        etcd?.resumeStreamsIfPossible()
         flush()
+    }
+
+    func pingReceived(_ data: UInt64, isAnswer: Bool) {
+        perform(control.notePing(data, isAnswer: isAnswer, now: loop.now))
     }
 
     private func perform(_ step: ConnectionControl.Step?) {
@@ -167,109 +176,41 @@ extension GRPCConnection {
     }
 }
 
-// MARK: - Events of the session
+// MARK: - A call begins
 
 extension GRPCConnection: HTTP2SessionDelegate {
     func streamOpened(_ stream: HTTP2Stream, with headers: HeaderBlock) {
-        let call = CallHeaders(headers)
-        stream.call.noteOpened(at: lastRead)
-        if gate.beginStream(on: accepted) { stream.call.noteUnauthenticated() }
-        if let rejection = call.rejection {
-            guard call.needsExplanation else { return finish(stream, with: rejection) }
+        let fields = CallHeaders(headers)
+        stream.call.noteOpened(at: lastRead, isUnauthenticated: gate.beginStream(on: accepted))
+        if let rejection = fields.rejection {
+            guard fields.needsExplanation else { return finish(stream, with: rejection) }
+            endCall(of: stream)
             return session.answer(stream, with: rejection, text: CallHeaders.notGRPC)
         }
-        switch (call.route, etcdService) {
+        switch (fields.route, etcdService) {
         case (.key(let method), _):
-            let bytesMax =
-                method == .pipeline ? KeyPipeline.requestBytesMax : requestBytesMax(isBulk: method == .put)
+            let bytesMax = method == .pipeline ? KeyPipeline.requestBytesMax : requestBytesMax(isBulk: method == .put)
             if keys == nil { keys = KeyStreams(self, keyMethods, output: gate.output) }
-            keys?.begin(KeyCall(method, call, trace: keyMethods.trace(in: headers), bytesMax: bytesMax), on: stream)
+            let trace = keyMethods.trace(in: headers)
+            let call = KeyCall(method: method, requestID: fields.requestID, trace: trace, timeout: fields.timeout)
+            stream.call.begin(fields.route, .key(call), messages: MessageReader(bytesMax: bytesMax, isSingle: true))
+            if let caller = identify(fields.authorization, for: stream.id) { stream.call.startReading(from: caller) }
         case (.etcd(let method), let service?):
             guard !method.isLasting || admitStreamingCall(on: stream) else { return }
             if etcd == nil {
                 etcd = EtcdStreams(self, service)
                 if isDraining { etcd?.drain() }
             }
-            etcd?.begin(method, EtcdHeaders(headers, call), on: stream)
-        case (.produce(let method), _): beginProduceCall(method, headers, call, on: stream)
-        default:
-            beginServiceCall(headers, on: stream)
-            if let timeout = call.timeout { stream.call.cancelService(afterNanoseconds: timeout, on: loop) }
+            etcd?.begin(method, EtcdHeaders(headers, fields), on: stream)
+        case (.produce(let method), _): beginProduceCall(method, headers, fields, on: stream)
+        default: beginServiceCall(headers, fields, on: stream)
         }
-    }
-
-    func streamReceived(_ bytes: UnsafeRawBufferPointer, on stream: HTTP2Stream) {
-        do throws(RPCError) {
-            try admit(bytes.count, on: stream)
-            switch stream.call.route {
-            case .key: try stream.call.key?.receive(bytes)
-            case .etcd: try stream.call.etcd?.receive(bytes)
-            case .produce: try stream.call.produce?.receive(bytes)
-            case .service: hold(try stream.call.service?.receive(bytes) ?? 0, for: stream)
-            }
-        } catch {
-            fail(stream, error)
-        }
-    }
-
-    /// Counts a part of a large message, or refuses its call if the node has no memory for it.
-    private func admit(_ bytes: Int, on stream: HTTP2Stream) throws(RPCError) {
-        let held = stream.call.unfinishedBytes
-        guard held + bytes > InputBudget.uncountedBytesMax, stream.call.servesClient else { return }
-        if gate.input.admitsMessage(holding: held) { return hold(held + bytes, for: stream) }
-        let reason = "too many large requests are arriving for this node's memory"
-        // The earlier messages of a stream may be stored.
-        if stream.call.isStreaming { throw RPCError(code: .unavailable, message: reason + "; open a new stream") }
-        if case .etcd = stream.call.route { throw EtcdMethod.tooManyRequests }
-        throw RPCError(AccessRefusal(.limited, reason + "; nothing was stored; try again"))
-    }
-
-    func frameEnded(on stream: HTTP2Stream) {
-        switch stream.call.route {
-        case .key: keys?.advance(stream)
-        case .etcd: etcd?.deliver(on: stream)
-        case .produce: stream.call.produce?.advance()
-        case .service:
-            guard !stream.isInputOpen else { return }
-            do throws(RPCError) { try stream.call.service?.endInput() } catch { fail(stream, error) }
-        }
-    }
-
-    func streamSent(bytes: Int, on stream: HTTP2Stream) {
-        control.noteAnswer()
-        switch stream.call.route {
-        case .key: keys?.noteSent(bytes, on: stream)
-        case .etcd: etcd?.noteSent(bytes, on: stream)
-        case .produce: stream.call.produce?.noteSent()
-        case .service: stream.call.service?.noteSent(bytes: bytes)
-        }
-    }
-
-    /// A client resets each call whose deadline passes, and each stream that it no longer needs. That is no flood.
-    func streamCancelled(_ stream: HTTP2Stream) {
-        if accepted.isUnauthenticated { return session.countCancel(isCheap: false) }
-        if !stream.hasSentData, !stream.call.isUnderWay(now: lastRead) { session.countCancel(isCheap: true) }
-    }
-
-    func streamClosed(_ stream: HTTP2Stream) {
-        switch stream.call.route {
-        case .key: keys?.noteClosed(stream)
-        case .etcd: etcd?.noteClosed(stream)
-        case .produce, .service: break
-        }
-        endCall(of: stream)
-        if stream.call.isStreaming { streamingCalls -= 1 }
-        if stream.call.isUnauthenticated { gate.endStream(on: accepted) }
-    }
-
-    func pingReceived(_ data: UInt64, isAnswer: Bool) {
-        perform(control.notePing(data, isAnswer: isAnswer, now: loop.now))
     }
 
     private func beginProduceCall(
         _ method: ProduceMethod, _ headers: HeaderBlock, _ fields: CallHeaders, on stream: HTTP2Stream
     ) {
-        guard let produceMethods else { return beginServiceCall(headers, on: stream) }
+        guard let produceMethods else { return beginServiceCall(headers, fields, on: stream) }
         guard method == .single || admitStreamingCall(on: stream) else { return }
         let batches =
             (method == .single ? singleBatches : nil)
@@ -278,13 +219,51 @@ extension GRPCConnection: HTTP2SessionDelegate {
         let call = ProduceCall(
             method, on: stream, of: self, requests: produceMethods.requests, batches: batches,
             trace: keyMethods.trace(in: headers))
-        stream.call.begin(method, call)
-        if let timeout = fields.timeout { call.end(afterNanoseconds: timeout) }
-        if isDraining { call.drain() }
-        if let caller = keyMethods.authenticator.knownCaller(fields.authorization, on: accepted) {
-            return call.resume(.success(caller))
+        let messages = MessageReader(bytesMax: GRPCServerSettings.requestBytesMax, isSingle: method == .single)
+        stream.call.begin(fields.route, .produce(call), messages: messages)
+        if method == .stream { interrupt(stream, afterNanoseconds: fields.timeout) }
+        if isDraining { interrupt(stream, with: Self.shuttingDown) }
+        if let caller = identify(fields.authorization, for: stream.id) { call.resume(.success(caller)) }
+    }
+
+    private func beginServiceCall(_ headers: HeaderBlock, _ fields: CallHeaders, on stream: HTTP2Stream) {
+        let (path, id): (String, Int32) = (headers.path, stream.id)
+        if let failure = UnservedCall.failure(ofGRPCPath: path) { return finish(stream, with: failure) }
+        guard !GRPCRules.streamingPaths.contains(path) || admitStreamingCall(on: stream) else { return }
+        let bytesMax =
+            path == GRPCServerSettings.peerPath && !gate.limitsMessages(of: accepted)
+            ? GRPCServerSettings.peerBytesMax : requestBytesMax(isBulk: false)
+        let bound = NIOLoopBound(self, eventLoop: loop)
+        let service = ServiceCall(path: path, metadata: Metadata(headers), bytesMax: bytesMax, on: accepted) {
+            bound.eventLoop.execute { bound.value.sendOutput(of: id) }
         }
-        identify(fields.authorization) { call.resume($0) }
+        stream.call.begin(path.hasPrefix("/strata.v1.Peer/") ? .peer : .service, .service(service), messages: nil)
+        stream.call.startReading()
+        start(service)
+        interrupt(stream, afterNanoseconds: fields.timeout)
+    }
+
+    /// Returns the caller if the connection knows these credentials. Otherwise the call waits while a task checks them.
+    private func identify(_ authorization: String?, for id: Int32) -> Caller? {
+        if let caller = keyMethods.authenticator.knownCaller(authorization, on: accepted) { return caller }
+        let bound = NIOLoopBound(self, eventLoop: loop)
+        Task { [authenticator = keyMethods.authenticator, accepted] in
+            let result = await authenticator.identify(authorization, on: accepted)
+            bound.eventLoop.execute { bound.value.resume(id, with: result) }
+        }
+        return nil
+    }
+
+    private func resume(_ id: Int32, with result: Result<Caller, AccessRefusal>) {
+        guard let stream = session.streams[id], stream.call.stage == .waiting else { return }
+        switch (stream.call.produce, result) {
+        case (let produce?, _): produce.resume(result)
+        case (nil, .failure(let refusal)): fail(stream, RPCError(refusal))
+        case (nil, .success(let caller)):
+            stream.call.startReading(from: caller)
+            advance(stream)
+        }
+        flush()
     }
 
     /// Keeps streaming calls from taking the places of the others. Returns false if it has refused the call.
@@ -306,19 +285,60 @@ extension GRPCConnection: HTTP2SessionDelegate {
     }
 }
 
-// MARK: - For all kinds of calls
+// MARK: - Its request
 
 extension GRPCConnection {
-    /// Checks credentials that are new on this connection, which needs a task. `then` runs on the event loop.
-    func identify(_ authorization: String?, then: @escaping (Result<Caller, AccessRefusal>) -> Void) {
-        let bound = NIOLoopBound((connection: self, then: then), eventLoop: loop)
-        Task { [authenticator = keyMethods.authenticator, accepted] in
-            let result = await authenticator.identify(authorization, on: accepted)
-            bound.eventLoop.execute {
-                bound.value.then(result)
-                bound.value.connection.flush()
+    func streamReceived(_ bytes: UnsafeRawBufferPointer, on stream: HTTP2Stream) {
+        guard stream.call.stage != .ended else { return }
+        do throws(RPCError) {
+            try admit(bytes.count, on: stream)
+            switch stream.call.route {
+            case .key, .produce: try stream.call.receive(bytes)
+            case .etcd(let method): try etcd?.receive(bytes, of: method, on: stream)
+            case .service, .peer: hold(try stream.call.service?.receive(bytes) ?? 0, for: stream)
             }
+        } catch {
+            fail(stream, error)
         }
+    }
+
+    /// Counts a part of a large message, or refuses its call if the node has no memory for it.
+    private func admit(_ bytes: Int, on stream: HTTP2Stream) throws(RPCError) {
+        let held = stream.call.unfinishedBytes
+        guard held + bytes > InputBudget.uncountedBytesMax, !stream.call.route.isPeer else { return }
+        if gate.input.admitsMessage(holding: held) { return hold(held + bytes, for: stream) }
+        let reason = "too many large requests are arriving for this node's memory"
+        // The earlier messages of a stream may be stored.
+        if stream.call.isStreaming { throw RPCError(code: .unavailable, message: reason + "; open a new stream") }
+        if case .etcd = stream.call.route { throw EtcdMethod.tooManyRequests }
+        throw RPCError(AccessRefusal(.limited, reason + "; nothing was stored; try again"))
+    }
+
+    func frameEnded(on stream: HTTP2Stream) { advance(stream) }
+
+    /// Lets a call take the messages that have arrived, and then the end of its request.
+    func advance(_ stream: HTTP2Stream) {
+        guard stream.call.stage != .ended else { return }
+        do throws(RPCError) {
+            switch stream.call.route {
+            case .key: try keys?.advance(stream)
+            case .etcd: try etcd?.advance(stream)
+            case .produce: stream.call.produce?.advance()
+            case .service, .peer:
+                guard !stream.isInputOpen else { return }
+                try stream.call.service?.endInput()
+                stream.call.stopReading()
+            }
+        } catch {
+            fail(stream, error)
+        }
+    }
+
+    /// Counts the input that a call has not taken, and refills the client's window by what it has taken.
+    /// - Parameter isAwaited: the call waits for a message, which may be larger than the window.
+    func settleInput(of stream: HTTP2Stream, isAwaited: Bool) {
+        hold(stream.call.heldBytes, for: stream)
+        if let credit = stream.call.drainCredit(isAwaited: isAwaited) { session.credit(credit, to: stream) }
     }
 
     /// Sets a stream's part of the budget for unfinished messages. A small message in one frame takes no lock.
@@ -327,6 +347,69 @@ extension GRPCConnection {
         guard change != 0 else { return }
         gate.input.changeCallBytes(by: change)
         gate.changeUnfinishedBytes(by: change, of: accepted)
+    }
+}
+
+// MARK: - Its answer
+
+extension GRPCConnection {
+    func streamSent(bytes: Int, on stream: HTTP2Stream) {
+        control.noteAnswer()
+        release(bytes, of: stream)
+    }
+
+    /// Counts bytes that have left a stream's outbox, sent or dropped, and resumes what has waited for that.
+    private func release(_ bytes: Int, of stream: HTTP2Stream) {
+        stream.call.noteSent(bytes, left: stream.unsentBytes)
+        switch stream.call.route {
+        case .key: keys?.release(bytes)
+        case .etcd: etcd?.release(bytes, of: stream)
+        case .produce: stream.call.produce?.noteSent()
+        case .service, .peer: stream.call.service?.noteSent(bytes: bytes)
+        }
+    }
+
+    /// Sends what the task of a ``ServiceCall`` has written.
+    private func sendOutput(of id: Int32) {
+        guard let stream = session.streams[id], let service = stream.call.service else { return }
+        for output in service.drainOutput() where stream.call.stage != .ended {
+            switch output {
+            case .headers(let metadata):
+                control.noteAnswer()
+                session.respond(on: stream, with: metadata.isEmpty ? nil : .response.adding(metadata))
+            case .message(let message): session.send(message, on: stream)
+            case .status(let status, let metadata):
+                finish(stream, with: .beforeStatus(on: stream).adding(status).adding(metadata))
+            case .credit(let bytes): session.credit(bytes, to: stream)
+            case .end: reset(stream, .internalError)
+            }
+        }
+        flush()
+    }
+}
+
+// MARK: - Its end
+
+extension GRPCConnection {
+    private static let shuttingDown: RPCError = BrokerGRPCService.shuttingDown(nil, "go on")
+    private static let deadlinePassed: RPCError = RPCError(
+        code: .deadlineExceeded, message: "the stream's deadline has passed; open a new one")
+
+    /// Asks a producer's stream or a service to end. Both may still answer, and a service chooses its own status.
+    private func interrupt(_ stream: HTTP2Stream, with failure: RPCError) {
+        stream.call.produce?.interrupt(with: failure)
+        stream.call.service?.cancel()
+    }
+
+    /// Keeps a client's deadline that the request layer does not keep. grpc-swift's timer would be a sleeping task,
+    /// which stays in memory until its time is over, even if it is cancelled.
+    private func interrupt(_ stream: HTTP2Stream, afterNanoseconds timeout: UInt64?) {
+        guard let timeout, timeout < UInt64(Int64.max / 2) else { return }
+        let deadline = loop.assumeIsolated().scheduleTask(in: .nanoseconds(Int64(timeout))) { [self] in
+            interrupt(stream, with: Self.deadlinePassed)
+            flush()
+        }
+        stream.call.keep(deadline: deadline)
     }
 
     /// Ends a call with the status OK, after its messages.
@@ -342,7 +425,7 @@ extension GRPCConnection {
     }
 
     /// Ends a call that has not reached the request layer, or whose messages can't be read.
-    func fail(_ stream: HTTP2Stream, _ error: RPCError) {
+    private func fail(_ stream: HTTP2Stream, _ error: RPCError) {
         var error = error
         if let call = stream.call.key, let operation = call.method.metrics(in: keyMethods.operations) {
             operation.record(since: call.begun, RequestOutcome(error))
@@ -357,54 +440,35 @@ extension GRPCConnection {
         session.finish(stream, with: fields, stopsInput: stopsInput)
     }
 
-    func reset(_ stream: HTTP2Stream, _ code: HTTP2Code) {
+    private func reset(_ stream: HTTP2Stream, _ code: HTTP2Code) {
         endCall(of: stream)
         session.reset(stream, code)
     }
 
     private func endCall(of stream: HTTP2Stream) {
         hold(0, for: stream)
+        guard stream.call.stage != .ended else { return }
+        let service = stream.call.service
+        stream.call.end()
         switch stream.call.route {
         case .key: keys?.endCall(of: stream)
         case .etcd: etcd?.endCall(of: stream)
-        case .produce: stream.call.produce.take()?.close()
-        case .service: stream.call.closeService()
+        case .produce: break
+        case .service, .peer: service?.close()
         }
     }
-}
 
-// MARK: - Calls of grpc-swift's services
-
-extension GRPCConnection {
-    private func beginServiceCall(_ headers: HeaderBlock, on stream: HTTP2Stream) {
-        let (path, id): (String, Int32) = (headers.path, stream.id)
-        if let failure = UnservedCall.failure(ofGRPCPath: path) { return finish(stream, with: failure) }
-        guard !GRPCRules.streamingPaths.contains(path) || admitStreamingCall(on: stream) else { return }
-        let bytesMax =
-            path == GRPCServerSettings.peerPath && !gate.limitsMessages(of: accepted)
-            ? GRPCServerSettings.peerBytesMax : requestBytesMax(isBulk: false)
-        let bound = NIOLoopBound(self, eventLoop: loop)
-        let service = ServiceCall(path: path, metadata: Metadata(headers), bytesMax: bytesMax, on: accepted) {
-            bound.eventLoop.execute { bound.value.sendOutput(of: id) }
-        }
-        stream.call.begin(service)
-        start(service)
+    /// A client resets each call whose deadline passes, and each stream that it no longer needs. That is no flood.
+    func streamCancelled(_ stream: HTTP2Stream) {
+        if accepted.isUnauthenticated { return session.countCancel(isCheap: false) }
+        if !stream.hasSentData, !stream.call.isUnderWay(now: lastRead) { session.countCancel(isCheap: true) }
     }
 
-    private func sendOutput(of id: Int32) {
-        guard let stream = session.streams[id], let service = stream.call.service else { return }
-        for output in service.drainOutput() where stream.call.service != nil {
-            switch output {
-            case .headers(let metadata):
-                control.noteAnswer()
-                session.respond(on: stream, with: metadata.isEmpty ? nil : .response.adding(metadata))
-            case .message(let message): session.send(message, on: stream)
-            case .status(let status, let metadata):
-                finish(stream, with: .beforeStatus(on: stream).adding(status).adding(metadata))
-            case .credit(let bytes): session.credit(bytes, to: stream)
-            case .end: reset(stream, .internalError)
-            }
-        }
-        flush()
+    func streamClosed(_ stream: HTTP2Stream) {
+        if case .key = stream.call.route, stream.call.stage != .ended { keys?.noteCancelled() }
+        endCall(of: stream)
+        release(session.dropOutbox(of: stream), of: stream)
+        if stream.call.isStreaming { streamingCalls -= 1 }
+        if stream.call.isUnauthenticated { gate.endStream(on: accepted) }
     }
 }

@@ -4,6 +4,17 @@ import FrontEndKit
 import GRPCCore
 import KeyValue
 import NIOCore
+import Tracing
+
+/// What the request layer needs from the headers of one call.
+struct KeyCall {
+    let method: KeyMethod
+    let requestID: String?
+    let trace: InstrumentationContext?
+    /// Nanoseconds; nil if the client has set no deadline.
+    let timeout: UInt64?
+    let begun: UInt64 = MonotonicClock.now()
+}
 
 /// A connection as the request layer's client.
 final class KeyStreams {
@@ -17,7 +28,7 @@ final class KeyStreams {
     private let keys: KeyMethods
     private let requests: KeyDispatcher
 
-    private let unsent: UnsentBytes
+    let unsent: UnsentBytes
     private var isBackedUp = false
     private var cancelledCalls = 0
     /// The calls of `Pipeline` whose operations are submitted.
@@ -34,53 +45,29 @@ final class KeyStreams {
         requests = keys.layer.requests(on: connection.loop)
     }
 
-    /// Only credentials that are new on this connection need a task.
-    func begin(_ call: consuming KeyCall, on stream: HTTP2Stream) {
-        let (authorization, accepted): (String?, AcceptedConnection) = (call.authorization, connection.accepted)
-        call.caller = keys.authenticator.knownCaller(authorization, on: accepted)
-        let isKnown = call.caller != nil
-        stream.call.begin(call)
-        guard !isKnown else { return }
-        connection.identify(authorization) { [id = stream.id] in self.identified(id, $0) }
-    }
-
-    private func identified(_ id: Int32, _ result: Result<Caller, AccessRefusal>) {
-        guard let stream = session.streams[id], stream.call.key != nil else { return }
-        switch result {
-        case .success(let caller):
-            stream.call.noteKeyCaller(caller)
-            advance(stream)
-        case .failure(let refusal): connection.fail(stream, RPCError(refusal))
-        }
-    }
-
     /// Submits the call once its caller is known and its request has ended.
-    func advance(_ stream: HTTP2Stream) {
-        guard !stream.isInputOpen, let caller = stream.call.key?.caller else {
-            connection.hold(stream.call.key?.bufferedBytes ?? 0, for: stream)
-            if let credit = stream.call.key?.drainCredit() { session.credit(credit, to: stream) }
-            return
+    func advance(_ stream: HTTP2Stream) throws(RPCError) {
+        guard !stream.isInputOpen, stream.call.stage == .reading, let caller = stream.call.caller,
+            let call = stream.call.key
+        else {
+            return connection.settleInput(of: stream, isAwaited: true)
         }
         connection.hold(0, for: stream)
-        let id = stream.id
-        do throws(RPCError) {
-            guard let request = try stream.call.key?.drainRequest(), let call = stream.call.key else { return }
-            switch request {
-            case .one(let operation): submit(operation, of: call, from: caller, Tag(id))
-            case .pipeline(let operations):
-                pipelines[id] = try KeyPipeline(operations, beside: pipelined)
-                pipelined += operations.count
-                if operations.isEmpty { answeredPipelines.append(id) }
-                for (position, operation) in operations.enumerated() {
-                    do throws(RPCError) {
-                        submit(try KeyOperation(operation), of: call, from: caller, Tag(id, position: position))
-                    } catch {
-                        noteResult(bytes: pipelines[id]?.refuse(error, at: position) ?? 0, of: id)
-                    }
+        let (id, message) = (stream.id, stream.call.nextMessage())
+        try stream.call.endInput()
+        switch try call.method.request(message ?? []) {
+        case .one(let operation): submit(operation, of: call, from: caller, Tag(id))
+        case .pipeline(let operations):
+            pipelines[id] = try KeyPipeline(operations, beside: pipelined)
+            pipelined += operations.count
+            if operations.isEmpty { answeredPipelines.append(id) }
+            for (position, operation) in operations.enumerated() {
+                do throws(RPCError) {
+                    submit(try KeyOperation(operation), of: call, from: caller, Tag(id, position: position))
+                } catch {
+                    noteResult(bytes: pipelines[id]?.refuse(error, at: position) ?? 0, of: id)
                 }
             }
-        } catch {
-            connection.fail(stream, error)
         }
     }
 
@@ -89,35 +76,19 @@ final class KeyStreams {
             from: self, tag: tag.number, caller: caller, operation: keys.operations.of(operation),
             receivedBytes: operation.byteCount, begun: call.begun)
         (request.sender.id, request.sender.trace) = (call.requestID, call.trace)
-        request.sender.timeout = call.timeout(atMost: request.sender.timeout)
+        // The server's own limit counts from here, because the request may have been long on its way.
+        request.sender.timeout = min(call.timeout ?? .max, MonotonicClock.now() - call.begun + request.sender.timeout)
         requests.submit(operation, request)
     }
 
     func endCall(of stream: HTTP2Stream) {
-        _ = stream.call.key.take()
         guard let pipeline = pipelines.removeValue(forKey: stream.id) else { return }
         pipelined -= pipeline.openCount
-        noteSent(pipeline.heldBytes)
+        release(pipeline.heldBytes)
     }
 
-    func noteSent(_ bytes: Int, on stream: HTTP2Stream) {
-        stream.call.noteSent(bytes, left: stream.unsentBytes)
-        noteSent(bytes)
-    }
-
-    /// Resets the calls that are not read while the node's budget is spent.
-    func tick() {
-        guard unsent.isOverBudget else { return }
-        for stream in session.streams.values where stream.unsentBytes > 0 {
-            guard case .key = stream.call.route,
-                stream.call.noteStall(tickSeconds: ConnectionControl.tickSeconds) >= OutputBudget.holdSecondsMax
-            else { continue }
-            connection.reset(stream, .internalError)
-            noteSent(session.dropOutbox(of: stream))
-        }
-    }
-
-    private func noteSent(_ bytes: Int) {
+    /// Bytes of answers were sent or dropped, so reads that wait may go on.
+    func release(_ bytes: Int) {
         unsent.change(by: -bytes)
         guard isBackedUp, unsent.count < Self.unsentBytesMax else { return }
         isBackedUp = false
@@ -125,12 +96,10 @@ final class KeyStreams {
     }
 
     /// Reads wait for room without a deadline, also after their call has ended. Resuming them drops those.
-    func noteClosed(_ stream: HTTP2Stream) {
-        if isBackedUp, stream.call.key != nil {
-            cancelledCalls += 1
-            if cancelledCalls.isMultiple(of: Self.cancelledCallsMax) { resumeLater() }
-        }
-        noteSent(stream.unsentBytes)
+    func noteCancelled() {
+        guard isBackedUp else { return }
+        cancelledCalls += 1
+        if cancelledCalls.isMultiple(of: Self.cancelledCallsMax) { resumeLater() }
     }
 
     /// The connection is closed.
@@ -155,7 +124,7 @@ extension KeyStreams: KeyClient {
     }
 
     func capacity(for tag: UInt64) -> AnswerCapacity {
-        guard session.streams[Tag(tag).id]?.call.key?.method != nil else { return .gone }
+        guard session.streams[Tag(tag).id]?.call.stage == .answering else { return .gone }
         guard unsent.count >= Self.unsentBytesMax else { return .free }
         isBackedUp = true
         return .full
@@ -163,7 +132,9 @@ extension KeyStreams: KeyClient {
 
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         let id = Tag(tag).id
-        guard let stream = session.streams[id], let method = stream.call.key?.method else { return 0 }
+        guard let stream = session.streams[id], stream.call.stage == .answering,
+            case .key(let method) = stream.call.route
+        else { return 0 }
         let sent = if case .value(let value?) = answer { value.count } else { 0 }
         if method == .pipeline {
             noteResult(bytes: pipelines[id]?.accept(answer, at: Tag(tag).position) ?? 0, of: id)
@@ -192,7 +163,7 @@ extension KeyStreams: KeyClient {
             guard let stream = session.streams[id], let messages = pipelines[id]?.drainMessages() else { continue }
             for (message, estimate) in messages {
                 unsent.change(by: session.send(message, on: stream))
-                noteSent(estimate)
+                release(estimate)
             }
             if pipelines[id]?.openCount == 0 { connection.succeed(stream) }
         }

@@ -10,6 +10,8 @@ struct MessageReader {
     static let prefixBytes = 5
 
     private let bytesMax: Int
+    /// Whether the method takes exactly one message.
+    private let isSingle: Bool
     private var prefixSeen = 0
     private var length = 0
     private var partial: [UInt8] = []
@@ -22,28 +24,33 @@ struct MessageReader {
     /// The messages that were complete so far.
     private(set) var messageCount: UInt64 = 0
 
-    init(bytesMax: Int) { self.bytesMax = bytesMax }
+    init(bytesMax: Int, isSingle: Bool = false) { (self.bytesMax, self.isSingle) = (bytesMax, isSingle) }
 
-    var isInMessage: Bool { prefixSeen > 0 }
+    private var isInMessage: Bool { prefixSeen > 0 }
     var hasMessage: Bool { oldest != nil }
     var unfinishedBytes: Int { partial.count }
     var bufferedBytes: Int { wholeBytes + partial.count }
+    /// The number of the next message to be taken, if only a part of it has arrived.
+    var unfinishedMessage: UInt64? { isInMessage && !hasMessage ? messageCount : nil }
 
     /// Copies a frame, or a part of one. After a failure the reader must not be used again.
     mutating func append(_ bytes: UnsafeRawBufferPointer) throws(RPCError) {
         owedBytes += bytes.count
-        if let failure = read(bytes) { throw failure }
+        try read(bytes)
+        if isSingle, messageCount + (isInMessage ? 1 : 0) > 1 { throw Self.notOneMessage }
     }
 
-    /// For a method that takes one message.
-    func requireAtMostOne() throws(RPCError) {
-        if messageCount + (isInMessage ? 1 : 0) > 1 { throw Self.notOneMessage }
+    /// Throws unless the request may end here.
+    func checkEnd() throws(RPCError) {
+        if isInMessage { throw Self.cutShort }
+        if isSingle, messageCount == 0 { throw Self.notOneMessage }
     }
 
     mutating func next() -> [UInt8]? {
         guard let message = oldest.take() else { return nil }
         oldest = later?.popFirst()
         wholeBytes -= Self.prefixBytes + message.count
+        assert(hasMessage == (wholeBytes > 0), "the count follows the queue")
         return message
     }
 
@@ -56,16 +63,16 @@ struct MessageReader {
         return credit
     }
 
-    private mutating func read(_ bytes: UnsafeRawBufferPointer) -> RPCError? {
+    private mutating func read(_ bytes: UnsafeRawBufferPointer) throws(RPCError) {
         var position = 0
         while position < bytes.count {
             while prefixSeen < Self.prefixBytes, position < bytes.count {
-                if prefixSeen == 0, bytes[position] != 0 { return Self.compressed }
+                if prefixSeen == 0, bytes[position] != 0 { throw Self.compressed }
                 length = length << 8 | Int(bytes[position])
                 (prefixSeen, position) = (prefixSeen + 1, position + 1)
             }
             guard prefixSeen == Self.prefixBytes else { break }
-            guard length <= bytesMax else { return tooLong }
+            guard length <= bytesMax else { throw tooLong }
             let count = min(length - partial.count, bytes.count - position)
             if partial.capacity < partial.count + count {
                 partial.reserveCapacity(min(length, 4 * (partial.count + count)))
@@ -78,7 +85,6 @@ struct MessageReader {
             (prefixSeen, length) = (0, 0)
             messageCount += 1
         }
-        return nil
     }
 
     private mutating func enqueue(_ message: [UInt8]) {
@@ -90,10 +96,10 @@ struct MessageReader {
     private static let compressed = RPCError(
         code: .internalError, message: "a message is marked as compressed; send it without compression")
 
-    static let notOneMessage: RPCError = RPCError(
+    private static let notOneMessage: RPCError = RPCError(
         code: .internalError, message: "this method takes exactly one message")
 
-    static let cutShort = RPCError(code: .internalError, message: "the request ends in the middle of a message")
+    private static let cutShort = RPCError(code: .internalError, message: "the request ends in the middle of a message")
 
     private var tooLong: RPCError {
         RPCError(

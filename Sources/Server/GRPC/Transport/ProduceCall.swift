@@ -14,111 +14,64 @@ final class ProduceCall: ProduceClient {
     static let requestsMax: Int = 1024
     static let bytesMax: Int = 64 * 1024 * 1024
 
-    private enum Stage {
-        /// The caller is not known yet, or its permissions are being brought up to date.
-        case waiting(isKnown: Bool)
-        case open(Caller)
-        /// No more messages start. Without a failure the call ends with OK.
-        case ending(RPCError?)
-        case closed
-    }
-
     private let method: ProduceMethod
     private let connection: GRPCConnection
-    /// It refers to this call until ``close()``.
+    /// It refers to this call until the call ends.
     private let stream: HTTP2Stream
     private let requests: ServiceAdmission<Void>
     private let batches: ProduceRequests
     private let trace: InstrumentationContext?
-    private var stage: Stage = .waiting(isKnown: false)
-    private var messages: MessageReader = MessageReader(bytesMax: GRPCServerSettings.requestBytesMax)
+    /// The status that follows the last answer; nil for OK.
+    private var failure: RPCError?
     private var inFlight: (count: Int, bytes: Int) = (0, 0)
     private var isAdvanceDue: Bool = false
-    private var deadline: Scheduled<Void>?
 
     init(
         _ method: ProduceMethod, on stream: HTTP2Stream, of connection: GRPCConnection,
-        requests: ServiceAdmission<Void>,
-        batches: ProduceRequests, trace: InstrumentationContext?
+        requests: ServiceAdmission<Void>, batches: ProduceRequests, trace: InstrumentationContext?
     ) {
         (self.method, self.stream, self.connection) = (method, stream, connection)
         (self.requests, self.batches, self.trace) = (requests, batches, trace)
     }
 
-    /// The number of the message for which the call waits. A stream may be silent between two messages.
-    var awaitedMessage: UInt64? {
-        guard case .open = stage else { return nil }
-        return method == .single || !messages.hasMessage && messages.isInMessage ? messages.messageCount : nil
-    }
-
     /// Ends the wait for the caller.
     /// - Parameter isConfirmed: the caller's permissions were up to date just now.
     func resume(_ found: Result<Caller, AccessRefusal>, isConfirmed: Bool = false) {
-        guard case .waiting = stage else { return }
+        guard stream.call.stage == .waiting else { return }
         do throws(AccessRefusal) {
             let caller = try found.get()
             // No unauthenticated caller's message is decoded.
             if case .unauthenticated = caller.identity { try caller.requireAuthenticated() }
-            stage = .open(caller)
+            stream.call.startReading(from: caller)
             // A client may wait for the headers before it sends.
             if method == .stream { connection.session.respond(on: stream) }
         } catch {
-            stage = .ending(RPCError(error))
+            stop(with: RPCError(error))
         }
         advance(isConfirmed: isConfirmed)
     }
 
-    func receive(_ bytes: UnsafeRawBufferPointer) throws(RPCError) {
-        try messages.append(bytes)
-        if method == .single { try messages.requireAtMostOne() }
-    }
-
-    /// The node stops. A stream whose client still sends ends as UNAVAILABLE.
-    func drain() {
-        if method == .stream { end(with: BrokerGRPCService.shuttingDown(nil, "go on")) }
-    }
-
-    /// Keeps the client's deadline for a stream. A single batch needs no timer, because it has its own time limit.
-    func end(afterNanoseconds timeout: UInt64) {
-        guard method == .stream, timeout < UInt64(Int64.max / 2) else { return }
-        deadline = connection.loop.assumeIsolated().scheduleTask(in: .nanoseconds(Int64(timeout))) { [self] in
-            end(with: RPCError(code: .deadlineExceeded, message: "the stream's deadline has passed; open a new one"))
-            connection.flush()
-        }
-    }
-
-    private func end(with failure: RPCError) {
-        switch stage {
-        case .waiting, .open: stage = .ending(failure)
-        case .ending, .closed: break
-        }
+    /// Ends a stream whose client still sends, after the batches in flight. A single batch has its own time limit.
+    func interrupt(with failure: RPCError) {
+        guard method == .stream else { return }
+        if stream.call.stage != .answering { stop(with: failure) }
         advance()
     }
 
-    func close() {
-        deadline.take()?.cancel()
-        (stage, messages) = (.closed, MessageReader(bytesMax: 0))
+    private func stop(with failure: RPCError) {
+        self.failure = failure
+        stream.call.stopReading()
     }
 
     /// Starts the messages that may start, and ends the call if it is done.
     func advance(isConfirmed: Bool = false) {
-        if case .open(let caller) = stage {
-            do throws(RPCError) { try start(from: caller, isConfirmed: isConfirmed) } catch { stage = .ending(error) }
+        if stream.call.stage == .reading, let caller = stream.call.caller {
+            do throws(RPCError) { try start(from: caller, isConfirmed: isConfirmed) } catch { stop(with: error) }
         }
-        switch stage {
-        case .waiting(let isKnown):
-            connection.hold(
-                isKnown && method == .stream ? messages.unfinishedBytes : messages.bufferedBytes, for: stream)
-        case .open:
-            connection.hold(method == .single ? messages.bufferedBytes : messages.unfinishedBytes, for: stream)
-            if stream.isInputOpen, let credit = messages.drainCredit(isAwaited: !messages.hasMessage) {
-                connection.session.credit(credit, to: stream)
-            }
-        case .ending(let failure):
-            guard inFlight.count == 0 else { return connection.hold(messages.unfinishedBytes, for: stream) }
-            if let failure { connection.finish(stream, with: failure) } else { connection.succeed(stream) }
-        case .closed: break
+        guard stream.call.stage == .answering, inFlight.count == 0 else {
+            return connection.settleInput(of: stream, isAwaited: !stream.call.hasMessage)
         }
+        if let failure { connection.finish(stream, with: failure) } else { connection.succeed(stream) }
     }
 
     private var hasCapacity: Bool {
@@ -128,16 +81,13 @@ final class ProduceCall: ProduceClient {
 
     private func start(from caller: Caller, isConfirmed: Bool) throws(RPCError) {
         guard method == .stream || !stream.isInputOpen else { return }
-        if messages.hasMessage, hasCapacity, !isConfirmed, !caller.isConfirmed { return confirm(caller) }
-        while hasCapacity, let message = messages.next() { try start(message, from: caller) }
-        guard !stream.isInputOpen, !messages.hasMessage else { return }
-        if messages.isInMessage { throw MessageReader.cutShort }
-        if method == .single, messages.messageCount == 0 { throw MessageReader.notOneMessage }
-        stage = .ending(nil)
+        if stream.call.hasMessage, hasCapacity, !isConfirmed, !caller.isConfirmed { return confirm(caller) }
+        while hasCapacity, let message = stream.call.nextMessage() { try start(message, from: caller) }
+        if !stream.isInputOpen, !stream.call.hasMessage { try stream.call.endInput() }
     }
 
     private func confirm(_ caller: Caller) {
-        stage = .waiting(isKnown: true)
+        stream.call.pauseReading()
         let bound = NIOLoopBound(self, eventLoop: connection.loop)
         caller.whenConfirmed { refusal in
             bound.eventLoop.execute {
@@ -170,15 +120,16 @@ final class ProduceCall: ProduceClient {
 
     func accept(_ answer: BatchAnswer, to tag: UInt64) {
         inFlight = (inFlight.count - 1, inFlight.bytes - answer.byteCount)
-        if case .closed = stage { return }
-        do throws(RPCError) { try send(answer.result, id: answer.id, to: tag) } catch { stage = .ending(error) }
+        assert(inFlight.count >= 0 && inFlight.bytes >= 0, "each batch has one answer")
+        guard stream.call.stage != .ended else { return }
+        do throws(RPCError) { try send(answer.result, id: answer.id, to: tag) } catch { stop(with: error) }
         advance()
         connection.flushLater()
     }
 
     /// Answers have left for the socket, so waiting messages may start.
     func noteSent() {
-        guard messages.hasMessage, hasCapacity, !exchange(&isAdvanceDue, with: true) else { return }
+        guard stream.call.hasMessage, hasCapacity, !exchange(&isAdvanceDue, with: true) else { return }
         connection.later { [self] in
             isAdvanceDue = false
             advance()

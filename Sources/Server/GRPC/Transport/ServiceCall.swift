@@ -71,14 +71,15 @@ final class ServiceCall: Sendable {
         }
     }
 
-    /// Changes the state, then wakes whoever can go on.
-    private func change<Value>(_ body: (inout State) -> Value) -> Value {
+    /// Changes the state, then wakes whoever can go on. After a failure, ``close()`` does the waking.
+    private func change<Value, Failure>(_ body: (inout State) throws(Failure) -> Value) throws(Failure) -> Value {
         var reading: (reader: CheckedContinuation<Part?, any Error>, part: Result<Part?, RPCError>)?
         var writers: [CheckedContinuation<Void, Never>] = []
         var mustWake = false
-        let value = state.withLock { state in
+        let value = try state.withLock { state throws(Failure) in
             let wasEmpty = state.outbox.isEmpty
-            let value = body(&state)
+            let value = try body(&state)
+            assert(state.unsentBytes >= 0, "more was sent than the service wrote")
             if let reader = state.reader, let part = Self.nextPart(&state) {
                 (reading, state.reader) = ((reader, part), nil)
             }
@@ -108,29 +109,22 @@ final class ServiceCall: Sendable {
 extension ServiceCall {
     /// - Returns: the bytes of the message that is not complete yet.
     func receive(_ bytes: UnsafeRawBufferPointer) throws(RPCError) -> Int {
-        try change { state -> Result<Int, RPCError> in
-            do throws(RPCError) {
-                try state.messages.append(bytes)
-                return .success(state.messages.unfinishedBytes)
-            } catch {
-                return .failure(error)
-            }
-        }.get()
+        try change { state throws(RPCError) in
+            try state.messages.append(bytes)
+            return state.messages.unfinishedBytes
+        }
     }
 
     /// The client has sent its last byte.
     func endInput() throws(RPCError) {
-        let isCutShort = change { state in
-            if !state.messages.isInMessage { state.end = .success(()) }
-            return state.messages.isInMessage
+        try change { state throws(RPCError) in
+            try state.messages.checkEnd()
+            state.end = .success(())
         }
-        if isCutShort { throw MessageReader.cutShort }
     }
 
     /// The number of the message whose rest the service waits for.
-    var awaitedMessage: UInt64? {
-        state.withLock { $0.reader != nil && $0.messages.isInMessage ? $0.messages.messageCount : nil }
-    }
+    var awaitedMessage: UInt64? { state.withLock { $0.reader == nil ? nil : $0.messages.unfinishedMessage } }
 
     var hasStarted: Bool { state.withLock { $0.cancellation != nil } }
 
