@@ -52,7 +52,7 @@ final class KafkaContext: Sendable {
         self.session = session
         (version, correlationID, clientID) = (header.version, header.correlationID, header.clientID)
         (caller, terms) = (admission.caller, admission.terms)
-        state = Mutex(State(doubt: admission.doubt))
+        state = Mutex(State(doubt: admission.refusal))
     }
 
     var services: KafkaServices { session.server.services }

@@ -10,18 +10,20 @@ import KafkaProtocol
 import Logging
 import NIOCore
 import ServerConfig
-import Synchronization
 
 /// The channel handler of one connection.
 final class KafkaConnection: StreamHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
 
-    /// Whether the next request may start, as far as the users' lease and the rates go.
+    /// A request starts only after two checks: that the caller's permissions are up to date, and that its rates allow
+    /// it. This is how far the next request has come.
     private enum Clearance {
-        case unasked, waiting
-        /// The lease was asked for. `doubt` says why it was not given.
-        case confirmed(doubt: AccessRefusal?)
+        case unchecked
+        /// A callback or a timer calls ``resume(_:)``.
+        case waiting
+        /// A request starts even with a refusal, because only its handler can encode the error.
+        case permissionsChecked(refusal: AccessRefusal?)
     }
 
     private struct Violation: Error, CustomStringConvertible {
@@ -31,15 +33,16 @@ final class KafkaConnection: StreamHandler {
     private let session: KafkaSession
     private let server: KafkaServer
     private let executor: EventLoopExecutor
+    private let rules: APIRules
     let flow: ConnectionFlow
 
-    /// This connection, for timers and other threads to carry. Both are nil once closed, which breaks the cycle.
+    /// Timers and other threads reach the connection through these two. Both refer to it, so they are dropped when it
+    /// closes, the mailbox only after the last answer.
     private var handle: NIOLoopBound<KafkaConnection>?
     private var mailbox: KafkaMailbox?
-    private var clearance: Clearance = .unasked
+    private var clearance: Clearance = .unchecked
     private var throttle: KafkaThrottle = KafkaThrottle()
-    private var offsetsWatch: OffsetsWatch = OffsetsWatch()
-    /// A request waits.
+    /// Whether the first request in `input` can't start yet.
     private var isStalled: Bool = false
 
     private var input: ByteBuffer = ByteBuffer()
@@ -49,6 +52,7 @@ final class KafkaConnection: StreamHandler {
         self.session = session
         self.executor = executor
         server = session.server
+        rules = APIRules(session)
         flow = ConnectionFlow(KafkaLimits.timeouts, gate: server.authenticator.connections)
     }
 }
@@ -79,7 +83,7 @@ extension KafkaConnection {
         }
         (isStalled, input) = (false, ByteBuffer())
         answers.exclusive?.end.reach()
-        offsetsWatch.stop()
+        rules.stopWatching()
         guard stage == .closed else { return }
         handle = nil
         if isAnswered { mailbox = nil }
@@ -126,9 +130,7 @@ extension KafkaConnection {
     /// The length of the next request, once it has arrived.
     private func nextLength() throws -> Int? {
         guard let length: Int = input.peekInteger(as: UInt32.self).map({ Int($0) }) else { return nil }
-        let key: Int16? = input.getInteger(at: input.readerIndex + KafkaFrame.lengthBytes)
-        let mayBeProduce: Bool = key == nil || key == KafkaAPIKey.produce.rawValue
-        let limit: Int = mayBeProduce ? server.produceBytesMax : KafkaLimits.requestBytesMax
+        let limit = rules.requestBytesMax(key: input.getInteger(at: input.readerIndex + KafkaFrame.lengthBytes))
         guard length <= limit else { throw Violation(description: "a request has \(length) bytes; \(limit) may come") }
         return length
     }
@@ -137,9 +139,9 @@ extension KafkaConnection {
     private func start(_ frame: ByteBuffer) throws -> Bool {
         guard let mailbox else { return false }
         let bytes = frame.readableBytes
+        // After version 0 of SaslHandshake, the credentials come without a request header.
         if session.exchange == .inBareFrame {
-            let slot = KafkaAnswerSlot(
-                number: answers.expect(StartedRequest(), bytes: bytes), mailbox: mailbox)
+            let slot = KafkaAnswerSlot(number: answers.expect(StartedRequest(), bytes: bytes), mailbox: mailbox)
             Task(executorPreference: executor) { [session, message = Array(buffer: frame)] in
                 let answer = await SessionHandlers.authenticate(bare: message, session)
                 slot.fill { answer }
@@ -156,12 +158,7 @@ extension KafkaConnection {
         let request = KafkaContext(header, session, admission)
         let started = StartedRequest(isPipelined: entry.api.isPipelined, handling: (request, entry))
         let slot = KafkaAnswerSlot(number: answers.expect(started, bytes: bytes), mailbox: mailbox)
-        switch entry.api.key {
-        case .fetch: server.fetches.add(1, ordering: .relaxed)
-        case .addOffsetsToTxn: watchOffsets()
-        case .endTxn, .initProducerID: offsetsWatch.stop()
-        default: break
-        }
+        rules.noteStart(of: entry.api.key, on: self)
         if flow.isInputClosed { request.end.reach() }
         do {
             try entry.api.start(rest, request, slot, executor)
@@ -173,23 +170,8 @@ extension KafkaConnection {
         return true
     }
 
-    private func watchOffsets() {
-        guard let handle else { return }
-        offsetsWatch.schedule(on: handle.eventLoop) { handle.value.checkOffsets() }
-    }
-
-    private func checkOffsets() {
-        let (producer, now) = (offsetsWatch.hasSeenEnd ? nil : session.librdkafkaProducer, MonotonicClock.now())
-        let isNew = producer.map { !server.wokenProducers.contains($0, now: now) } ?? false
-        guard offsetsWatch.check(mayHaveLostCoordinator: isNew || server.services.isAnyMemberAway) else {
-            return watchOffsets()
-        }
-        if let producer { server.wokenProducers.insert(producer, now: now) }
-        finish(because: "its producer may be waiting for a group's lost coordinator")
-        flow.proceed()
-    }
-
-    /// Deals with an API or a version that is not served. Returns false if the request must wait.
+    /// Refuses an API or a version that is not served. Only ApiVersions has an answer for that, with which clients
+    /// negotiate. Returns false if the request must wait.
     private func refuse(_ header: KafkaRequestHeader, _ mailbox: KafkaMailbox) throws -> Bool {
         guard header.key == KafkaAPIKey.apiVersions.rawValue else {
             throw Violation(description: "version \(header.version) of API \(header.key) is not supported")
@@ -209,12 +191,12 @@ extension KafkaConnection {
         guard let handle else { return nil }
         switch clearance {
         case .waiting: return nil
-        case .confirmed(let doubt): admission.doubt = doubt
-        case .unasked:
+        case .permissionsChecked(let refusal): admission.refusal = refusal
+        case .unchecked:
             if api.showsOwnView || admission.caller.isConfirmed { break }
             clearance = .waiting
-            admission.caller.whenConfirmed { doubt in
-                handle.eventLoop.execute { handle.value.resume(.confirmed(doubt: doubt)) }
+            admission.caller.whenConfirmed { refusal in
+                handle.eventLoop.execute { handle.value.resume(.permissionsChecked(refusal: refusal)) }
             }
             return nil
         }
@@ -222,22 +204,23 @@ extension KafkaConnection {
         switch throttle.decide(api, bytes: bytes, body: body, from: admission.caller, input: input, on: loop) {
         case .wait(let pause):
             clearance = .waiting
-            loop.scheduleTask(in: pause) { handle.value.resume(.unasked) }
+            loop.scheduleTask(in: pause) { handle.value.resume(.unchecked) }
             return nil
         case .start(let terms):
-            clearance = .unasked
+            clearance = .unchecked
             admission.terms = terms
             return admission
         }
     }
 
     private func resume(_ clearance: Clearance) {
+        if case .waiting = self.clearance {} else { assertionFailure("each wait ends once") }
         self.clearance = clearance
         flow.proceed()
     }
 
     /// Starts no more requests, and ends the waits of those that run.
-    private func finish(because reason: String) {
+    func finish(because reason: String) {
         server.logger.debug(
             "closing a Kafka connection", metadata: ["client": "\(session.connection.address)", "why": "\(reason)"])
         flow.finish()
@@ -247,7 +230,7 @@ extension KafkaConnection {
 // MARK: - Answers
 
 extension KafkaConnection {
-    /// Also runs after the connection has closed, so that every request is counted.
+    /// Queues the handlers' answers. It also runs after the connection has closed, so that every request is counted.
     private func collectAnswers() {
         for (number, make) in mailbox?.drain() ?? [] {
             var answer: KafkaAnswer
@@ -260,17 +243,14 @@ extension KafkaConnection {
             guard let (request, entry) = started.handling else { continue }
             if request.terms.countsBytes, !request.terms.isDeclined { request.caller.count(bytes: bytes) }
             if !entry.api.isPipelined { request.record(in: entry.metrics) }
-            if entry.api.key == .fetch {
-                server.fetches.subtract(1, ordering: .relaxed)
-                entry.metrics.count(received: 0, sent: bytes)
-            }
+            rules.noteAnswer(of: entry, bytes: bytes)
         }
         guard flow.stage == .closed else { return flow.proceed() }
         while answers.popDue() != nil {}
         if isAnswered { mailbox = nil }
     }
 
-    /// Only the small answers to Produce come together, so a large one is never copied.
+    /// Sends the due answers in one write. Only the small ones to Produce come together, so no large one is copied.
     private func writeAnswers() {
         var frames: ByteBuffer?
         while let answer = answers.popDue() {

@@ -15,11 +15,11 @@ final class KafkaSession: Sendable {
         case notBegun, inRequest, inBareFrame
     }
 
-    /// With what a request may start.
+    /// The caller of a request that starts, and the conditions for its handler.
     struct Admission {
         let caller: Caller
-        /// Why the caller's permissions may be outdated.
-        var doubt: AccessRefusal?
+        /// Set if the node could not confirm that the caller's permissions are up to date.
+        var refusal: AccessRefusal?
         var terms: KafkaThrottle.Terms = KafkaThrottle.Terms()
     }
 
