@@ -14,8 +14,6 @@ struct RESPAccess {
     /// An unauthenticated caller until the connection has authenticated.
     private(set) var caller: Caller
     private var isIdentified: Bool
-    /// The credentials of an AUTH are being checked. The next commands wait.
-    private(set) var isWaiting = false
     private var hasTriedCertificate = false
 
     init(_ authenticator: Authenticator) {
@@ -107,11 +105,10 @@ struct RESPAccess {
     }
 
     /// Checks credentials beside the event loop, and calls `done` on it.
-    mutating func beginSignIn(
+    func beginSignIn(
         _ credentials: Credentials, on channel: any Channel,
         done: @escaping @Sendable (Result<Caller, AccessRefusal>) -> Void
     ) {
-        isWaiting = true
         var credentials = credentials
         // HELLO always names a user, and libraries write `default` when they were given a secret only.
         if case .password("default", let secret) = credentials,
@@ -128,7 +125,6 @@ struct RESPAccess {
     /// Adopts the outcome. After a failure the connection stays whose it was, as in Redis.
     /// - Returns: what runs in the place of the AUTH or HELLO.
     mutating func endSignIn(_ result: Result<Caller, AccessRefusal>, _ hello: RESPHello?) -> RESPRequest {
-        isWaiting = false
         switch result {
         case .success(let found):
             (caller, isIdentified) = (found, true)

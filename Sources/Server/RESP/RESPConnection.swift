@@ -22,6 +22,15 @@ final class RESPConnection: StreamHandler {
         case scripting
     }
 
+    /// Whether the next command may start. The socket is read only while it may.
+    private enum Intake {
+        case open
+        /// The command waits for earlier answers, or for the client to read them. Each pass tries it again.
+        case stalled
+        /// The command waits for a sign-in or for a count of the keys, until ``resume(with:)``.
+        case suspended
+    }
+
     private let requests: KeyDispatcher
     private let information: RESPInformation
     private let scripts: ScriptEngine
@@ -29,14 +38,13 @@ final class RESPConnection: StreamHandler {
     let writeOrder: WriteOrder? = WriteOrder()
     let flow: ConnectionFlow
 
+    private var intake: Intake = .open
     /// The store has given answers that are not written yet.
-    private var isTouched = false
-    /// Reads wait in the request layer until their answers have room.
-    private var isBackedUp = false
-    private var isStalled = false
-    /// The command in the parser waits for a count of the keys.
-    private var isCounting: Bool = false
+    private var hasNewAnswers: Bool = false
+    /// The request layer holds reads back until this connection says that it can buffer their answers.
+    private var isBackedUp: Bool = false
 
+    /// Nil while a pass borrows it, and after the last answer.
     private var parser: RESPParser? = RESPParser()
     private let transaction: RESPTransaction = RESPTransaction()
     /// A request that must wait for those before it. Its command is still in the parser.
@@ -46,8 +54,8 @@ final class RESPConnection: StreamHandler {
     /// Shared by the requests of the present caller. Nil once the connection has ended, which breaks the cycle.
     private var sender: KeySender?
 
-    private var answers = RESPAnswers()
-    private var phase = Phase.reading
+    private var answers: RESPAnswers = RESPAnswers()
+    private var phase: Phase = .reading
     /// The scripts that this pass has read in a row. They start together when it ends.
     private var unsentScripts: [ScriptGroup.Member] = []
 
@@ -74,11 +82,11 @@ final class RESPConnection: StreamHandler {
 extension RESPConnection {
     func receive(_ bytes: ByteBuffer) { parser?.append(bytes) }
 
-    var takesInput: Bool { !isStalled }
+    var takesInput: Bool { intake == .open }
     var isAnswered: Bool { answers.count == 0 }
 
     var nextRequest: (number: UInt64, isUnfinished: Bool) {
-        (answers.oldest, !isStalled && parser?.bufferedBytes ?? 0 > 0)
+        (answers.oldest, intake == .open && parser?.bufferedBytes ?? 0 > 0)
     }
 
     func flowChanged(to stage: ConnectionFlow.Stage) {
@@ -91,23 +99,28 @@ extension RESPConnection {
         if exchange(&isBackedUp, with: false) { requests.resume(self) }
     }
 
+    /// One pass: starts the commands that may start, and writes the answers that are due, which may let more start.
     func advance() {
         while flow.takesAnswers, let channel = flow.channel {
             if isBackedUp, flow.isWritable {
                 isBackedUp = false
                 requests.resume(self)
             }
-            requests.together { isStalled = !startRequests(channel) }
+            requests.together {
+                let isDrained = startRequests(channel)
+                if intake != .suspended { intake = isDrained ? .open : .stalled }
+            }
+            assert(held == nil || intake == .stalled, "a held request stops the intake")
             if !unsentScripts.isEmpty {
                 let group = ScriptGroup(client: self, begun: now, members: exchange(&unsentScripts, with: []))
                 scripts.scheduler(on: channel.eventLoop, requests: requests, metrics: operations.script).submit(group)
             }
-            guard writeAnswers(), isStalled || isBackedUp else { break }
+            guard writeAnswers(), intake != .open || isBackedUp else { break }
         }
         flow.holdInput(
             bytes: (parser?.bufferedBytes ?? 0) + transaction.queuedBytes + answers.inFlightBytes,
-            awaitsAnswer: isStalled || !isAnswered)
-        if flow.isInputClosed, !isStalled, isAnswered { flow.end() }
+            awaitsAnswer: intake != .open || !isAnswered)
+        if flow.isInputClosed, intake == .open, isAnswered { flow.end() }
     }
 }
 
@@ -118,10 +131,10 @@ extension RESPConnection {
     private func startRequests(_ channel: any Channel) -> Bool {
         now = MonotonicClock.now()
         access.tryCertificate(of: channel)
-        // A local is lent to each call, where a property would be copied.
+        // Swift lends a local variable to the calls below, but would copy a property for each.
         var parser = self.parser.take() ?? RESPParser()
         defer { if flow.takesAnswers { self.parser = parser } }
-        while flow.stage == .open, !access.isWaiting, !isCounting {
+        while flow.stage == .open, intake != .suspended {
             guard flow.isWritable, answers.allowsRequest else { return false }
             if parser.bufferedBytes > 0, mayGetAtOnce, parser.consumeGets({ getAtOnce($0) }) { continue }
             let request: RESPRequest
@@ -136,13 +149,13 @@ extension RESPConnection {
                 held = held ?? request
                 return false
             }
-            // The outcome of a sign-in or of a count runs in its place.
-            if !access.isWaiting, !isCounting { parser.consume() }
+            // A suspended command stays in the parser, because its outcome runs in its place.
+            if intake != .suspended { parser.consume() }
         }
         return false
     }
 
-    /// False when the request has to wait for those in flight.
+    /// Returns false if the request has to wait for those in flight.
     private func start(_ request: RESPRequest, _ parser: RESPParser) -> Bool {
         let database = transaction.database ?? client.database
         if transaction.isOpen, let answer = transaction.intercept(request, parser, in: database) {
@@ -202,7 +215,7 @@ extension RESPConnection {
         return true
     }
 
-    /// Whether a GET that comes next would be served inside its call, and depends on no state of the connection.
+    /// Whether the next GETs can be answered straight from the store, without a ticket or a place in the queue.
     private var mayGetAtOnce: Bool {
         answers.count == 0 && held == nil && access.admitsAll && !transaction.isOpen
             && (transaction.database ?? client.database) == .zero && requests.readsAtOnce(for: access.caller)
@@ -214,7 +227,7 @@ extension RESPConnection {
         }
     }
 
-    /// The first of the requests in flight gets a place only if its answer is not there at once.
+    /// If no earlier answer is outstanding, a read takes a place in the queue only when the store answers later.
     private func get(_ key: UnsafeRawBufferPointer) {
         let isFirst = answers.count == 0
         let tag = isFirst ? answers.oldest : answers.expect(bytes: key.count)
@@ -228,7 +241,7 @@ extension RESPConnection {
         return true
     }
 
-    /// False when the plan has to wait for the requests in flight.
+    /// Returns false if the plan has to wait for the requests in flight.
     private func run(_ plan: RESPPlan) -> Bool {
         if plan.awaitsCensus, let census = requests.store?.census { return run(plan, after: census) }
         guard plan.scripts.isEmpty else { return runScripts(plan) }
@@ -267,15 +280,11 @@ extension RESPConnection {
     /// Runs a plan once the keys are counted again, or without that if it takes too long. Later commands wait.
     private func run(_ plan: RESPPlan, after census: KeyCensus) -> Bool {
         guard answers.inFlight == 0, let loop = flow.context?.eventLoop else { return false }
-        isCounting = true
+        intake = .suspended
         var later = plan
         (later.awaitsCensus, later.hasDatabases) = (false, true)
         var request: RESPRequest? = .plan(later)
-        let resume: () -> Void = { [weak self] in
-            guard let self, let request = request.take(), flow.stage == .open else { return }
-            (held, isCounting) = (request, false)
-            flow.proceed()
-        }
+        let resume: () -> Void = { [weak self] in if let request = request.take() { self?.resume(with: request) } }
         let timeout = loop.assumeIsolated().scheduleTask(in: .milliseconds(RESPLimits.censusMillisecondsMax), resume)
         let counted = requests.callback { (_: Void) in
             timeout.cancel()
@@ -293,15 +302,23 @@ extension RESPConnection {
     private func signIn(_ credentials: Credentials, _ hello: RESPHello?) {
         guard let channel = flow.context?.channel else { return }
         let handle = NIOLoopBound(self, eventLoop: channel.eventLoop)
+        intake = .suspended
         access.beginSignIn(credentials, on: channel) { result in
             let connection = handle.value
             guard connection.flow.stage == .open else { return }
-            connection.held = connection.access.endSignIn(result, hello)
-            connection.flow.proceed()
+            connection.resume(with: connection.access.endSignIn(result, hello))
         }
     }
 
-    /// Joins or opens a phase; false while another kind of request is in flight.
+    /// Runs `request` in the place of the suspended command.
+    private func resume(with request: RESPRequest) {
+        guard flow.stage == .open else { return }
+        assert(intake == .suspended, "a command is resumed once")
+        (held, intake) = (request, .stalled)
+        flow.proceed()
+    }
+
+    /// Joins or opens a phase. Returns false while another kind of request is in flight.
     private func enter(_ wanted: Phase) -> Bool {
         guard answers.inFlight == 0 || phase == wanted else { return false }
         phase = wanted
@@ -346,17 +363,17 @@ extension RESPConnection: KeyClient {
 
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         guard flow.takesAnswers else { return 0 }
-        isTouched = true
+        hasNewAnswers = true
         return answers.accept(answer, to: tag)
     }
 
     func sendAnswers() {
-        if isTouched { flow.proceed() }
+        if hasNewAnswers { flow.proceed() }
     }
 
     /// Sends the answers that are due, and returns whether there were any. Ends the connection after a final answer.
     private func writeAnswers() -> Bool {
-        isTouched = false
+        hasNewAnswers = false
         guard flow.takesAnswers, let output = answers.drainOutput() else { return false }
         if answers.isOver {
             flow.write(NIOAny(output), bytes: output.readableBytes)
