@@ -9,7 +9,7 @@ package struct AnswerQueue<Request, Answer> {
     struct Place {
         @usableFromInline var request: Request
         @usableFromInline var answer: Answer?
-        /// Of the request, and then of its answer.
+        /// The size of the request, or of the answer once there is one.
         @usableFromInline var bytes: Int
 
         @inlinable
@@ -50,6 +50,7 @@ package struct AnswerQueue<Request, Answer> {
     /// Keeps the answer to an open request until it is due.
     @inlinable
     package mutating func hold(_ answer: Answer, bytes: Int, for number: UInt64) {
+        assert(openRequest(number) != nil, "a request has one answer")
         let place = Int(number - oldest)
         openCount -= 1
         openBytes -= exchange(&places[offset: place].bytes, with: bytes)
@@ -61,6 +62,7 @@ package struct AnswerQueue<Request, Answer> {
     /// one that was answered before it needed a place.
     @inlinable
     package mutating func skipOldest() {
+        assert(places.first?.answer == nil, "a held answer would be lost")
         oldest += 1
         guard !places.isEmpty else { return }
         openCount -= 1
@@ -73,6 +75,7 @@ package struct AnswerQueue<Request, Answer> {
         guard openCount < places.count, let answer = places.first?.answer else { return nil }
         oldest += 1
         heldBytes -= places.removeFirst().bytes
+        assert(openCount < places.count || heldBytes == 0, "only held answers count as held bytes")
         return answer
     }
 }

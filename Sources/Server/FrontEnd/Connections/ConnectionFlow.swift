@@ -42,6 +42,13 @@ package final class ConnectionFlow {
         case closed
     }
 
+    /// Keeps a write that completes at once from re-entering the owner.
+    private enum Activity {
+        case idle, busy
+        /// The owner must advance once more when the running call has returned.
+        case mustRepeat
+    }
+
     /// The time limits that differ between protocols.
     package struct Timeouts: Sendable {
         /// From the end of `open` until the socket has taken the last answer.
@@ -49,9 +56,9 @@ package final class ConnectionFlow {
         /// How long the client may then be silent, and how long it may go on sending.
         var silence: TimeAmount
         var linger: TimeAmount
-        /// The same while the node stops.
+        /// Replaces `linger` while the node stops.
         var lingerAtStop: TimeAmount
-        /// A connection without requests; nil for no limit.
+        /// How long a connection may have no requests; nil for no limit.
         var idle: TimeAmount?
 
         package init(
@@ -78,9 +85,9 @@ package final class ConnectionFlow {
     /// Whether the node has asked the connection to end.
     package private(set) var isStopping: Bool = false
     package private(set) var isWritable: Bool = true
-    /// That of the handler through which all reads and writes pass. Nil once closed.
+    /// The context of the handler through which all reads and writes pass. Nil once closed.
     package private(set) var context: ChannelHandlerContext?
-    /// That of the context, which finds it only by a detour.
+    /// The context's channel. It is kept because asking the context for it is slow.
     package private(set) var channel: (any Channel)?
     /// Nil unless the protocol has asked for it, and nothing stands between the protocol and the socket.
     private var direct: DirectOutput?
@@ -90,14 +97,13 @@ package final class ConnectionFlow {
     private let timeouts: Timeouts
     private let gate: ConnectionGate
     private var isReadWanted: Bool = false
-    private var isOccupied: Bool = false
-    private var isAdvanceWanted: Bool = false
+    private var activity: Activity = .idle
     private var isAdvanceScheduled: Bool = false
 
     private var input: InputShare
     private let unsent: UnsentBytes
     private var uncountedBytes: Int = 0
-    /// Of the writes with a promise.
+    /// Only writes with a promise are counted in these two.
     private var openWrites: Int = 0
     private var completedWrites: UInt64 = 0
     private var discardedBytes: Int = 0
@@ -151,6 +157,7 @@ package final class ConnectionFlow {
     }
 
     private func enter(_ next: Stage) {
+        assert(next > stage, "a connection only moves forward")
         stage = next
         owner?.flowChanged(to: next)
     }
@@ -161,19 +168,17 @@ package final class ConnectionFlow {
 extension ConnectionFlow {
     /// Lets the owner advance. A write can lead here again; such a call waits for the end of the running one.
     package func proceed() {
-        isAdvanceWanted = true
-        guard !isOccupied else { return }
-        isOccupied = true
-        while exchange(&isAdvanceWanted, with: false), let owner {
+        guard exchange(&activity, with: .mustRepeat) == .idle else { return }
+        while exchange(&activity, with: .busy) == .mustRepeat, let owner {
             noteWritability()
             owner.advance()
             if stage == .finishing, owner.isAnswered { end() }
             if isReadWanted { read() }
         }
-        isOccupied = false
+        activity = .idle
     }
 
-    /// The same in a task of its own, for a caller that must not be re-entered.
+    /// Lets the owner advance in a later task of the loop, for a caller that must not be re-entered.
     package func proceedLater() {
         guard let context, !exchange(&isAdvanceScheduled, with: true) else { return }
         context.eventLoop.assumeIsolated().execute {
@@ -184,10 +189,10 @@ extension ConnectionFlow {
 
     /// Runs `body`. If that makes progress possible, the owner advances later.
     package func withoutProceeding(_ body: () -> Void) {
-        guard !exchange(&isOccupied, with: true) else { return body() }
+        guard activity == .idle else { return body() }
+        activity = .busy
         body()
-        isOccupied = false
-        if isAdvanceWanted { proceedLater() }
+        if exchange(&activity, with: .idle) == .mustRepeat { proceedLater() }
     }
 
     /// Passes a read on to the channel, or keeps it pending until the owner and the node's budget take input again.
@@ -299,6 +304,7 @@ extension ConnectionFlow {
         unsent.change(by: -bytes)
         openWrites -= 1
         completedWrites += 1
+        assert(openWrites > 0 || openWrites == 0 && unsent.count == 0, "unsent bytes belong to open writes")
         if stage == .flushing, isFlushed { linger() } else { owner?.didSend(bytes) }
     }
 

@@ -102,7 +102,9 @@ package final class ConnectionGate: Sendable {
         return true
     }
 
-    /// Counts the received bytes of unfinished messages against the node's budget.
+    /// Counts a client's unfinished messages on a secured node, which closes the connection that holds most.
+    /// ``InputBudget``'s count of gRPC's messages can't serve for this. It includes the messages of peers, which must
+    /// not get a client closed, and leaves out those of the JSON gateway, which must not get gRPC's calls refused.
     package func changeUnfinishedBytes(by bytes: Int, of connection: AcceptedConnection) {
         guard limitsMessages(of: connection) else { return }
         if bytes > 0 {

@@ -69,6 +69,8 @@ package final class InputBudget: Sendable {
                 queue.removeFirst()
                 woken.append(share)
             }
+            assert(queue.isEmpty || overdrawer != nil, "one connection reads, so the others don't wait for ever")
+            assert(!queue.isEmpty || waitingBytes == 0, "a waiting connection is in the queue")
             return woken
         }
     }

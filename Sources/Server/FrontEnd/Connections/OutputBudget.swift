@@ -29,7 +29,10 @@ package final class OutputBudget: Sendable {
     /// What can wait without holding memory waits from here on.
     package var isHalfSpent: Bool { usedBytes >= bytesMax / 2 }
 
-    package func change(by bytes: Int) { used.add(bytes, ordering: .relaxed) }
+    package func change(by bytes: Int) {
+        let total = used.add(bytes, ordering: .relaxed).newValue
+        assert(total >= 0, "bytes return to the budget once")
+    }
 
     /// Sets memory aside for an answer that is being read. Returns false if answers have exhausted their share.
     package func reserve(_ bytes: Int) -> Bool {
@@ -58,6 +61,7 @@ package final class UnsentBytes {
 
     package func change(by bytes: Int) {
         count += bytes
+        assert(count >= 0, "more was sent than was queued")
         let steps = count - count % Self.stepBytes
         guard steps != share else { return }
         budget.change(by: steps - share)

@@ -12,6 +12,7 @@ package final class SharedBudget: Sendable {
             guard let share = byID[id] else { return }
             total -= min(amount, share.amount)
             byID[id] = amount < share.amount ? (share.connection, share.amount - amount) : nil
+            assert(total >= 0 && (total == 0 || !byID.isEmpty), "the total is the sum of the shares")
         }
     }
 

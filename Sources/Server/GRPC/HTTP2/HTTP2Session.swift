@@ -25,25 +25,27 @@ protocol HTTP2SessionDelegate: AnyObject {
 
 /// One request and its answer.
 final class HTTP2Stream {
+    /// How far the answer has come. It has ended when the server has sent its last frame, or has reset the stream.
+    fileprivate enum Progress { case nothing, headers, data, ended }
+
     let id: Int32
-    /// The delegate's own.
+    /// The session never looks at this; it belongs to the delegate.
     var call: CallState = CallState()
     fileprivate(set) var isInputOpen: Bool = true
-    fileprivate(set) var hasSentHeaders: Bool = false
-    fileprivate(set) var hasSentData: Bool = false
 
+    fileprivate var progress: Progress = .nothing
     fileprivate var outbox: Outbox = Outbox()
     /// They wait until the outbox is empty.
     fileprivate var trailers: HTTP2Session.Trailers?
     /// The library has found the outbox empty, and does not look again by itself.
     fileprivate var isDeferred: Bool = false
     fileprivate var stopsInputAtEnd: Bool = false
-    /// The server has sent its last frame, or has reset the stream.
-    fileprivate var hasEnded: Bool = false
 
     fileprivate init(id: Int32) { self.id = id }
 
     var unsentBytes: Int { outbox.byteCount }
+    var hasSentHeaders: Bool { progress != .nothing }
+    var isSendingData: Bool { progress == .data }
 }
 
 /// The error codes that the server sends (RFC 9113 §7).
@@ -66,12 +68,19 @@ final class HTTP2Session {
         case omitted
     }
 
+    private enum Stage {
+        case open
+        /// A GOAWAY is queued or sent, and new streams are refused.
+        case goingAway
+        /// The library must not run any more, so the session writes this last GOAWAY itself.
+        case refusing(HTTP2Code, reason: StaticString)
+        case closed
+    }
+
     private(set) var streams: [Int32: HTTP2Stream] = [:]
     /// The last stream that the delegate was given.
-    private(set) var newestStream: Int32 = 0
-    /// Whether the connection must be closed at once, after one more ``drainFrames(for:)``.
-    private(set) var isRefused: Bool = false
-
+    private var newestStream: Int32 = 0
+    private var stage: Stage = .open
     private var session: OpaquePointer?
     /// Set while the library runs.
     private var delegate: (any HTTP2SessionDelegate)?
@@ -80,10 +89,7 @@ final class HTTP2Session {
     private var output: ByteBuffer = ByteBuffer()
     /// The sum of all outboxes.
     private var unsentBytes: Int = 0
-    /// The GOAWAY of a refused connection. The library can't write it, as it must not run after a failure.
-    private var refusal: ByteBuffer?
     private var pingAfterGoAway: UInt64?
-    private var acceptsStreams: Bool = true
 
     /// Queues the server's settings and the connection's window.
     init() {
@@ -109,6 +115,14 @@ final class HTTP2Session {
     /// Whether the caller is inside `receive` or `drainFrames`. Neither may be called then.
     var isRunning: Bool { delegate != nil }
 
+    /// Whether the connection must be closed at once, after one more ``drainFrames(for:)``.
+    var isRefused: Bool {
+        switch stage {
+        case .open, .goingAway: false
+        case .refusing, .closed: true
+        }
+    }
+
     /// Whether the last frame is written: after a GOAWAY and the last stream, or after an error of the protocol.
     var isOver: Bool {
         !isRefused && nghttp2_session_want_read(session) == 0 && nghttp2_session_want_write(session) == 0
@@ -116,6 +130,7 @@ final class HTTP2Session {
 
     func receive(_ bytes: ByteBuffer, for delegate: any HTTP2SessionDelegate) {
         guard !isRefused else { return }
+        assert(!isRunning, "the library is not re-entered")
         self.delegate = delegate
         let result = bytes.withUnsafeReadableBytes {
             nghttp2_session_mem_recv(session, $0.baseAddress?.assumingMemoryBound(to: UInt8.self), $0.count)
@@ -130,8 +145,9 @@ final class HTTP2Session {
 
     /// The next bytes for the socket; nil if there are none, or if the client's windows are used up.
     func drainFrames(for delegate: any HTTP2SessionDelegate) -> ByteBuffer? {
-        guard !isRefused else { return refusal.take() }
+        guard !isRefused else { return drainRefusal() }
         guard nghttp2_session_want_write(session) != 0 else { return nil }
+        assert(!isRunning, "the library is not re-entered")
         self.delegate = delegate
         output = ByteBufferAllocator().buffer(capacity: min(unsentBytes, Self.batchBytes) + 512)
         while output.readableBytes < Self.batchBytes, !isRefused {
@@ -143,7 +159,7 @@ final class HTTP2Session {
         }
         self.delegate = nil
         let frames = exchange(&output, with: ByteBuffer())
-        return frames.readableBytes > 0 ? frames : refusal.take()
+        return frames.readableBytes > 0 ? frames : drainRefusal()
     }
 
     func advance(seconds: Int) { floods.advance(seconds: seconds) }
@@ -155,7 +171,7 @@ final class HTTP2Session {
     /// Ends the session without a frame, because its socket is closed.
     /// - Returns: the streams that were open.
     func close() -> [HTTP2Stream] {
-        (isRefused, refusal) = (true, nil)
+        stage = .closed
         return Array(exchange(&streams, with: [:]).values)
     }
 
@@ -182,18 +198,23 @@ extension HTTP2Session {
 
     /// Tells the client which streams are served. The session is over when they have ended.
     func goAway() {
-        acceptsStreams = false
+        if !isRefused { stage = .goingAway }
         check(nghttp2_submit_goaway(session, 0, newestStream, HTTP2Code.noError.rawValue, nil, 0))
     }
 
     /// Reads nothing more, and sends only a GOAWAY.
-    func refuse(_ code: HTTP2Code, _ reason: String = "") {
-        guard !exchange(&isRefused, with: true) else { return }
+    func refuse(_ code: HTTP2Code, _ reason: StaticString = "") {
+        if !isRefused { stage = .refusing(code, reason: reason) }
+    }
+
+    private func drainRefusal() -> ByteBuffer? {
+        guard case .refusing(let code, let reason) = stage else { return nil }
+        stage = .closed
         var frame = ByteBuffer()
-        let lengthAndType = UInt32(8 + reason.utf8.count) << 8 | NGHTTP2_GOAWAY.rawValue
+        let lengthAndType = UInt32(8 + reason.utf8CodeUnitCount) << 8 | NGHTTP2_GOAWAY.rawValue
         frame.writeMultipleIntegers(lengthAndType, UInt8(0), UInt32(0), newestStream, code.rawValue)
-        frame.writeString(reason)
-        refusal = frame
+        frame.writeStaticString(reason)
+        return frame
     }
 }
 
@@ -203,7 +224,8 @@ extension HTTP2Session {
     /// Begins the answer, unless that is done.
     /// - Parameter fields: nil for ``ResponseFields/response``.
     func respond(on stream: HTTP2Stream, with fields: ResponseFields? = nil) {
-        guard !exchange(&stream.hasSentHeaders, with: true) else { return }
+        guard !stream.hasSentHeaders else { return }
+        stream.progress = .headers
         var provider = nghttp2_data_provider()
         provider.read_callback = { _, id, _, length, flags, _, this in
             owner(this).measureData(of: id, atMost: length, flags: flags)
@@ -220,6 +242,7 @@ extension HTTP2Session {
     /// - Returns: the bytes that were queued.
     @discardableResult
     func send(_ head: [UInt8], _ body: [UInt8] = [], on stream: HTTP2Stream) -> Int {
+        assert(stream.trailers == nil, "no message follows the status")
         respond(on: stream)
         let bytes = stream.outbox.append(head, body)
         unsentBytes += bytes
@@ -237,7 +260,8 @@ extension HTTP2Session {
     /// - Parameter stopsInput: a client that still sends is then asked to stop (RFC 9113 §8.1).
     func finish(_ stream: HTTP2Stream, with fields: ResponseFields, stopsInput: Bool = false) {
         stream.stopsInputAtEnd = stopsInput
-        guard !exchange(&stream.hasSentHeaders, with: true) else { return submitWhenSent(.fields(fields), on: stream) }
+        guard !stream.hasSentHeaders else { return submitWhenSent(.fields(fields), on: stream) }
+        stream.progress = .headers
         fields.withPairs { check(nghttp2_submit_response(session, stream.id, $0, $1, nil)) }
     }
 
@@ -266,7 +290,7 @@ extension HTTP2Session {
     }
 
     func reset(_ stream: HTTP2Stream, _ code: HTTP2Code) {
-        stream.hasEnded = true
+        stream.progress = .ended
         check(nghttp2_submit_rst_stream(session, 0, stream.id, code.rawValue))
     }
 
@@ -282,7 +306,7 @@ extension HTTP2Session {
 
     private func submit(_ trailers: Trailers, on stream: HTTP2Stream) {
         switch trailers {
-        case .omitted: stream.hasEnded = true
+        case .omitted: stream.progress = .ended
         case .success:
             check(nghttp2_submit_trailer(session, stream.id, Self.successPairs.baseAddress, Self.successPairs.count))
         case .fields(let fields): fields.withPairs { check(nghttp2_submit_trailer(session, stream.id, $0, $1)) }
@@ -402,6 +426,7 @@ extension HTTP2Session {
     }
 
     private func openStream(_ id: Int32) {
+        let acceptsStreams = if case .open = stage { true } else { false }
         // The library accepts streams until the GOAWAY has left, and then tells the client that they were not served.
         guard acceptsStreams, !headers.isMalformed else {
             let code: HTTP2Code = acceptsStreams ? .protocolError : .refusedStream
@@ -433,7 +458,7 @@ extension HTTP2Session {
         guard let stream = streams[id] else { return NGHTTP2_ERR_CALLBACK_FAILURE.rawValue }
         output.writeBytes(UnsafeRawBufferPointer(start: head, count: 9))
         stream.outbox.move(count, to: &output)
-        stream.hasSentData = true
+        if stream.progress == .headers { stream.progress = .data }
         unsentBytes -= count
         delegate?.streamSent(bytes: count, on: stream)
         return output.readableBytes < Self.batchBytes ? 0 : NGHTTP2_ERR_PAUSE.rawValue
@@ -444,7 +469,7 @@ extension HTTP2Session {
         guard UInt32(head.type) == NGHTTP2_HEADERS.rawValue, head.endsStream,
             let stream: HTTP2Stream = streams[head.stream_id]
         else { return }
-        stream.hasEnded = true
+        stream.progress = .ended
         if stream.stopsInputAtEnd, stream.isInputOpen { reset(stream, .noError) }
     }
 
@@ -456,7 +481,7 @@ extension HTTP2Session {
 
     private func closeStream(_ id: Int32) {
         guard let stream = streams.removeValue(forKey: id) else { return }
-        if !stream.hasEnded { delegate?.streamCancelled(stream) }
+        if stream.progress != .ended { delegate?.streamCancelled(stream) }
         delegate?.streamClosed(stream)
         assert(!streams.isEmpty || unsentBytes == 0, "only open streams have unsent bytes")
     }

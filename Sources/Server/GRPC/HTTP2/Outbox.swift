@@ -37,6 +37,7 @@ struct Outbox {
 
     /// Moves the oldest bytes, at most ``byteCount``.
     mutating func move(_ count: Int, to output: inout ByteBuffer) {
+        assert(count <= byteCount, "a frame was measured for these bytes")
         var left = count
         byteCount -= count
         while left > 0, let message = first {

@@ -16,6 +16,14 @@ final class GRPCConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
+    private enum Stage: Comparable {
+        case serving
+        /// The node stops, so streaming calls end, also those that are still to arrive.
+        case draining
+        /// The last frame is written, and the socket closes when it has taken that.
+        case closing
+    }
+
     let accepted: AcceptedConnection
     let session: HTTP2Session = HTTP2Session()
     let loop: any EventLoop
@@ -35,8 +43,7 @@ final class GRPCConnection: ChannelInboundHandler {
     private var timer: RepeatedTask?
     private var isFlushing: Bool = false
     private var isFlushDue: Bool = false
-    private var isClosing: Bool = false
-    private var isDraining: Bool = false
+    private var stage: Stage = .serving
     private var lastRead: NIODeadline = .distantPast
     private var streamingCalls: Int = 0
 
@@ -77,6 +84,7 @@ extension GRPCConnection {
         for stream in session.close() { streamClosed(stream) }
         keys.take()?.close()
         etcd.take()?.close()
+        assert(streamingCalls == 0, "closed streams hold nothing")
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -93,7 +101,7 @@ extension GRPCConnection {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         guard event is ConnectionDrain else { return }
-        isDraining = true
+        stage = max(stage, .draining)
         for stream in session.streams.values { interrupt(stream, with: Self.shuttingDown) }
         perform(control.beginEnding())
         etcd?.drain()
@@ -114,7 +122,7 @@ extension GRPCConnection {
         isFlushing = false
         guard self.context != nil else { return }
         if session.isRefused { return context.close(promise: nil) }
-        guard session.isOver, !exchange(&isClosing, with: true) else { return }
+        guard session.isOver, exchange(&stage, with: .closing) != .closing else { return }
         // Closing would discard what the socket has not accepted yet.
         let channel = context.channel
         context.writeAndFlush(wrapOutboundOut(ByteBuffer())).whenComplete { _ in channel.close(promise: nil) }
@@ -199,7 +207,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
             guard !method.isLasting || admitStreamingCall(on: stream) else { return }
             if etcd == nil {
                 etcd = EtcdStreams(self, service)
-                if isDraining { etcd?.drain() }
+                if stage == .draining { etcd?.drain() }
             }
             etcd?.begin(method, EtcdHeaders(headers, fields), on: stream)
         case (.produce(let method), _): beginProduceCall(method, headers, fields, on: stream)
@@ -222,7 +230,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
         let messages = MessageReader(bytesMax: GRPCServerSettings.requestBytesMax, isSingle: method == .single)
         stream.call.begin(fields.route, .produce(call), messages: messages)
         if method == .stream { interrupt(stream, afterNanoseconds: fields.timeout) }
-        if isDraining { interrupt(stream, with: Self.shuttingDown) }
+        if stage == .draining { interrupt(stream, with: Self.shuttingDown) }
         if let caller = identify(fields.authorization, for: stream.id) { call.resume(.success(caller)) }
     }
 
@@ -461,7 +469,7 @@ extension GRPCConnection {
     /// A client resets each call whose deadline passes, and each stream that it no longer needs. That is no flood.
     func streamCancelled(_ stream: HTTP2Stream) {
         if accepted.isUnauthenticated { return session.countCancel(isCheap: false) }
-        if !stream.hasSentData, !stream.call.isUnderWay(now: lastRead) { session.countCancel(isCheap: true) }
+        if !stream.isSendingData, !stream.call.isUnderWay(now: lastRead) { session.countCancel(isCheap: true) }
     }
 
     func streamClosed(_ stream: HTTP2Stream) {
