@@ -36,7 +36,7 @@ extension EtcdService {
 
     /// Opens the calls 1, 3, 5 and so on, whose windows are empty.
     private func open(_ methods: [EtcdMethod]) throws -> (GRPCWire, EtcdStreams) {
-        let wire = try GRPCWire(service.layer, etcd: service, window: 0)
+        let wire = try GRPCWire(service.layer, etcd: service, window: 0, gate: service.authenticator.connections)
         for (place, method) in methods.enumerated() {
             try wire.call(method.path, on: 1 + 2 * place, ByteBuffer(), isLast: false)
         }
@@ -53,15 +53,6 @@ extension EtcdService {
         return count
     }
 
-    /// Lets time pass on a connection that is alive, and returns the resets.
-    private func resets(on wire: GRPCWire, in seconds: Int) throws -> [String] {
-        for _ in 0..<seconds / 5 {
-            try wire.answerPing(1)
-            wire.wait(seconds: 5)
-        }
-        return try wire.sent().filter { $0.contains("reset") }.sorted()
-    }
-
     @Test func answersThatAreNotReadAreDroppedWithTheirShares() throws {
         let (wire, streams) = try open([.range, .range, .range, .leaseKeepAlive, .leaseKeepAlive])
         let body = [UInt8](repeating: 2, count: 1 << 20)
@@ -74,11 +65,11 @@ extension EtcdService {
             streams.finish(call, with: nil)
         }
         #expect(fill(7, of: streams, with: body) == 1)
-        #expect(try resets(on: wire, in: EtcdWatchLimits.stallSecondsMax + 5) == [] && share != nil)
+        #expect(try wire.resets(in: EtcdWatchLimits.stallSecondsMax + 5) == [] && share != nil)
         // One client reads slowly, and one only pretends to.
         try wire.grant(100_000, to: 3)
         try wire.grant(10, to: 5)
-        #expect(try resets(on: wire, in: 10) == ["1 reset 2", "5 reset 2", "7 reset 2"])
+        #expect(try wire.resets(in: 10) == ["1 reset 2", "5 reset 2", "7 reset 2"])
         #expect(share == nil && streams.capacity(forCall: 9) == .free)
         try wire.finish()
         #expect(service.output.usedBytes == 0)
@@ -114,7 +105,7 @@ extension EtcdService {
         modest.send([], [1], on: 1)
         #expect(fill(1, of: streams, with: [UInt8](repeating: 2, count: 1 << 20)) == 1)
         #expect(streams.capacity(forCall: 3) == .full && modest.capacity(forCall: 1) == .free)
-        #expect(try resets(on: wire, in: 10) == ["1 reset 2"] && resets(on: other, in: 10) == [])
+        #expect(try wire.resets(in: 10) == ["1 reset 2"] && other.resets(in: 10) == [])
         #expect(streams.capacity(forCall: 3) == .free)
         #expect(service.output.usedBytes == OutputBudget.defaultBytesMax)
         try wire.finish()

@@ -92,6 +92,15 @@ final class GRPCWire {
 
     func wait(seconds: Int64) { channel.embeddedEventLoop.advanceTime(by: .seconds(seconds)) }
 
+    /// Lets time pass on a connection that is alive, and returns the resets.
+    func resets(in seconds: Int) throws -> [String] {
+        for _ in 0..<seconds / 5 {
+            try answerPing(1)
+            wait(seconds: 5)
+        }
+        return try sent().filter { $0.contains("reset") }.sorted()
+    }
+
     /// What the server has sent since the last call, each as its stream and its meaning. "data" is a whole message.
     /// Settings and the answers to pings are left out.
     func sent() throws -> [String] {

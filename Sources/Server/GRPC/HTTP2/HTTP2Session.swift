@@ -240,8 +240,7 @@ extension HTTP2Session {
 
     /// Queues one message, which is `head` followed by `body`.
     /// - Returns: the bytes that were queued.
-    @discardableResult
-    func send(_ head: [UInt8], _ body: [UInt8] = [], on stream: HTTP2Stream) -> Int {
+    func send(_ head: [UInt8], _ body: [UInt8], on stream: HTTP2Stream) -> Int {
         assert(stream.trailers == nil, "no message follows the status")
         respond(on: stream)
         let bytes = stream.outbox.append(head, body)

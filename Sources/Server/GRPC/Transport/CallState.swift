@@ -142,12 +142,11 @@ struct CallState {
 
     // MARK: The answer
 
-    /// Keeps a share of a budget until the answer is sent or dropped.
-    mutating func keep(_ share: AnyObject) { answerShare = share }
+    /// Keeps a share of a budget for the answer. Nil returns it, once the answer is sent or dropped.
+    mutating func keep(_ share: AnyObject?) { answerShare = share }
 
     mutating func noteSent(_ bytes: Int, left: Int) {
         sentBytes += bytes
-        if left == 0 { answerShare = nil }
         if left == 0 || sentBytes >= max(Self.progressBytesMin, left / 64) { (stalledSeconds, sentBytes) = (0, 0) }
     }
 

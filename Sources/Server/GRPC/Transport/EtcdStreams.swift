@@ -32,7 +32,6 @@ final class EtcdStreams {
     /// Nil once the connection is closed.
     private var calls: EtcdCalls?
 
-    let unsent: UnsentBytes
     /// A stream counts with at most `streamBytesMax` in the first, and whole in the second.
     private var allStreamsBytes: Int = 0
     private var wholeStreamsBytes: Int = 0
@@ -52,7 +51,6 @@ final class EtcdStreams {
         self.connection = connection
         self.service = service
         session = connection.session
-        unsent = UnsentBytes(in: service.authenticator.connections.output)
         calls = EtcdCalls(service, connection: connection.accepted, transport: self, on: connection.loop)
     }
 
@@ -120,12 +118,12 @@ extension EtcdStreams {
     }
 
     private var streamsHaveCapacity: Bool {
-        wholeStreamsBytes < Self.streamBytesMax || (allStreamsBytes < Self.allStreamsBytesMax && !unsent.isOverBudget)
+        wholeStreamsBytes < Self.streamBytesMax
+            || (allStreamsBytes < Self.allStreamsBytesMax && !connection.unsent.isOverBudget)
     }
 
     /// Counts a change that has been made to a stream's unsent bytes.
     private func count(_ change: Int, of stream: HTTP2Stream) {
-        unsent.change(by: change)
         if stream.carriesWrite { writeBytes += change }
         guard stream.carriesEtcdStream else { return }
         let left = stream.unsentBytes
@@ -179,7 +177,7 @@ extension EtcdStreams: EtcdTransport {
         {
             return finish(call, with: Self.answerDropped)
         }
-        let bytes = session.send(head, body, on: stream)
+        let bytes = connection.send(head, body, on: stream)
         count(bytes, of: stream)
         guard !stream.carriesEtcdStream else { return }
         if longAnswer == nil, bytes >= Self.unaryBytesMax / 2 {
@@ -196,7 +194,9 @@ extension EtcdStreams: EtcdTransport {
         // The connection would otherwise report this end back to ``EtcdCalls``.
         stream.call.end()
         guard let failure else { return connection.succeed(stream) }
-        if stream.unsentBytes > Self.streamBytesMax / 2 { release(session.dropMessages(of: stream), of: stream) }
+        if stream.unsentBytes > Self.streamBytesMax / 2 {
+            connection.release(session.dropMessages(of: stream), of: stream)
+        }
         connection.finish(stream, with: failure)
     }
 

@@ -27,6 +27,8 @@ final class GRPCConnection: ChannelInboundHandler {
     let accepted: AcceptedConnection
     let session: HTTP2Session = HTTP2Session()
     let loop: any EventLoop
+    /// The answers of all calls but those of peers, as the node's ``OutputBudget`` counts them.
+    let unsent: UnsentBytes
     private let gate: ConnectionGate
     private let keyMethods: KeyMethods
     private let etcdService: EtcdService?
@@ -54,6 +56,7 @@ final class GRPCConnection: ChannelInboundHandler {
     ) {
         self.accepted = accepted
         self.gate = gate
+        unsent = UnsentBytes(in: gate.output)
         (keyMethods, etcdService, produceMethods) = (keys, etcd, produce)
         self.loop = loop
         self.start = start
@@ -84,7 +87,7 @@ extension GRPCConnection {
         for stream in session.close() { streamClosed(stream) }
         keys.take()?.close()
         etcd.take()?.close()
-        assert(streamingCalls == 0, "closed streams hold nothing")
+        assert(streamingCalls == 0 && unsent.count == 0, "closed streams hold nothing")
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -147,16 +150,16 @@ extension GRPCConnection {
     private func tick() {
         session.advance(seconds: ConnectionControl.tickSeconds)
         perform(control.tick())
-        let (keysAreOver, etcdIsOver) = (keys?.unsent.isOverBudget == true, etcd?.unsent.isOverBudget == true)
+        let holdSecondsMax = unsent.isOverBudget ? OutputBudget.holdSecondsMax : nil
         for stream in session.streams.values {
             if stream.isInputOpen, stream.call.isOverdue(isPaused: etcd?.isPaused(stream) == true, now: loop.now) {
                 reset(stream, .cancel)
             }
             let secondsMax: Int? =
                 switch stream.call.route {
-                case .key: keysAreOver ? OutputBudget.holdSecondsMax : nil
-                case .etcd: etcdIsOver ? OutputBudget.holdSecondsMax : EtcdStreams.stallSecondsMax
-                case .produce, .service, .peer: nil
+                case .key, .produce, .service: holdSecondsMax
+                case .etcd: holdSecondsMax ?? EtcdStreams.stallSecondsMax
+                case .peer: nil
                 }
             guard stream.unsentBytes > 0, let secondsMax, stream.call.noteStall() >= secondsMax else { continue }
             // Go's clients resume a watch after INTERNAL_ERROR, but not after CANCEL.
@@ -193,12 +196,13 @@ extension GRPCConnection: HTTP2SessionDelegate {
         if let rejection = fields.rejection {
             guard fields.needsExplanation else { return finish(stream, with: rejection) }
             endCall(of: stream)
-            return session.answer(stream, with: rejection, text: CallHeaders.notGRPC)
+            session.answer(stream, with: rejection, text: CallHeaders.notGRPC)
+            return unsent.change(by: stream.unsentBytes)
         }
         switch (fields.route, etcdService) {
         case (.key(let method), _):
             let bytesMax = method == .pipeline ? KeyPipeline.requestBytesMax : requestBytesMax(isBulk: method == .put)
-            if keys == nil { keys = KeyStreams(self, keyMethods, output: gate.output) }
+            if keys == nil { keys = KeyStreams(self, keyMethods) }
             let trace = keyMethods.trace(in: headers)
             let call = KeyCall(method: method, requestID: fields.requestID, trace: trace, timeout: fields.timeout)
             stream.call.begin(fields.route, .key(call), messages: MessageReader(bytesMax: bytesMax, isSingle: true))
@@ -361,14 +365,25 @@ extension GRPCConnection {
 // MARK: - Its answer
 
 extension GRPCConnection {
+    /// Queues one message, which is `head` followed by `body`, and returns the bytes that it takes.
+    @discardableResult
+    func send(_ head: [UInt8], _ body: [UInt8] = [], on stream: HTTP2Stream) -> Int {
+        assert(stream.call.stage != .ended, "an ended call sends nothing")
+        let bytes = session.send(head, body, on: stream)
+        if !stream.call.route.isPeer { unsent.change(by: bytes) }
+        return bytes
+    }
+
     func streamSent(bytes: Int, on stream: HTTP2Stream) {
         control.noteAnswer()
+        stream.call.noteSent(bytes, left: stream.unsentBytes)
         release(bytes, of: stream)
     }
 
     /// Counts bytes that have left a stream's outbox, sent or dropped, and resumes what has waited for that.
-    private func release(_ bytes: Int, of stream: HTTP2Stream) {
-        stream.call.noteSent(bytes, left: stream.unsentBytes)
+    func release(_ bytes: Int, of stream: HTTP2Stream) {
+        if !stream.call.route.isPeer { unsent.change(by: -bytes) }
+        if stream.unsentBytes == 0 { stream.call.keep(nil) }
         switch stream.call.route {
         case .key: keys?.release(bytes)
         case .etcd: etcd?.release(bytes, of: stream)
@@ -385,7 +400,7 @@ extension GRPCConnection {
             case .headers(let metadata):
                 control.noteAnswer()
                 session.respond(on: stream, with: metadata.isEmpty ? nil : .response.adding(metadata))
-            case .message(let message): session.send(message, on: stream)
+            case .message(let message): send(message, on: stream)
             case .status(let status, let metadata):
                 finish(stream, with: .beforeStatus(on: stream).adding(status).adding(metadata))
             case .credit(let bytes): session.credit(bytes, to: stream)

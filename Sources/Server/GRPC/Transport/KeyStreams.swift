@@ -28,7 +28,8 @@ final class KeyStreams {
     private let keys: KeyMethods
     private let requests: KeyDispatcher
 
-    let unsent: UnsentBytes
+    /// The queued answers, and the pipelines' results that are still to be encoded.
+    private var unsentBytes: Int = 0
     private var isBackedUp = false
     private var cancelledCalls = 0
     /// The calls of `Pipeline` whose operations are submitted.
@@ -37,8 +38,7 @@ final class KeyStreams {
     private var pipelined = 0
     private var answeredPipelines: [Int32] = []
 
-    init(_ connection: GRPCConnection, _ keys: KeyMethods, output: OutputBudget) {
-        unsent = UnsentBytes(in: output)
+    init(_ connection: GRPCConnection, _ keys: KeyMethods) {
         self.connection = connection
         self.keys = keys
         session = connection.session
@@ -84,13 +84,13 @@ final class KeyStreams {
     func endCall(of stream: HTTP2Stream) {
         guard let pipeline = pipelines.removeValue(forKey: stream.id) else { return }
         pipelined -= pipeline.openCount
-        release(pipeline.heldBytes)
+        countResults(bytes: -pipeline.heldBytes)
     }
 
     /// Bytes of answers were sent or dropped, so reads that wait may go on.
     func release(_ bytes: Int) {
-        unsent.change(by: -bytes)
-        guard isBackedUp, unsent.count < Self.unsentBytesMax else { return }
+        unsentBytes -= bytes
+        guard isBackedUp, unsentBytes < Self.unsentBytesMax else { return }
         isBackedUp = false
         resumeLater()
     }
@@ -125,7 +125,7 @@ extension KeyStreams: KeyClient {
 
     func capacity(for tag: UInt64) -> AnswerCapacity {
         guard session.streams[Tag(tag).id]?.call.stage == .answering else { return .gone }
-        guard unsent.count >= Self.unsentBytesMax else { return .free }
+        guard unsentBytes >= Self.unsentBytesMax else { return .free }
         isBackedUp = true
         return .full
     }
@@ -141,7 +141,7 @@ extension KeyStreams: KeyClient {
             return sent
         }
         do throws(RPCError) {
-            unsent.change(by: session.send(try method.response(answer), on: stream))
+            unsentBytes += connection.send(try method.response(answer), on: stream)
             connection.succeed(stream)
         } catch {
             connection.finish(stream, with: error)
@@ -153,8 +153,14 @@ extension KeyStreams: KeyClient {
 
     private func noteResult(bytes: Int, of id: Int32) {
         pipelined -= 1
-        unsent.change(by: bytes)
+        countResults(bytes: bytes)
         if answeredPipelines.last != id { answeredPipelines.append(id) }
+    }
+
+    /// A pipeline's results count as unsent before they are encoded.
+    private func countResults(bytes: Int) {
+        connection.unsent.change(by: bytes)
+        release(-bytes)
     }
 
     /// Queues the results that the pipelines have so far, and ends each call after its last.
@@ -162,8 +168,8 @@ extension KeyStreams: KeyClient {
         while let id = answeredPipelines.popLast() {
             guard let stream = session.streams[id], let messages = pipelines[id]?.drainMessages() else { continue }
             for (message, estimate) in messages {
-                unsent.change(by: session.send(message, on: stream))
-                release(estimate)
+                unsentBytes += connection.send(message, on: stream)
+                countResults(bytes: -estimate)
             }
             if pipelines[id]?.openCount == 0 { connection.succeed(stream) }
         }

@@ -139,6 +139,6 @@ final class ProduceCall: ProduceClient {
     private func send(
         _ result: Result<ProduceReceipt, RequestError>, id: String? = nil, to requestID: UInt64
     ) throws(RPCError) {
-        _ = connection.session.send(try ProduceMessage.response(to: requestID, result, id: id), on: stream)
+        connection.send(try ProduceMessage.response(to: requestID, result, id: id), on: stream)
     }
 }

@@ -173,10 +173,12 @@ extension ServiceCall {
     private struct Responses: ClosableRPCWriterProtocol {
         let call: ServiceCall
 
-        func write(_ part: RPCResponsePart<[UInt8]>) async throws { try await call.write(part) }
+        func write(_ part: RPCResponsePart<[UInt8]>) async throws {
+            if try call.enqueue(part) { try await call.waitUntilSent() }
+        }
 
         func write(contentsOf parts: some Sequence<RPCResponsePart<[UInt8]>>) async throws {
-            for part in parts { try await call.write(part) }
+            for part in parts { try await write(part) }
         }
 
         func finish() { call.change { if !$0.isClosed { $0.outbox.append(.end) } } }
@@ -201,7 +203,8 @@ extension ServiceCall {
         }
     }
 
-    private func write(_ part: RPCResponsePart<[UInt8]>) async throws {
+    /// Hands a part of the answer to the connection. Returns whether the writer must wait before the next.
+    func enqueue(_ part: RPCResponsePart<[UInt8]>) throws(RPCError) -> Bool {
         let output: Output
         var bytes = 0
         switch part {
@@ -218,7 +221,7 @@ extension ServiceCall {
             return state.unsentBytes
         }
         guard let unsent else { throw Self.closed }
-        if bytes > 0, unsent >= Self.unsentBytesMax { try await waitUntilSent() }
+        return bytes > 0 && unsent >= Self.unsentBytesMax
     }
 
     private func waitUntilSent() async throws {
