@@ -85,7 +85,7 @@ extension GRPCConnection {
         context = nil
         timer.take()?.cancel()
         for stream in session.close() { streamClosed(stream) }
-        keys.take()?.close()
+        keys = nil
         etcd.take()?.close()
         assert(streamingCalls == 0 && unsent.count == 0, "closed streams hold nothing")
     }

@@ -102,9 +102,6 @@ final class KeyStreams {
         if cancelledCalls.isMultiple(of: Self.cancelledCallsMax) { resumeLater() }
     }
 
-    /// The connection is closed.
-    func close() { if isBackedUp { requests.resume(self) } }
-
     /// The connection may be closed by then; its reads end in either case.
     private func resumeLater() { connection.later { self.requests.resume(self) } }
 }
