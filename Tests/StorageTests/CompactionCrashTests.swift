@@ -49,7 +49,7 @@ import Testing
             for index in Int(flushed) + 1..<last + 1 {
                 _ = try store.apply(batch(index), at: LogPosition(index: UInt64(index), term: 2))
                 if index % 3 == 0 {
-                    if rewrites { store.maintenance.withLock { $0.manifestIsSuspect = true } }
+                    if rewrites { store.versions.retireManifest() }
                     try store.flush()
                     flushed = store.flushed.index
                     for _ in 0..<50 where try !store.performMaintenance() { break }
@@ -161,11 +161,11 @@ import Testing
         // With any free space, purges of dead tables would make room.
         system.capacityBytes = 100
         for _ in 0..<10 { _ = try store.performMaintenance() }
-        #expect(store.currentSuperVersion().version.levels[0].count > 2)
+        #expect(store.tree.current.version.levels[0].count > 2)
         try LSMStoreTests.checkAll(store, Self.model(upTo: 9), "full")
         system.capacityBytes = nil
         for _ in 0..<300 { _ = try store.performMaintenance() }
-        #expect(store.currentSuperVersion().version.levels[0].count < 2)
+        #expect(store.tree.current.version.levels[0].count < 2)
         try LSMStoreTests.checkAll(store, Self.model(upTo: 9), "compacted")
     }
 

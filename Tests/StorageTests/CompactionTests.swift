@@ -129,7 +129,7 @@ import Testing
         /// Checks that the tables of each level from 1 on are sorted and disjoint. Readers and compactions rely on
         /// this.
         func checkShape() throws {
-            let version = store.currentSuperVersion().version
+            let version = store.tree.current.version
             for tables in version.levels[1...] {
                 for (one, next) in zip(tables, tables.dropFirst()) {
                     let isBefore = next.metadata.smallest.withUnsafeBytes { one.metadata.lies(before: $0) }
@@ -157,7 +157,7 @@ import Testing
         try history.store.compact()
         try history.checkShape()
         try LSMStoreTests.checkAll(history.store, history.model, "seed \(seed), compacted")
-        let version = history.store.currentSuperVersion().version
+        let version = history.store.tree.current.version
         #expect(version.levels.dropLast().allSatisfy { $0.isEmpty })
         #expect(version.levels.last?.allSatisfy { $0.metadata.deletes == 0 && $0.rangeDeletes == nil } ?? false)
         #expect(try history.store.verify().entries == UInt64(history.model.values.count), "nothing dead is left")
@@ -178,7 +178,7 @@ import Testing
             }
             try store.flush()
             while try store.performMaintenance() {}
-            return store.currentSuperVersion().version.levels[0].count
+            return store.tree.current.version.levels[0].count
         }
         store.putOffCompaction(true)
         #expect(try (0..<3).map { _ in try addTable() } == [1, 2, 3], "2 make a compaction due")
@@ -186,7 +186,7 @@ import Testing
         #expect(try (0..<2).map { _ in try addTable() }.last == 2)
         store.putOffCompaction(false)
         while try store.performMaintenance() {}
-        #expect(store.currentSuperVersion().version.levels[0].isEmpty)
+        #expect(store.tree.current.version.levels[0].isEmpty)
     }
 
     /// Compaction zeroes the sequence numbers of entries that every reader sees, and keeps those that a snapshot needs.
@@ -204,7 +204,7 @@ import Testing
         }
         func sequences() throws -> [UInt64] {
             var found: [UInt64] = []
-            for table in store.currentSuperVersion().version.levels.flatMap({ $0 }) {
+            for table in store.tree.current.version.levels.flatMap({ $0 }) {
                 for block in 0..<table.blockCount {
                     try StorageInspection.forEachEntry(of: table, block: block) { _, sequence, _, _ in
                         found.append(sequence)
@@ -332,8 +332,8 @@ import Testing
         }
         try store.flush()
         for _ in 0..<100 where try !store.performMaintenance() { break }
-        #expect(store.maintenance.withLock { $0.compactedBytes } == 0)
-        #expect(store.currentSuperVersion().version.levels[0].count < 2)
+        #expect(store.compactor.withLock { $0.compactedBytes } == 0)
+        #expect(store.tree.current.version.levels[0].count < 2)
         for index in 1...400 { #expect(try store.get(paddedKey(index)) != nil) }
     }
 

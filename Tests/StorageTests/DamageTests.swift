@@ -169,7 +169,7 @@ import Testing
         let (system, _) = try sample()
         let path = try #require(try system.files(in: Self.folder, suffix: ".sst").first)
         let store = try LSMStoreTests.open(system, at: Self.folder)
-        let table = try #require(store.currentSuperVersion().version.levels[0].first)
+        let table = try #require(store.tree.current.version.levels[0].first)
         #expect(table.blockCount > 4)
         // Write a block twice. Only the first copy is at the offset that its trailer was made for.
         let identity = table.identity

@@ -60,7 +60,7 @@ struct NumberedKeys {
 
     /// The entries that a scan of everything steps over.
     private func entries() throws -> UInt64 {
-        try store.verify().entries + store.writer.withLock { $0.counts.entries }
+        try store.verify().entries + store.tree.active.counts.entries
     }
 
     @Test func deletesInLevel0GoAtOnce() throws {

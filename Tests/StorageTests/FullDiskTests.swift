@@ -96,7 +96,7 @@ import Testing
             system.capacityBytes = nil
             // A compaction that was paused begins again.
             for _ in 0..<120 { try attempt("maintenance") { try maintain() } }
-            let version = (try writing().engine as? LSMStore)?.currentSuperVersion().version
+            let version = (try writing().engine as? LSMStore)?.tree.current.version
             #expect((version?.levels[0].count ?? 0) < 2, "\(note): compaction does not go on")
             try attempt("last write") { try writing().write(WriteBatch(), durability: .power) }
             store?.close()

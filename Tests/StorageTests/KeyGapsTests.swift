@@ -41,7 +41,7 @@ import Testing
             #expect(try page(of: view).first == key(first))
             try write(deletes: first..<first + 100)
         }
-        let start = store.gaps.start(from: key(0), at: store.lastSequence)
+        let start = store.tree.walkStart(from: key(0), at: store.lastSequence)
         #expect(key(3000 - 2 * KeyGaps.deletesMin).lexicographicallyPrecedes(start))
     }
 
@@ -59,7 +59,7 @@ import Testing
             for _ in 0..<3 {
                 let (old, from) = (views[random.below(views.count)], random.below(3) * random.below(500))
                 #expect(try page(of: old.view, from: from) == old.keys.drop { $0 < from }.prefix(3).map(key))
-                if store.gaps.start(from: key(from), at: store.lastSequence) != key(from) { skips += 1 }
+                if store.tree.walkStart(from: key(from), at: store.lastSequence) != key(from) { skips += 1 }
             }
         }
         #expect(skips > 30)

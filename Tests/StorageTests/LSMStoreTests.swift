@@ -196,7 +196,7 @@ import Testing
             try store.flush()
             try store.compact()
             hashes.append(try store.stateHash())
-            sizes.append(store.currentSuperVersion().version.levels.joined().reduce(0) { $0 + $1.metadata.fileSize })
+            sizes.append(store.tree.current.version.levels.joined().reduce(0) { $0 + $1.metadata.fileSize })
             store.close()
             // The tables stay readable with another value of the compression option.
             let again = try Self.open(system)

@@ -75,7 +75,7 @@ import Testing
             _ = try store.apply(batch, at: LogPosition(index: index, term: 1))
         }
         #expect(try store.scan(from: [], to: nil, limit: .max).map(\.key) == [0, 3, 5].map(paddedKey))
-        let sealed = store.currentSuperVersion().sealed.map { $0.table.list.usedBytes }
+        let sealed = store.tree.current.sealed.map { $0.table.list.usedBytes }
         #expect(sealed.count > 2 && sealed.allSatisfy { (30 << 10...32 << 10).contains($0) }, "\(sealed)")
     }
 

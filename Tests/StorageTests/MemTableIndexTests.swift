@@ -57,16 +57,16 @@ import Testing
         let store = try LSMStore.open(
             directory: "data", fileSystem: SimulatedFileSystem(seed: 1), options: options)
         var index: UInt64 = 0
-        while store.currentSuperVersion().sealed.isEmpty {
+        while store.tree.current.sealed.isEmpty {
             index += 1
             var batch = WriteBatch()
             try batch.put(key: paddedKey(Int(index)), value: [1])
             _ = try store.apply(batch, at: LogPosition(index: index, term: 1))
         }
-        let sealed = try #require(store.currentSuperVersion().sealed.first)
+        let sealed = try #require(store.tree.current.sealed.first)
         #expect(sealed.table.indexBytes >= 8 * Int(index))
         // The budget reserves the same amount for the active memtable's index.
-        #expect(store.cache.capacityBytes == options.cacheBytes(pinned: 2 * sealed.table.indexBytes))
+        #expect(store.tree.cache.capacityBytes == options.cacheBytes(pinned: 2 * sealed.table.indexBytes))
     }
 
     @Test(arguments: AllocatorKind.allCases)

@@ -25,7 +25,7 @@ private func overwrite(_ store: LSMStore, keys: some Sequence<Int>, with byte: U
             try overwrite(store, keys: 0..<50, with: round)
             try store.flush()
         }
-        try #require(store.currentSuperVersion().version.levels[0].map(\.metadata.number) == [3, 2])
+        try #require(store.tree.current.version.levels[0].map(\.metadata.number) == [3, 2])
         disk.close()
         let compactor = WorkerThread(name: "compact") { while (try? store.performMaintenance()) == true {} }
         disk.waitUntilSomebodyWaits()
@@ -65,7 +65,7 @@ private func overwrite(_ store: LSMStore, keys: some Sequence<Int>, with byte: U
         try store.flush()
         isDone.withLock { $0 = true }
         for thread in threads { #expect(thread.join(seconds: 60)) }
-        #expect(failures.withLock { $0 } == [] && store.maintenance.withLock { $0.compactedBytes } > 0)
+        #expect(failures.withLock { $0 } == [] && store.compactor.withLock { $0.compactedBytes } > 0)
         store.close()
         disk.crash()
         let again = try LSMStoreTests.open(disk, CompactionTests.options())
@@ -92,12 +92,12 @@ private func overwrite(_ store: LSMStore, keys: some Sequence<Int>, with byte: U
         let disk = SimulatedFileSystem(seed: 1)
         var options = CompactionTests.options { $0.levelBaseBytes = 4 << 10 }
         var store = try LSMStoreTests.open(disk, options)
-        func usedLevels() -> [Int] { (1...6).filter { !store.currentSuperVersion().version.levels[$0].isEmpty } }
+        func usedLevels() -> [Int] { (1...6).filter { !store.tree.current.version.levels[$0].isEmpty } }
         var random = SeededRandom(seed: 2)
         for _ in 0..<100 {
             try overwrite(store, keys: (0..<50).map { _ in random.below(4000) }, with: 1)
             while try store.performMaintenance() {}
-            let targets = LevelTargets(store.currentSuperVersion().version, options: options)
+            let targets = LevelTargets(store.tree.current.version, options: options)
             #expect(targets.bytes[targets.base...].allSatisfy { $0 >= options.levelBaseBytes })
         }
         try store.flush()
@@ -117,7 +117,7 @@ private func overwrite(_ store: LSMStore, keys: some Sequence<Int>, with byte: U
             try overwrite(store, keys: 0..<100, with: round)
             try store.flush()
         }
-        let blocks = store.currentSuperVersion().version.levels[0].reduce(0) { $0 + $1.blockCount }
+        let blocks = store.tree.current.version.levels[0].reduce(0) { $0 + $1.blockCount }
         let before = disk.counters.reads
         while try store.performMaintenance() {}
         #expect(store.tableCount == 1 && blocks >= 100 && disk.counters.reads - before < 10)

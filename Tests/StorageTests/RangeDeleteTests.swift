@@ -116,7 +116,7 @@ import Testing
         try put([1], store)
         try deleteRange(4, 8, store)
         try store.flush()
-        let table = try #require(store.currentSuperVersion().version.levels[0].first)
+        let table = try #require(store.tree.current.version.levels[0].first)
         store.close()
         let size = try system.bytes(table.file.path).count
         for position in 0..<size {

@@ -18,7 +18,7 @@ import Testing
             try fill(&batch)
             _ = try store.apply(batch, at: LogPosition(index: store.applied.index + 1, term: 1))
         }
-        var used: Int { store.currentSuperVersion().active.list.usedBytes }
+        var used: Int { store.tree.current.active.list.usedBytes }
         try apply { try $0.put(key: [5], value: []) }
         let before = used
         try apply { batch in for _ in 0..<100 { try batch.put(key: [5], value: []) } }

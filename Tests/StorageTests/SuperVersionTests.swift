@@ -35,14 +35,14 @@ import Testing
         while try store.performMaintenance() {}
         // A reader may have kept the last replaced super version alive. The next call frees it.
         _ = try store.performMaintenance()
-        #expect(work.replaced > 20 && store.superVersions.retiredCount == 0, "all views but one are gone")
+        #expect(work.replaced > 20 && store.tree.retiredCount == 0, "all views but one are gone")
     }
 
     @Test func aViewGoesWithItsLastReader() throws {
         let views = SuperVersions(try Self.view())
         weak let first = views.retained()
         let reader = views.enter()
-        views.replace { $0.with(version: .empty) }
+        views.replace { SuperVersion(active: $0.active, sealed: $0.sealed, version: .empty) }
         views.reclaim()
         #expect(first != nil && views.retiredCount == 1)
         let later = views.enter()
@@ -56,7 +56,7 @@ import Testing
         let views = SuperVersions(try Self.view())
         weak let first = views.retained()
         let readers = (0..<SuperVersions.slotCount + 3).map { _ in views.enter() }
-        views.replace { $0.with(version: .empty) }
+        views.replace { SuperVersion(active: $0.active, sealed: $0.sealed, version: .empty) }
         for reader in readers.prefix(SuperVersions.slotCount) { views.leave(reader) }
         views.reclaim()
         #expect(first != nil && views.retiredCount == 0, "three references are left")

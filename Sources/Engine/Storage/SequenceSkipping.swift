@@ -11,9 +11,7 @@ package protocol SequenceSkipping: KeyValueStore {
 
 extension LSMStore: SequenceSkipping {
     package func skipSequences(through last: UInt64) throws(StorageError) {
-        try writer.withLock { (writer) throws(StorageError) in
-            writer.sequence = max(writer.sequence, try checked(last))
-        }
+        tree.skipSequences(through: try checked(last))
     }
 }
 

@@ -70,6 +70,19 @@ func disk<Result: ~Copyable>(
 }
 
 extension StorageError {
+    static let closed: StorageError = .readOnly("the store was closed")
+
+    /// A write was not made because it would leave the logs on the same disk no space.
+    static func exceedsScratchSpace(in directory: String) -> StorageError {
+        .io(FileIOError(operation: .write, path: directory, reason: .noSpace, detail: "the disk is nearly full"))
+    }
+
+    /// True when the call can be made again once there is space: no sync failed, so nothing was lost.
+    package var isOnlyLackOfSpace: Bool {
+        guard case .io(let cause) = self else { return false }
+        return cause.reason == .noSpace && cause.operation != .sync && cause.operation != .syncDirectory
+    }
+
     /// The error that later writes get after this one has stopped writing. Read errors stay as they are, because they
     /// affect only this store. Others become `readOnly`, because the disk's content is unknown.
     var ofLaterWrites: StorageError {

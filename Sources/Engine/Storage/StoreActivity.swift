@@ -16,10 +16,10 @@ public struct StoreActivity: Sendable, Hashable {
 extension LSMStore {
     /// The current table sizes, compaction debt and block cache statistics.
     public var activity: StoreActivity {
-        let version = currentSuperVersion().version
+        let version = tree.current.version
         return StoreActivity(
             fileBytes: version.levels.indices.reduce(0) { $0 + version.bytes(of: $1) },
-            compactionDebtBytes: compactionDebtBytes, cacheHits: cache.hits, cacheMisses: cache.misses)
+            compactionDebtBytes: compactionDebtBytes, cacheHits: tree.cache.hits, cacheMisses: tree.cache.misses)
     }
 }
 

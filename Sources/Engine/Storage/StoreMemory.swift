@@ -24,16 +24,7 @@ public struct StoreMemory: Sendable, Hashable {
 
 extension LSMStore {
     /// The current memory use of memtables, block cache, indexes and filters.
-    public var memory: StoreMemory {
-        let view = currentSuperVersion()
-        let sealed = view.sealed.reduce(0) { $0 + $1.table.list.usedBytes + $1.table.indexBytes }
-        // The active memtable's index may be growing, so use the same estimate as pacing.
-        let active = view.active.list.usedBytes + memtableIndexBytes.load(ordering: .relaxed)
-        return StoreMemory(
-            budgetBytes: options.memoryBudgetBytes, tableBytes: sealed + active, cacheBytes: cache.usedBytes,
-            cacheCapacityBytes: cache.capacityBytes, pinnedBytes: view.version.pinnedBytes,
-            unwrittenBytes: view.sealed.reduce(view.active.list.usedBytes) { $0 + $1.table.list.usedBytes })
-    }
+    public var memory: StoreMemory { tree.memory }
 }
 
 extension HashLogStore {

@@ -1,5 +1,4 @@
 // A store reads no clock. It measures time in calls of maintenance that find nothing to do.
-internal import FileIO
 
 /// Tells whether a store is quiet, which means that it has time for work that gains little.
 struct WritePace: Sendable {
@@ -28,19 +27,5 @@ struct WritePace: Sendable {
     /// Whether the last period was quiet, and no load has begun since.
     func isQuiet(at sequence: UInt64) -> Bool {
         quietSequence.map { sequence - $0 <= UInt64(Self.periodCalls) } ?? false
-    }
-}
-
-/// Whether a rewrite that could also wait stays out of the disk's reserve, with a margin for the writes beside it.
-func hasCapacity(toRewrite bytes: UInt64, in directory: String, _ fileSystem: any FileSystem) -> Bool {
-    // The next write reports a failing disk.
-    guard let space = try? fileSystem.space(at: directory) else { return true }
-    return space.freeBytes(beyond: space.reserveBytes) >= bytes + min(bytes, space.reserveBytes)
-}
-
-extension StorageError {
-    /// A write was not made because it would leave the logs on the same disk no space.
-    static func exceedsScratchSpace(in directory: String) -> StorageError {
-        .io(FileIOError(operation: .write, path: directory, reason: .noSpace, detail: "the disk is nearly full"))
     }
 }

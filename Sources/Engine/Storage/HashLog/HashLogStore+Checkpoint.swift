@@ -97,7 +97,9 @@ extension HashLogStore {
 
     /// Ignores errors, because a hint only speeds up the next open.
     private func writeHint(_ file: FileState) {
-        guard hasCapacity(toRewrite: file.bytes, in: directory, fileSystem) else { return }
+        guard StoreFolder(directory: directory, fileSystem: fileSystem).hasCapacity(toRewrite: file.bytes) else {
+            return
+        }
         let path = path(.hint(file.data.number))
         do throws(StorageError) {
             try HintFile.write(path, for: file.data, dataBytes: file.bytes, store: store, fileSystem: fileSystem)

@@ -196,21 +196,3 @@ extension HashLogStore {
         }
     }
 }
-
-extension FileSystem {
-    /// Makes a new folder and the parents that may have been made with it durable.
-    func syncAncestors(of directory: String) throws(FileIOError) {
-        var path = directory
-        var parent = self.directory(of: path)
-        while parent != path {
-            do throws(FileIOError) {
-                try syncDirectory(parent)
-            } catch {
-                // A folder that may not be read was not made by this process.
-                if error.reason != .permissionDenied { throw error }
-            }
-            path = parent
-            parent = self.directory(of: path)
-        }
-    }
-}

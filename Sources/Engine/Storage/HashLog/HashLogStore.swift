@@ -153,11 +153,3 @@ public final class HashLogStore: KeyValueStore {
         state.withLock { $0.failure = error.ofLaterWrites }
     }
 }
-
-extension StorageError {
-    /// True when the call can be made again once there is space: no sync failed, so nothing was lost.
-    package var isOnlyLackOfSpace: Bool {
-        guard case .io(let cause) = self else { return false }
-        return cause.reason == .noSpace && cause.operation != .sync && cause.operation != .syncDirectory
-    }
-}

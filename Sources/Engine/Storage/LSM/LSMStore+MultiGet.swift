@@ -5,7 +5,7 @@ internal import FileIO
 extension LSMStore {
     /// The values of several keys as of one moment, in the order of the keys.
     public func multiGet(_ keys: [[UInt8]], at snapshot: Snapshot? = nil) throws(StorageError) -> [[UInt8]?] {
-        let view = currentSuperVersion()
+        let view = tree.current
         let sequence = snapshot?.sequence ?? lastSequence
         var values: [[UInt8]?] = []
         values.reserveCapacity(keys.count)
@@ -24,9 +24,9 @@ extension LSMStore {
 
     /// Reads the blocks of the first 128 keys into the cache with one batch, on a backend that gains from batches.
     public func prefetch(_ keys: [[UInt8]]) {
-        guard keys.count > 1, fileSystem.batchesGain else { return }
+        guard keys.count > 1, versions.space.folder.fileSystem.batchesGain else { return }
         // The key's own read reports an error.
-        try? fetch(keys.prefix(Self.groupMax), currentSuperVersion(), sequence: lastSequence)
+        try? fetch(keys.prefix(Self.groupMax), tree.current, sequence: lastSequence)
     }
 
     /// The most blocks in one I/O batch: half a megabyte at the default block size.
@@ -45,7 +45,7 @@ extension LSMStore {
                 guard case .absent = view.recent(key, hash: hash, sequence: sequence) else { return nil }
                 return try view.version.missingBlock(key, hash: hash)
             }
-            // By place: a copy of a read counts a reference to its table.
+            // The search goes by index, because a copy of a read would count a reference to its table.
             guard let read,
                 !reads.indices.contains(where: { reads[$0].number == read.number && reads[$0].table === read.table })
             else { continue }
@@ -63,7 +63,7 @@ extension LSMStore {
         var operations = zip(reads, memory).map { read, memory in
             FileOperation(read.table.file, .read(into: memory, at: read.handle.offset))
         }
-        fileSystem.perform(&operations)
+        versions.space.folder.fileSystem.perform(&operations)
         for ((read, memory), operation) in zip(zip(reads, memory), operations) {
             read.table.keep(memory, count: (try? operation.outcome?.get()) ?? 0, of: read)
         }

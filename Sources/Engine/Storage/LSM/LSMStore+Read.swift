@@ -9,10 +9,7 @@ extension LSMStore {
 
     /// Returns the newest value of a key given as raw bytes, or nil if there is none.
     public func get(_ key: UnsafeRawBufferPointer) throws(StorageError) -> [UInt8]? {
-        let reader = superVersions.enter()
-        defer { superVersions.leave(reader) }
-        let sequence = lastSequence
-        return try reader.borrow { (view) throws(StorageError) in try view.find(key, sequence: sequence) }
+        try tree.read { (view, sequence) throws(StorageError) in try view.find(key, sequence: sequence) }
     }
 
     /// Calls `body` with the newest value of `key`, if there is one. A value in a memtable is not copied.
@@ -23,41 +20,30 @@ extension LSMStore {
     public func withValue(
         of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
     ) throws(StorageError) -> Bool {
-        let reader = superVersions.enter()
-        defer { superVersions.leave(reader) }
-        let sequence = lastSequence
-        return try reader.borrow { (view) throws(StorageError) in
-            try view.withValue(of: key, sequence: sequence, body)
-        }
+        try tree.read { (view, sequence) throws(StorageError) in try view.withValue(of: key, sequence: sequence, body) }
     }
 
     /// Passes the newest value of `key` to `body` if memtables, filters and cached blocks suffice to find it.
     /// - Returns: false if the read needs the disk; `body` did not run then.
     public func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        let reader = superVersions.enter()
-        defer { superVersions.leave(reader) }
-        let sequence = lastSequence
-        let isAnswered = try? reader.borrow { $0.withValueInMemory(of: key, sequence: sequence, body) }
-        return isAnswered ?? false
+        (try? tree.read { $0.withValueInMemory(of: key, sequence: $1, body) }) ?? false
     }
 
     /// The value that a key had at the snapshot's moment.
     public func get(_ key: [UInt8], at snapshot: Snapshot) throws(StorageError) -> [UInt8]? {
-        let reader = superVersions.enter()
-        defer { superVersions.leave(reader) }
-        return try key.withRawBytes { (key) throws(StorageError) in
-            try reader.borrow { (view) throws(StorageError) in try view.find(key, sequence: snapshot.sequence) }
+        try key.withRawBytes { (key) throws(StorageError) in
+            try tree.read { (view, _) throws(StorageError) in try view.find(key, sequence: snapshot.sequence) }
         }
     }
 
     /// Returns a ``Snapshot`` of the current state.
     public func snapshot() -> Snapshot {
-        snapshots.take { lastSequence }
+        tree.snapshots.take { lastSequence }
     }
 
     /// Returns an iterator, which is invalid until its first seek.
     public func makeIterator(_ options: IteratorOptions = IteratorOptions()) -> StoreIterator {
-        let view = currentSuperVersion()
+        let view = tree.current
         return StoreIterator(view, sequence: options.snapshot?.sequence ?? lastSequence, options: options)
     }
 
@@ -81,6 +67,30 @@ extension LSMStore {
         try entries.seekToFirst()
         while entries.isValid {
             StoreHash.mix(&hash, entries.key, entries.value)
+            try entries.next()
+        }
+        return hash
+    }
+
+    /// Returns a snapshot of the applied state without copying data.
+    public func storeSnapshot() -> any StoreSnapshot {
+        LSMStoreSnapshot(store: self, snapshot: snapshot())
+    }
+}
+
+private struct LSMStoreSnapshot: StoreSnapshot {
+    let store: LSMStore
+    let snapshot: Snapshot
+
+    func hash(apart prefix: [UInt8], unless isCancelled: () -> Bool) throws(StorageError) -> StoreHash? {
+        var entries = store.makeIterator(IteratorOptions(snapshot: snapshot))
+        var hash = StoreHash()
+        try entries.seekToFirst()
+        var seen: UInt64 = 0
+        while entries.isValid {
+            if seen.isMultiple(of: Self.entriesPerLook), isCancelled() { return nil }
+            seen += 1
+            hash.add(entries.key, entries.value, apart: prefix)
             try entries.next()
         }
         return hash

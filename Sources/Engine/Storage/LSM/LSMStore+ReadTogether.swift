@@ -10,18 +10,8 @@ extension KeyValueStore {
         of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
     ) -> Int {
         let store: any KeyValueStore = (self as? SwitchableStore)?.current ?? self
-        return (store as? LSMStore)?.readTogether(keys, body) ?? 0
-    }
-}
-
-extension LSMStore {
-    fileprivate func readTogether(
-        _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
-    ) -> Int {
-        let reader = superVersions.enter()
-        defer { superVersions.leave(reader) }
-        let sequence = lastSequence
-        return (try? reader.borrow { $0.readTogether(keys, sequence: sequence, body) }) ?? 0
+        guard let store = store as? LSMStore else { return 0 }
+        return (try? store.tree.read { $0.readTogether(keys, sequence: $1, body) }) ?? 0
     }
 }
 

@@ -1,8 +1,7 @@
-// The LSM store has no log of its own: the Raft log is its write-ahead log, and each flush records in the manifest the
-// last log entry that the tables cover. `flushed` must never exceed that position. The store starts no threads: the
-// caller's threads apply, read and run maintenance.
-internal import FileIO
-internal import Memory
+// The LSM store has no log of its own: the Raft log is its write-ahead log. A write goes into a memtable, a flush turns
+// a full memtable into a table of level 0, and compactions merge tables into deeper levels. Each flush records in the
+// manifest the last log entry that the tables cover. The log is trimmed by `flushed`, so that must never exceed the
+// recorded position. The store starts no threads: the caller's threads apply, read and run maintenance.
 internal import Synchronization
 
 /// A ``KeyValueStore`` built on a log-structured merge tree with leveled compaction.
@@ -15,168 +14,151 @@ internal import Synchronization
 /// A full disk fails only the current call. Applied entries stay readable in memory. Once there is space, a retry
 /// succeeds and a paused compaction resumes by itself. Any other error of a compaction or a manifest write makes the
 /// store read-only until it is reopened. So does a failed sync, even for lack of space.
-///
-/// Locks, in the order in which they may be taken: compaction, flushing, maintenance, writer, superVersions and
-/// positions (both leaves). Point reads take none of these, unless all 64 reader slots are in use: see SuperVersions.
 public final class LSMStore: KeyValueStore {
-    let directory: String
-    let fileSystem: any FileSystem
-    let options: LSMOptions
-    let pages: PageSource
-    let writer: Mutex<Writer>
-    let compaction: Mutex<Compaction> = Mutex(Compaction())
-    /// Held while a table for level 0 is written, because that level is ordered by the tables' numbers.
-    let flushing: Mutex<Void> = Mutex(())
-    let maintenance: Mutex<Maintenance>
-    /// Where new tables go.
-    let space: TableSpace
-    let nextFileNumber: Atomic<UInt64>
-    /// The last flush found no space. The next one merges all memtables, so that newer deletes make it smaller.
-    let flushLacksSpace: Atomic<Bool> = Atomic(false)
-    let superVersions: SuperVersions
-    private let positions: Mutex<Positions>
-    private let visibleSequence: Atomic<UInt64>
-    let cache: BlockCache
-    let snapshots = SnapshotRegistry()
-    let gaps: KeyGaps = KeyGaps()
-    let sealedCount = Atomic<Int>(0)
-    let level0Count = Atomic<Int>(0)
-    let isCompactionPutOff = Atomic(false)
-    /// A compaction is due that the disk has no space for. Writers don't wait for it then: only their deletes can help.
-    let compactionLacksSpace: Atomic<Bool> = Atomic(false)
-    /// The hash index size of the last sealed memtable, used as an estimate for the active one.
-    let memtableIndexBytes = Atomic<Int>(0)
-    /// Nanoseconds of delay per byte written, with 10 fractional bits.
-    let delayPerByte = Atomic<UInt64>(0)
-    /// The same, for writers that fill the next memtable faster than the last one is written out.
-    let overlapDelayPerByte = Atomic<UInt64>(0)
-    /// Bytes that the running flush has written to its table.
-    let writtenOut = Atomic<Int>(0)
+    // Each part has its own lock and calls only the parts below it. So locks are always taken in this order.
 
-    /// The state of the thread that applies.
-    struct Writer: Sendable {
-        var active: MemTable
-        var counts: MemTableCounts = MemTableCounts()
-        var sequence: UInt64
-        var applied: LogPosition
-        /// Memtables made so far; varies the skip lists' seeds.
-        var memtables: UInt64 = 1
-        /// Why writing stopped for good.
-        var failure: StorageError?
-    }
+    /// Chooses and runs compactions.
+    let compactor: Mutex<Compactor>
+    /// Writes sealed memtables to level 0.
+    private let flusher: Flusher
+    /// Records in the manifest which tables count.
+    let versions: VersionSet
+    /// Takes writes, and holds the memtables and tables that readers see.
+    let tree: LSMTree
 
-    /// The state of the thread that compacts.
-    struct Compaction: ~Copyable, Sendable {
-        var job: CompactionJob?
-        /// Calls left before compaction is tried again after the disk was full.
-        var pause: Int = 0
-        var pace: WritePace = WritePace()
-        /// The store's sequence at the last call.
-        var seenSequence: UInt64 = 0
-        /// The last search for deletes, if it found nothing.
-        var emptySearch: DeleteSearch?
-        var purge: PurgeRound = PurgeRound()
-    }
-
-    /// What flushes and compactions share. Its lock is held while the manifest is written, but not while a table is.
-    struct Maintenance: ~Copyable, Sendable {
-        var manifest: Manifest
-        var state: ManifestState
-        /// The manifest's end is unknown since a failed append for lack of space: begin a new one.
-        var manifestIsSuspect = false
-        var failure: StorageError?
-        /// Tables whose edit failed; removed once a new manifest makes sure that nothing names them.
-        var orphans: [UInt64] = []
-        /// Bytes that compactions have written since the store was opened.
-        var compactedBytes: UInt64 = 0
-        var lock: any DirectoryLock
-
-        init(manifest: Manifest, state: ManifestState, lock: any DirectoryLock) {
-            self.manifest = manifest
-            self.state = state
-            self.lock = lock
-        }
-    }
-
-    private struct Positions: Sendable {
-        var applied: LogPosition
-        var flushed: LogPosition
-    }
-
-    init(
-        directory: String, fileSystem: any FileSystem, options: LSMOptions, pages: PageSource, active: MemTable,
-        version: Version, cache: BlockCache, maintenance: consuming Maintenance
-    ) {
-        let state = maintenance.state
-        self.directory = directory
-        self.fileSystem = fileSystem
-        self.options = options
-        self.pages = pages
-        self.cache = cache
-        space = TableSpace(
-            directory: directory, fileSystem: fileSystem, options: options, store: state.store, cache: cache)
-        nextFileNumber = Atomic(state.nextNumber)
-        writer = Mutex(Writer(active: active, sequence: state.lastSequence, applied: state.applied))
-        superVersions = SuperVersions(SuperVersion(active: active, sealed: [], version: version))
-        positions = Mutex(Positions(applied: state.applied, flushed: state.applied))
-        visibleSequence = Atomic(state.lastSequence)
-        self.maintenance = Mutex(maintenance)
-        updatePacing(currentSuperVersion())
+    init(tree: LSMTree, versions: VersionSet) {
+        self.tree = tree
+        self.versions = versions
+        flusher = Flusher(versions: versions, tree: tree)
+        compactor = Mutex(Compactor(flusher: flusher, versions: versions, tree: tree))
     }
 
     /// The newest applied log entry.
-    public var applied: LogPosition { positions.withLock { $0.applied } }
+    public var applied: LogPosition { tree.applied }
 
     /// The newest log entry that the tables and the manifest cover.
-    public var flushed: LogPosition { positions.withLock { $0.flushed } }
+    public var flushed: LogPosition { tree.flushed }
 
     /// The sequence of the newest applied operation, or 0 if there is none.
-    public var lastSequence: UInt64 { visibleSequence.load(ordering: .acquiring) }
+    public var lastSequence: UInt64 { tree.lastSequence }
 
     /// The number of tables on disk.
-    public var tableCount: Int { currentSuperVersion().version.tableCount }
+    public var tableCount: Int { tree.current.version.tableCount }
 
     /// Releases the directory lock without flushing. Running reads finish; later writes fail.
     public func close() {
-        compaction.withLock { compaction in
-            compaction.job.take()?.abandon()
-            flushing.withLock { _ in
-                maintenance.withLock { state in
-                    state.failure = .readOnly("the store was closed")
-                    state.lock.release()
-                }
-                writer.withLock { $0.failure = .readOnly("the store was closed") }
-            }
+        compactor.withLock { compactor in
+            compactor.abandonJob()
+            flusher.withLevel0Locked { versions.close() }
         }
     }
 
-    /// Why writing has stopped for good. Reading it never waits for the disk.
-    var failure: StorageError? { writer.withLock { $0.failure } }
+    // MARK: Writing
 
-    func takeFileNumber() -> UInt64 { nextFileNumber.add(1, ordering: .relaxed).oldValue }
+    /// Always true: applying a batch only changes memtables.
+    public var appliesInMemory: Bool { true }
 
-    /// Retains the super version for iterators and other long reads. Call it before reading `lastSequence`.
-    func currentSuperVersion() -> SuperVersion {
-        superVersions.retained()
+    /// Applies one log entry to the memtable and returns the sequence of its first operation.
+    public func apply(_ batch: WriteBatch, at position: LogPosition) throws(StorageError) -> UInt64 {
+        try batch.lend { (batch) throws(StorageError) in try tree.write(batch, at: position) }
     }
 
-    func replaceSuperVersion(_ change: (SuperVersion) -> SuperVersion) {
-        superVersions.replace { view in
-            let next = change(view)
-            updatePacing(next)
-            return next
+    /// Whether sealed memtables or level 0 tables have reached their limit.
+    ///
+    /// The owner should block its writers until maintenance has caught up.
+    public var needsBackpressure: Bool { tree.throttle.needsBackpressure }
+
+    /// Returns how long to wait after applying a batch of `bytes` bytes; 0 while flushes and compactions keep up.
+    public func writeDelayNanoseconds(bytes: Int) -> UInt64 { tree.throttle.delayNanoseconds(bytes: bytes) }
+
+    // MARK: Maintenance
+
+    /// Writes all applied entries to tables; they are durable on return.
+    public func flush() throws(StorageError) {
+        try flushing { () throws(StorageError) in try flusher.flushAll() }
+    }
+
+    /// Flushes one sealed memtable; returns false if there is none. A compaction may run beside it.
+    public func performFlush() throws(StorageError) -> Bool {
+        tree.reclaim()
+        guard tree.throttle.isFlushDue else { return false }
+        if let failure = tree.failure { throw failure }
+        if flusher.lacksSpace, try compactor.withLock({ (compactor) throws(StorageError) in try compactor.purgeStep() })
+        {
+            return true
+        }
+        try flushing { () throws(StorageError) in try flusher.flushOldest() }
+        // The flush has dropped its references to the memtable, so its memory can be freed.
+        tree.reclaim()
+        return true
+    }
+
+    /// Runs a flush. If it finds the disk full, the running compaction is abandoned to free the space of its output.
+    private func flushing(_ flush: () throws(StorageError) -> Void) throws(StorageError) {
+        do throws(StorageError) {
+            try flush()
+        } catch {
+            if flusher.lacksSpace { compactor.withLock { $0.abandonJob() } }
+            throw error
         }
     }
 
-    /// Makes a batch visible. The sequence comes first, so that a thread that sees the position also sees the data.
-    func publishApplied(_ position: LogPosition, sequence: UInt64) {
-        visibleSequence.store(sequence, ordering: .releasing)
-        positions.withLock { $0.applied = position }
+    /// Flushes one sealed memtable or runs one compaction step; returns false if there is nothing to do now.
+    ///
+    /// Keep calling it while the store is idle: every 128th call without work looks for deletes in the memtable.
+    public func performMaintenance() throws(StorageError) -> Bool {
+        if try performFlush() { return true }
+        return try compactor.withLock { (compactor) throws(StorageError) in try compactor.step(defersLevel0: false) }
     }
 
-    func publishFlushed(_ position: LogPosition) {
-        positions.withLock { $0.flushed = position }
+    /// Runs one compaction step beside the flushes of another thread; returns false if there is nothing to do now.
+    ///
+    /// If writes have arrived since the last call, level 0 may grow to twice its usual size first. Each byte of the
+    /// level below is then rewritten half as often.
+    public func performCompaction() throws(StorageError) -> Bool {
+        tree.reclaim()
+        return try compactor.withLock { (compactor) throws(StorageError) in try compactor.step(defersLevel0: true) }
     }
 
-    func path(_ file: StoreFile) -> String { directory + "/" + file.name }
+    /// Postpones or resumes compaction.
+    ///
+    /// Compaction still runs if its debt throttles writers or level 0 reaches twice ``LSMOptions/level0Trigger``.
+    public func putOffCompaction(_ isPutOff: Bool) { tree.throttle.putOffCompaction(isPutOff) }
+
+    /// Flushes, then compacts a key range down to the deepest level. There it loses versions that no reader can see.
+    ///
+    /// The range includes `from` and excludes `to`; nil means no end.
+    public func compact(from: [UInt8] = [], to: [UInt8]? = nil) throws(StorageError) {
+        try flush()
+        let firstNew = versions.space.nextNumber
+        for level in 0..<Version.levelCount {
+            while try compactor.withLock({ (compactor) throws(StorageError) in
+                try compactor.compact(level: level, from: from, to: to, firstNewTable: firstNew)
+            }) {}
+        }
+    }
+
+    /// The bytes that wait for compaction: all of level 0 plus each intermediate level's excess over its target.
+    public var compactionDebtBytes: UInt64 {
+        let version = tree.current.version
+        return LevelTargets(version, options: tree.options).debt(of: version)
+    }
+
+    /// 0 while a memtable waits for its flush. Otherwise it falls from 1 to 0 as level 0 grows from twice to
+    /// four times ``LSMOptions/level0Trigger``, or the debt to where writers are throttled.
+    public var maintenanceSlack: Double { tree.throttle.slack(debtBytes: compactionDebtBytes) }
+
+    /// Creates a copy of the current store at `target`. The copy appears atomically and is durable on return.
+    /// - Parameter target: a folder on the same file system that does not exist yet.
+    /// - Returns: the newest log position that it covers.
+    /// - Throws: ``StorageError/io(_:)`` with reason `alreadyExists` if `target` exists.
+    public func checkpoint(to target: String) throws(StorageError) -> LogPosition {
+        try export(to: target).position
+    }
+
+    /// Creates a copy like ``LSMStore/checkpoint(to:)`` and also returns the tables' sizes and checksums.
+    public func export(to target: String) throws(StorageError) -> StoreExport {
+        try flush()
+        return try versions.export(to: target)
+    }
 }

@@ -1,6 +1,5 @@
 // A view of the LSM engine is a super version and a sequence. Neither changes what it shows, so the view needs no
 // snapshot, and compaction keeps no old versions for it.
-internal import Synchronization
 
 struct LSMView: StoreView {
     /// Keeps the block cache alive when the store is replaced.
@@ -10,7 +9,7 @@ struct LSMView: StoreView {
 
     init(_ store: LSMStore) {
         self.store = store
-        files = store.currentSuperVersion()
+        files = store.tree.current
         sequence = store.lastSequence
     }
 
@@ -23,12 +22,11 @@ struct LSMView: StoreView {
     func forEach(
         from: [UInt8], to: [UInt8]?, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Bool
     ) throws(StorageError) {
-        let start = store.gaps.start(from: from, at: sequence)
+        let start = store.tree.walkStart(from: from, at: sequence)
         var rows = StoreIterator(files, sequence: sequence, options: IteratorOptions(lower: start, upper: to))
         try rows.seekToFirst()
         if rows.passedDeletes >= KeyGaps.deletesMin {
-            let end = rows.lastPassedKey + [0]
-            store.writer.withLock { store.gaps.note(from: from, end: end, at: sequence, newest: $0.sequence) }
+            store.tree.noteGap(from: from, end: rows.lastPassedKey + [0], at: sequence)
         }
         while rows.isValid, body(rows.key, rows.value) { try rows.next() }
     }

@@ -12,6 +12,8 @@ final class SuperVersion: @unchecked Sendable {
     private let searched: UnsafeMutableBufferPointer<Unmanaged<MemTable>>
 
     init(active: MemTable, sealed: [SealedMemTable], version: Version) {
+        assert(sealed.allSatisfy { !$0.table.list.isEmpty }, "an empty memtable is dropped, not sealed")
+        assert(zip(sealed, sealed.dropFirst()).allSatisfy { $0.end.sequence < $1.end.sequence }, "the oldest is first")
         self.active = active
         self.sealed = sealed
         self.version = version
@@ -24,11 +26,6 @@ final class SuperVersion: @unchecked Sendable {
 
     deinit {
         searched.deallocate()
-    }
-
-    /// This super version with other tables.
-    func with(version: Version) -> SuperVersion {
-        SuperVersion(active: active, sealed: sealed, version: version)
     }
 
     /// The range deletes of all memtables and tables.

@@ -18,26 +18,21 @@ extension StandaloneStore {
         precondition(
             options.logSegmentBytes >= 4096 && options.groupBytesMax > 0 && options.waitSecondsMax > 0,
             "a log segment of at least a page, a group of at least a byte, a wait of at least a second")
-        let lock = try disk { () throws(FileIOError) in
-            try fileSystem.createDirectory(directory)
-            return try fileSystem.lock(directory)
-        }
-        var opened: (any KeyValueStore)?
-        do throws(StorageError) {
+        return try StoreFolder(directory: directory, fileSystem: fileSystem).lock { (lock) throws(StorageError) in
             try migrate(directory, fileSystem, options)
             let log = try openLog(directory, fileSystem, options)
             let engine = try openStore(
                 kind: options.engine, directory: directory + "/store", fileSystem: fileSystem, options: options.store)
-            opened = engine
-            try align(log, with: engine, options)
-            try replay(log, into: engine)
-            // From here on a damaged end can't look like an interrupted write.
-            try onLog { () throws(SegmentedLogError) in _ = try log.markEnd() }
-            return StandaloneStore(engine: engine, options: options, log: log, lock: lock)
-        } catch {
-            opened?.close()
-            lock.release()
-            throw error
+            do throws(StorageError) {
+                try align(log, with: engine, options)
+                try replay(log, into: engine)
+                // From here on a damaged end can't look like an interrupted write.
+                try onLog { () throws(SegmentedLogError) in _ = try log.markEnd() }
+                return StandaloneStore(engine: engine, options: options, log: log, lock: lock)
+            } catch {
+                engine.close()
+                throw error
+            }
         }
     }
 

@@ -17,12 +17,11 @@ struct CompactionJob: ~Copyable, @unchecked Sendable {
     private let isBottom: Bool
     /// Where the output that comes next begins; nil: at the least key.
     private var outputStart: [UInt8]?
+    /// The output that is being written. Its number is the last of `files`.
     private var builder: TableBuilder?
-    private var builderFile: (any File)?
-    private var builderNumber: UInt64 = 0
     private(set) var outputs: [Table] = []
     /// Numbers of all files begun, finished or not.
-    private(set) var files: [UInt64] = []
+    private var files: [UInt64] = []
 
     /// Bytes of keys and values that one step reads.
     static let stepBytes = 4 << 20
@@ -50,9 +49,8 @@ struct CompactionJob: ~Copyable, @unchecked Sendable {
     }
 
     /// Merges about ``stepBytes`` more.
-    /// - Parameter number: gives a fresh file number.
     /// - Returns: true when everything is written and synced, names included.
-    mutating func step(_ number: () -> UInt64) throws(StorageError) -> Bool {
+    mutating func step() throws(StorageError) -> Bool {
         var bytes = 0
         while merge.isValid, bytes < Self.stepBytes {
             let key = merge.key
@@ -65,81 +63,52 @@ struct CompactionJob: ~Copyable, @unchecked Sendable {
                 // At the bottom, an entry that all snapshots see needs no sequence. Zeroing it saves space, because
                 // equal trailers take no bytes in a block.
                 let isSettled = isBottom && rule.isSeenByAll(trailer >> 8)
-                try add(key, isSettled ? trailer & 0xff : trailer, value, number)
+                try add(key, isSettled ? trailer & 0xff : trailer, value)
             }
             try merge.advance()
         }
         if merge.isValid { return false }
-        try addLastDeletes(number)
+        try addLastDeletes()
         try finishOutput(before: nil)
-        try disk { () throws(FileIOError) in try space.fileSystem.syncDirectory(space.directory) }
+        assert(outputs.map(\.metadata.number) == files, "every output that was begun is finished")
+        try space.folder.sync()
         return true
     }
 
     private mutating func add(
-        _ key: UnsafeRawBufferPointer, _ trailer: UInt64, _ value: UnsafeRawBufferPointer, _ number: () -> UInt64
+        _ key: UnsafeRawBufferPointer, _ trailer: UInt64, _ value: UnsafeRawBufferPointer
     ) throws(StorageError) {
         if let size = builder?.bytesWritten, builder?.startsNewKey(key) == true, cuts.cut(before: key, size: size) {
             try finishOutput(before: [UInt8](key))
         }
-        if builderFile == nil {
-            builderNumber = number()
-            files.append(builderNumber)
+        if builder == nil {
+            let number = space.allocateNumber()
+            files.append(number)
             cuts.begin(at: key)
-            let file = try space.create(builderNumber)
-            builderFile = file
-            builder = space.builder(file, builderNumber)
+            builder = try space.create(number)
         }
         try builder?.add(key: key, trailer: trailer, value: value)
     }
 
     /// A table needs at least one entry. If only range deletes remain, adds a delete of their first key.
-    private mutating func addLastDeletes(_ number: () -> UInt64) throws(StorageError) {
-        guard builderFile == nil, let first = deletes.output(from: outputStart, to: nil).first else { return }
+    private mutating func addLastDeletes() throws(StorageError) {
+        guard builder == nil, let first = deletes.output(from: outputStart, to: nil).first else { return }
         try first.start.withRawBytes { (key) throws(StorageError) in
             let trailer = first.sequence << 8 | UInt64(OperationKind.delete.rawValue)
-            try add(key, trailer, UnsafeRawBufferPointer(start: nil, count: 0), number)
+            try add(key, trailer, UnsafeRawBufferPointer(start: nil, count: 0))
         }
     }
 
     private mutating func finishOutput(before next: [UInt8]?) throws(StorageError) {
         builder?.add(rangeDeletes: deletes.output(from: outputStart, to: next))
         outputStart = next
-        guard let file = builderFile, let summary = try builder?.finish() else { return }
-        let metadata = TableMetadata(number: builderNumber, level: plan.outputLevel, summary: summary)
-        outputs.append(try Table(file, metadata: metadata, store: space.store, cache: space.cache))
+        guard let file = builder?.file, let number = files.last, let summary = try builder?.finish() else { return }
+        outputs.append(try space.open(file, TableMetadata(number: number, level: plan.outputLevel, summary: summary)))
         builder = nil
-        builderFile = nil
     }
 
-    /// Removes the output files. Ignores errors, because recovery removes them too.
-    func abandon() {
-        for number in files { try? space.fileSystem.remove(space.path(number)) }
-    }
-}
-
-/// Where new tables go.
-struct TableSpace: Sendable {
-    let directory: String
-    let fileSystem: any FileSystem
-    let options: LSMOptions
-    /// The store's own number.
-    let store: UInt64
-    let cache: BlockCache
-
-    func path(_ number: UInt64) -> String { directory + "/" + StoreFile.table(number).name }
-
-    func create(_ number: UInt64) throws(StorageError) -> any File {
-        try disk { () throws(FileIOError) in try fileSystem.open(path(number), .create) }
-    }
-
-    func builder(_ file: any File, _ number: UInt64) -> TableBuilder {
-        TableBuilder(
-            file: file, identity: TableIdentity(store: store, number: number),
-            options: TableOptions(
-                blockBytes: options.blockBytes, bloomBitsPerKey: options.bloomBitsPerKey,
-                compression: options.compression, indexBytes: options.indexBytes, syncBytes: options.tableSyncBytes))
-    }
+    /// Removes the output files.
+    func abandon() { space.discard(files) }
 }
 
 /// The levels below a compaction's output, for keys that come in order.

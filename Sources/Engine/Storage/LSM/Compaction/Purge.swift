@@ -115,3 +115,30 @@ struct Purge {
 
     private static func isPut(_ trailer: UInt64) -> Bool { trailer & 0xff == UInt64(OperationKind.put.rawValue) }
 }
+
+/// A round of purges visits each table once, the oldest first, so that values go before the deletes that hide them.
+struct PurgeRound: Sendable {
+    /// The tables that are left to visit, the oldest last.
+    private var tables: [UInt64] = []
+    /// The tables' newest sequence when the round began.
+    private var sequence: UInt64?
+    /// The least space that would do for a purge that did not fit.
+    private var bytesWanted: UInt64?
+    private var hasSealed: Bool = false
+
+    /// The next table. A new round begins after a flush, or once a purge fits that did not before.
+    mutating func next(in version: Version, sequence: UInt64, scratchBytes: UInt64) -> UInt64? {
+        if tables.isEmpty, sequence != self.sequence || bytesWanted.map({ $0 <= scratchBytes }) == true {
+            tables = version.levels.joined().map(\.metadata.number)
+            (self.sequence, bytesWanted) = (sequence, nil)
+        }
+        return tables.popLast()
+    }
+
+    mutating func postpone(until bytes: UInt64) { bytesWanted = min(bytesWanted ?? .max, bytes) }
+
+    /// Allows one early flush between two idle calls, so that a stream of deletes does not make a table of each.
+    mutating func maySeal() -> Bool { !exchange(&hasSealed, with: true) }
+
+    mutating func noteIdleCall() { hasSealed = false }
+}

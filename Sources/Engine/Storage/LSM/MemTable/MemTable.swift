@@ -226,9 +226,14 @@ struct MemTableCounts: Sendable {
     var deletes: UInt64 = 0
 }
 
-/// A memtable that takes no more writes, with the log position and sequence at which it was sealed.
+/// The log position and the sequence up to which a flush makes the store durable.
+struct FlushPoint: Sendable {
+    let applied: LogPosition
+    let sequence: UInt64
+}
+
+/// A memtable that takes no more writes and waits for its flush.
 struct SealedMemTable: Sendable {
     let table: MemTable
-    let applied: LogPosition
-    let lastSequence: UInt64
+    let end: FlushPoint
 }

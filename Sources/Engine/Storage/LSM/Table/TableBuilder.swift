@@ -18,7 +18,7 @@ struct TableOptions: Hashable, Sendable {
 }
 
 struct TableBuilder: ~Copyable {
-    private let file: any File
+    let file: any File
     private let identity: TableIdentity
     private let options: TableOptions
 

@@ -17,8 +17,8 @@ struct Manifest {
 
     /// `u32 crc32c | u32 payload bytes | u64 position`, then the payload, zero-padded to 8 bytes.
     static let headerBytes = 16
-    /// True once a seal could not be written: the next edit goes into a new manifest.
-    private var lacksSeal = false
+    /// False once a write has failed. The end of the file is unknown then, so the next edit needs a new manifest.
+    private var isAppendable: Bool = true
 
     /// The largest payload of a record: 256 MiB.
     static let payloadBytesMax = 1 << 28
@@ -50,6 +50,16 @@ struct Manifest {
         }
     }
 
+    /// Writes a new manifest that holds `state`, and points CURRENT to it. It takes the state's next file number.
+    static func start(_ state: inout ManifestState, in folder: StoreFolder) throws(StorageError) -> Manifest {
+        let number = state.nextNumber
+        state.nextNumber += 1
+        let manifest = try Manifest(
+            creating: number, state: state, directory: folder.directory, fileSystem: folder.fileSystem)
+        try folder.commit(StoreFile.current.name, with: CurrentFile.encode(number))
+        return manifest
+    }
+
     /// Appends one edit; durable on return.
     mutating func append(_ edit: VersionEdit) throws(StorageError) {
         let record = Self.record(edit.encode(), position: position, manifest: number)
@@ -68,13 +78,16 @@ struct Manifest {
             position += UInt64(seal.count)
         } catch {
             // The edit is durable, so the caller sees no error. But nothing more may be appended to this file.
-            lacksSeal = true
+            retire()
         }
     }
 
-    /// True if a seal is missing, or the file exceeds both 1 MiB and five times its first record.
+    /// Makes the next edit go into a new manifest.
+    mutating func retire() { isAppendable = false }
+
+    /// True if the file is retired, or exceeds both 1 MiB and five times its first record.
     var wantsRewrite: Bool {
-        lacksSeal || position > Self.rewriteBytes && position > 5 * snapshotBytes
+        !isAppendable || position > Self.rewriteBytes && position > 5 * snapshotBytes
     }
 
     static func record(_ payload: [UInt8], position: UInt64, manifest: UInt64) -> [UInt8] {

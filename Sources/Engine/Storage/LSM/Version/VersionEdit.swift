@@ -138,6 +138,11 @@ struct ManifestState: Hashable {
         for table in tables where table.largest.lexicographicallyPrecedes(table.smallest) {
             return "table \(table.number) ends before it begins"
         }
+        return overlap
+    }
+
+    /// Names two tables that overlap although their level must be a sorted run; nil if there are none.
+    var overlap: String? {
         for level in 1..<Version.levelCount {
             let run = tables.filter { $0.level == level }.sorted {
                 $0.smallest.lexicographicallyPrecedes($1.smallest)
