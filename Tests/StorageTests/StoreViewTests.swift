@@ -26,7 +26,7 @@ import Testing
         _ = try store.apply(batch, at: LogPosition(index: store.applied.index + 1, term: 1))
     }
 
-    private func notes(of store: HashLogStore) -> Int { store.state.withLock { $0.replaced.count } }
+    private func notes(of store: HashLogStore) -> Int { store.log.state.withLock { $0.replaced.count } }
 
     private func rows(_ view: any StoreView, from: [UInt8] = [], to: [UInt8]? = nil) throws -> [[[UInt8]]] {
         var found: [[[UInt8]]] = []
@@ -51,7 +51,7 @@ import Testing
 
     @Test func aHashLogKnowsTheSizeOfDeletingAllItsKeys() throws {
         var store = try open(.hashlog)
-        func bytes() throws -> Int { try #require(store as? HashLogStore).state.withLock { $0.deleteAllBytes } }
+        func bytes() throws -> Int { try #require(store as? HashLogStore).log.state.withLock { $0.deleteAllBytes } }
         try write(to: store) { batch in
             for key: [UInt8] in [[1], [2, 2], [3, 3, 3], [1]] { batch.putRow(key: key, value: [7]) }
         }

@@ -17,9 +17,8 @@ extension LSMStore: SequenceSkipping {
 
 extension HashLogStore: SequenceSkipping {
     package func skipSequences(through last: UInt64) throws(StorageError) {
-        try state.withLock { (state) throws(StorageError) in
-            state.sequence = max(state.sequence, try checked(last))
-        }
+        let last = try checked(last)
+        log.state.withLock { $0.skipSequences(through: last) }
     }
 }
 

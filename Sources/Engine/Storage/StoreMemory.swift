@@ -1,5 +1,4 @@
 // A store's memory use and budget, for `/metrics` and for sizing machines.
-internal import Synchronization
 
 /// A store's memory at one moment, in bytes.
 public struct StoreMemory: Sendable, Hashable {
@@ -20,22 +19,4 @@ public struct StoreMemory: Sendable, Hashable {
 
     /// The sum of table, cache, pinned and buffer bytes.
     public var usedBytes: Int { tableBytes + cacheBytes + pinnedBytes + bufferBytes }
-}
-
-extension LSMStore {
-    /// The current memory use of memtables, block cache, indexes and filters.
-    public var memory: StoreMemory { tree.memory }
-}
-
-extension HashLogStore {
-    /// The current memory use of the key index and the write buffer.
-    public var memory: StoreMemory { summary(\.memory, or: { $0.memory }) }
-}
-
-extension HashLogStore.State {
-    var memory: StoreMemory {
-        StoreMemory(
-            tableBytes: index.memoryBytes + reservedKeys.memoryBytes, bufferBytes: buffer.capacity,
-            unwrittenBytes: buffer.count)
-    }
 }

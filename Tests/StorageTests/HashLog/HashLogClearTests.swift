@@ -42,7 +42,7 @@ import Testing
     @Test(arguments: 0..<16)
     func theFilesGoAtAnyStepOfAMerge(steps: Int) throws {
         let store = try filledStore()
-        #expect(store.hasMergeWork())
+        #expect(store.maintenance.withLock { $0.hasMergeWork() } == true)
         try NumberedKeys(store: store).idle(calls: steps)
         try clear(store)
         #expect(store.occupancy.files == 1)
@@ -79,7 +79,7 @@ import Testing
             }
             #expect(seen == before)
         }
-        let views = store.state.withLock { $0.detachedViews.count }
+        let views = store.log.state.withLock { $0.detachedViews.count }
         #expect(views == 0)
     }
 }

@@ -44,9 +44,9 @@ import Testing
         try keys.put(0..<5000)
         try keys.delete(700..<5000)
         try store.flush()
-        #expect(store.fileToPurge() != nil)
+        #expect(store.maintenance.withLock { $0.fileToPurge() } != nil)
         system.capacityBytes = try diskBytes() + 4096
-        #expect(store.fileToPurge() == nil)
+        #expect(store.maintenance.withLock { $0.fileToPurge() } == nil)
     }
 
     /// The first file stays mostly live, and holds a few of the deleted keys.
@@ -59,8 +59,8 @@ import Testing
         try keys.idle()
         #expect(try keys.idle() == 0)
         try store.flush()
-        let deleteBytes = store.state.withLock { $0.files.values.reduce(UInt64(0)) { $0 + $1.tombstoneBytes } }
-        #expect(deleteBytes < HashLogStore.deletedBytesMin + (32 << 10))
+        let deleteBytes = store.log.state.withLock { $0.files.all.reduce(UInt64(0)) { $0 + $1.tombstoneBytes } }
+        #expect(deleteBytes < MergePolicy.deletedBytesMin + (32 << 10))
         store.close()
         store = try open(fileBytes: 32 << 10)
         #expect(try store.scan(from: [], to: nil, limit: .max).map(\.key) == (0..<700).map(paddedKey))

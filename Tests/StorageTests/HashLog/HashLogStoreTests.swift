@@ -267,7 +267,7 @@ import Testing
 
     /// Only the sizes are checked, because a real batch of this kind needs most of a gigabyte.
     @Test func recordHeadersCountTowardsTheSizeOfABatch() {
-        #expect(!HashLogStore.fitsOneFile(operations: 200_000_000, encodedBytes: 800_000_012))
-        #expect(HashLogStore.fitsOneFile(operations: 100_000_000, encodedBytes: HashLogOptions.batchBytesMax))
+        #expect(!DataFileSet.fitsOneFile(operations: 200_000_000, encodedBytes: 800_000_012))
+        #expect(DataFileSet.fitsOneFile(operations: 100_000_000, encodedBytes: HashLogOptions.batchBytesMax))
     }
 }

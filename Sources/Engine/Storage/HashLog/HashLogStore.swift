@@ -3,104 +3,49 @@
 // memory: a 32-byte slot per key, in a table that grows when it is half full. Like the LSM store it has no log of its
 // own and starts no threads. It must never call anything flushed that the checkpoint does not cover.
 internal import FileIO
-internal import Memory
 internal import Synchronization
 
 /// A ``KeyValueStore`` in the style of Bitcask: append-only data files and a hash index in memory.
 ///
 /// `scan` and `stateHash` read every key and sort: O(n log n), because a hash index has no order.
-/// Locks, in the order in which they may be taken: maintenance, state.
 public final class HashLogStore: KeyValueStore {
-    let directory: String
-    let fileSystem: any FileSystem
-    let options: HashLogOptions
-    let store: UInt64
-    let state: Mutex<State>
-    let maintenance: Mutex<Maintenance>
-    let isMergePutOff = Atomic(false)
-    /// Set while a range delete holds `state`, which may be for seconds. Threads that must not wait read it instead.
-    let summaryDuringRangeDelete: Mutex<Summary?> = Mutex(nil)
+    private let options: HashLogOptions
+    /// Writes checkpoints and merges files. Its lock is taken before that of `log`.
+    let maintenance: Mutex<HashLogMaintenance>
+    /// The index and the data files.
+    let log: SharedHashLog
+    private let isMergePutOff: Atomic<Bool> = Atomic(false)
+    /// A range delete may hold the lock of `log` for seconds. The host's thread and event loops must not wait for it,
+    /// so meanwhile they get the figures from before it.
+    private let summaryDuringRangeDelete: Mutex<Summary?> = Mutex(nil)
 
-    /// The index and the file accounting, guarded by one lock.
-    struct State: ~Copyable, Sendable {
-        var index: KeyIndex
-        /// The live keys among ``ReservedKeys``, in order.
-        var reservedKeys: OrderedKeys = OrderedKeys()
-        /// For each living ``HashLogView``, where the keys that were written since had their versions.
-        var replaced: [UInt64: [[UInt8]: RecordPlace]] = [:]
-        var viewsOpened: UInt64 = 0
-        /// For each living view from before the store was cleared, the state that it reads.
-        var detachedViews: [UInt64: DetachedState] = [:]
-        /// The files from before the store was cleared. The next checkpoint removes them.
-        var droppedFiles: [UInt32] = []
-        /// Every file that the index may point to, by number.
-        var files: [UInt32: FileState] = [:]
-        /// The file being appended to; 0 when the next write makes one.
-        var active: UInt32 = 0
-        /// Unwritten bytes of the active file, and their file offset.
-        var buffer: [UInt8] = []
-        var bufferStart: UInt64 = 0
-        var nextNumber: UInt32
-        var sequence: UInt64
-        var applied: LogPosition
-        var flushed: LogPosition
-        /// Why writing stopped for good.
-        var failure: StorageError?
+    private struct Summary: Sendable {
+        let applied: LogPosition
+        let flushed: LogPosition
+        let sequence: UInt64
+        let unsettledFiles: Int
+        let deleteAllBytes: Int
+        let memory: StoreMemory
+        let activity: StoreActivity
 
-        init(index: consuming KeyIndex, checkpoint: HashLogCheckpoint) {
-            self.index = index
-            nextNumber = checkpoint.nextNumber
-            sequence = checkpoint.lastSequence
-            applied = checkpoint.applied
-            flushed = checkpoint.applied
+        init(_ state: borrowing HashLogState) {
+            (applied, flushed, sequence) = (state.applied, state.flushed, state.sequence)
+            (unsettledFiles, deleteAllBytes) = (state.files.unsettledCount, state.deleteAllBytes)
+            (memory, activity) = (state.memory, state.files.activity)
         }
     }
 
-    /// What is known of one data file.
-    struct FileState: Sendable {
-        var data: DataFile
-        /// Bytes including those that still wait in the buffer.
-        var bytes: UInt64
-        var sequenceMax: UInt64
-        /// Bytes of the records that the index points to.
-        var liveBytes: UInt64 = 0
-        var tombstoneBytes: UInt64 = 0
-        var isSealed = false
-        /// Sealed and in the checkpoint as such; only these are merged.
-        var isSettled = false
-        /// Output of a merge that is not published.
-        var isDraft = false
-        /// Durable bytes.
-        var syncedBytes: UInt64 = 0
-        /// No delete up to this sequence hides a record of this file, because a later merge wrote it. Not stored.
-        var purgedSequence: UInt64 = 0
-
-        /// The oldest delete that may hide a record of this file.
-        var firstHidingSequence: UInt64 { max(data.baseSequence, purgedSequence + 1) }
-    }
-
-    /// The state of the thread that runs maintenance.
-    struct Maintenance: ~Copyable, Sendable {
-        var lock: any DirectoryLock
-        var merge: MergeJob?
-        var pace: WritePace = WritePace()
-        var failure: StorageError?
-
-        init(lock: any DirectoryLock) {
-            self.lock = lock
-        }
-    }
-
-    init(
-        directory: String, fileSystem: any FileSystem, options: HashLogOptions, store: UInt64,
-        state: consuming sending State, lock: any DirectoryLock
-    ) {
-        self.directory = directory
-        self.fileSystem = fileSystem
+    init(log: SharedHashLog, folder: StoreFolder, options: HashLogOptions, lock: any DirectoryLock) {
         self.options = options
-        self.store = store
-        self.state = Mutex(state)
-        maintenance = Mutex(Maintenance(lock: lock))
+        self.log = log
+        maintenance = Mutex(HashLogMaintenance(log: log, folder: folder, options: options, lock: lock))
+    }
+
+    /// Reads one figure from the summary during a range delete, and from the state otherwise.
+    private func summary<Figure: Sendable>(_ kept: (Summary) -> Figure, or current: (borrowing HashLogState) -> Figure)
+        -> Figure
+    {
+        summaryDuringRangeDelete.withLock { $0 }.map(kept) ?? log.state.withLock { current($0) }
     }
 
     /// The newest applied log entry.
@@ -117,39 +62,141 @@ public final class HashLogStore: KeyValueStore {
 
     /// Whether at least ``HashLogOptions/sealedFilesMax`` sealed files wait for a checkpoint.
     public var needsBackpressure: Bool {
-        summary(\.unsettledFiles, or: { $0.unsettledFiles }) >= options.sealedFilesMax
+        summary(\.unsettledFiles, or: { $0.files.unsettledCount }) >= options.sealedFilesMax
     }
 
     /// The number of live keys.
-    public var count: Int { state.withLock { $0.index.count } }
+    public var count: Int { log.state.withLock { $0.index.count } }
 
     /// Bytes of memory that the index takes.
-    public var indexBytes: Int { state.withLock { $0.index.memoryBytes } }
+    public var indexBytes: Int { log.state.withLock { $0.index.memoryBytes } }
 
     /// The number of data files, and the share of their bytes that is dead.
     public var occupancy: (files: Int, deadShare: Double) {
-        state.withLock { state in
-            let all = state.files.values.reduce(0) { $0 + $1.bytes }
-            let live = state.files.values.reduce(0) { $0 + $1.liveBytes }
-            return (state.files.count, all == 0 ? 0 : Double(all - live) / Double(all))
-        }
+        let files = log.state.withLock { $0.files.all }
+        let all = files.reduce(0) { $0 + $1.bytes }
+        let live = files.reduce(0) { $0 + $1.liveBytes }
+        return (files.count, all == 0 ? 0 : Double(all - live) / Double(all))
     }
+
+    /// The current memory use of the key index and the write buffer.
+    public var memory: StoreMemory { summary(\.memory, or: { $0.memory }) }
+
+    /// The current file sizes and dead bytes. The hash log has no cache.
+    public var activity: StoreActivity { summary(\.activity, or: { $0.files.activity }) }
+
+    /// Whether deletes of all keys fit one batch, with as much again for the keys that are on their way.
+    var canDeleteAll: Bool { summary(\.deleteAllBytes, or: { $0.deleteAllBytes }) <= HashLogOptions.batchBytesMax / 2 }
+
+    var reservedKeys: OrderedKeys { log.state.withLock { $0.reservedKeys } }
 
     /// Releases the directory lock without flushing. Running reads finish; later writes fail.
     public func close() {
-        maintenance.withLock { maintenance in
-            maintenance.failure = .readOnly("the store was closed")
-            maintenance.merge = nil
-            maintenance.lock.release()
-        }
-        state.withLock { $0.failure = .readOnly("the store was closed") }
+        maintenance.withLock { $0.close() }
+        log.state.withLock { $0.refuseWrites(with: .closed) }
     }
 
-    func path(_ file: HashLogFile) -> String { directory + "/" + file.name }
+    // MARK: Reading
 
-    /// Ends all writing: what the disk holds is no longer known, and a later success would prove nothing.
-    func stop(_ error: StorageError, _ maintenance: inout Maintenance) {
-        maintenance.failure = error.ofLaterWrites
-        state.withLock { $0.failure = error.ofLaterWrites }
+    /// Returns the newest value of `key`, or nil if there is none.
+    public func get(_ key: [UInt8]) throws(StorageError) -> [UInt8]? {
+        try key.withRawBytes { (key) throws(StorageError) in try get(key) }
+    }
+
+    /// Returns the newest value of a key given as raw bytes, or nil if there is none.
+    public func get(_ key: UnsafeRawBufferPointer) throws(StorageError) -> [UInt8]? {
+        let place = log.state.withLock { $0.place(of: key) }
+        return try place.value(of: key)
+    }
+
+    /// Returns up to `limit` entries in key order, from `from` (included) to `to` (excluded; nil for no end).
+    /// - Complexity: O(n log n) for a store of n keys; reads every key.
+    public func scan(from: [UInt8], to: [UInt8]?, limit: Int) throws(StorageError) -> [KeyValue] {
+        let snapshot = log.state.withLock { $0.snapshot() }
+        let keys = try snapshot.sortedKeys { key in
+            !key.lexicographicallyPrecedes(from) && to.map { key.lexicographicallyPrecedes($0) } != false
+        }
+        var found: [KeyValue] = []
+        for (key, slot) in keys.prefix(max(0, limit)) { found.append((key: key, value: try snapshot.value(slot))) }
+        return found
+    }
+
+    /// Returns a hash of all live keys and values in key order. Reads the whole store.
+    public func stateHash() throws(StorageError) -> UInt64 { try storeSnapshot().hash(apart: []).keys }
+
+    /// Returns a snapshot of the applied state.
+    /// - Complexity: copies 32 bytes per key under the store's lock.
+    public func storeSnapshot() -> any StoreSnapshot { log.state.withLock { $0.snapshot() } }
+
+    // MARK: Writing
+
+    /// Always false: applying a batch may read keys from disk and write the buffer.
+    public var appliesInMemory: Bool { false }
+
+    /// Applies one log entry atomically and returns the sequence of its first operation.
+    public func apply(_ batch: WriteBatch, at position: LogPosition) throws(StorageError) -> UInt64 {
+        let hasRanges = !batch.isEmpty && batch.hasRangeDeletes
+        if hasRanges, let rows = try SingleKeyBatch(rowsLeftBy: batch, in: self) {
+            return try clear(leaving: rows, count: batch.count, at: position)
+        }
+        return try log.state.withLock { (state) throws(StorageError) -> UInt64 in
+            try state.checkWrite(at: position)
+            guard batch.bytes.count <= HashLogOptions.batchBytesMax else {
+                throw .invalidBatch("its \(batch.bytes.count) bytes are more than one data file takes")
+            }
+            guard hasRanges else {
+                return try state.apply(batch, offsets: nil, count: batch.count, at: position, options)
+            }
+            let summary = Summary(state)
+            summaryDuringRangeDelete.withLock { $0 = summary }
+            defer { summaryDuringRangeDelete.withLock { $0 = nil } }
+            let rows = try SingleKeyBatch(expanding: batch, over: state.snapshot())
+            return try state.apply(rows.batch, offsets: rows.sequences, count: batch.count, at: position, options)
+        }
+    }
+
+    /// Writes the rows into a new file and a new index, which take the place of all others at one moment. The old files
+    /// stay on disk until a checkpoint stops naming them.
+    private func clear(leaving rows: SingleKeyBatch, count: Int, at position: LogPosition) throws(StorageError)
+        -> UInt64
+    {
+        let successor = try log.state.withLock { (state) throws(StorageError) in
+            try state.checkWrite(at: position)
+            return try state.makeSuccessor()
+        }
+        let first = try successor.state.withLock { (new) throws(StorageError) in
+            if rows.batch.isEmpty { return new.advance(by: count, to: position) }
+            return try new.apply(rows.batch, offsets: rows.sequences, count: count, at: position, options)
+        }
+        log.state.withLock { $0.exchange(with: successor) }
+        return first
+    }
+
+    // MARK: Maintenance
+
+    /// Makes all applied entries durable and writes a checkpoint.
+    public func flush() throws(StorageError) {
+        try maintenance.withLock { (maintenance) throws(StorageError) in try maintenance.checkpoint() }
+    }
+
+    /// Checkpoints newly sealed files, or runs one step of a merge or of shrinking the index; returns false if there
+    /// was nothing to do.
+    ///
+    /// Keep calling it while the store is idle: every 128th call without work looks for deletes in the active file.
+    public func performMaintenance() throws(StorageError) -> Bool {
+        try maintenance.withLock { (maintenance) throws(StorageError) in
+            try maintenance.step(isMergePutOff: isMergePutOff.load(ordering: .relaxed))
+        }
+    }
+
+    /// Pauses or resumes merging. Checkpoints continue.
+    public func putOffCompaction(_ isPutOff: Bool) {
+        isMergePutOff.store(isPutOff, ordering: .relaxed)
+    }
+
+    /// Creates a copy of the current store at `target`. The copy appears atomically and is durable on return.
+    /// - Throws: ``StorageError/io(_:)`` with reason `alreadyExists` if `target` exists.
+    public func export(to target: String) throws(StorageError) -> StoreExport {
+        try maintenance.withLock { (maintenance) throws(StorageError) in try maintenance.export(to: target) }
     }
 }

@@ -13,27 +13,19 @@ final class HashLogView: StoreView {
     private static let keysPerStep: Int = 128
 
     init(_ store: HashLogStore) {
-        let opened: (number: UInt64, keys: Int) = store.state.withLock { state in
-            state.viewsOpened += 1
-            state.replaced[state.viewsOpened] = [:]
-            return (state.viewsOpened, state.index.count - state.reservedKeys.count)
-        }
         self.store = store
-        number = opened.number
-        unreservedKeyCount = opened.keys
+        (number, unreservedKeyCount) = store.log.state.withLock {
+            ($0.openView(), $0.index.count - $0.reservedKeys.count)
+        }
     }
 
     deinit {
-        // A detached state is released outside the lock.
-        _ = store.state.withLock { [number] state in
-            state.replaced[number] = nil
-            return state.detachedViews.removeValue(forKey: number)
-        }
+        _ = store.log.state.withLock { [number] in $0.closeView(number) }
     }
 
     /// Reads the store's state, or the one that it had before it was cleared.
-    private func withState<Value: Sendable>(_ body: (borrowing HashLogStore.State) -> Value) -> Value {
-        store.state.withLock { state in
+    private func withState<Value: Sendable>(_ body: (borrowing HashLogState) -> Value) -> Value {
+        store.log.state.withLock { state in
             guard let detached = state.detachedViews[number] else { return body(state) }
             return detached.state.withLock { body($0) }
         }
@@ -53,13 +45,13 @@ final class HashLogView: StoreView {
         from: [UInt8], to: [UInt8]?, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Bool
     ) throws(StorageError) {
         guard let to, !isBefore(from, ReservedKeys.prefix), !isBefore(ReservedKeys.end, to) else {
-            let keys: [[UInt8]] = try readAllKeys()
+            let keys = try readAllKeys()
             _ = try visit(keys[keys.partitioningIndex { !isBefore($0, from) }...], before: to, body)
             return
         }
-        var start: [UInt8] = from
+        var start = from
         while isBefore(start, to) {
-            let (keys, end): ([[UInt8]], [UInt8]) = reservedKeys(from: start)
+            let (keys, end) = reservedKeys(from: start)
             guard try visit(keys[...], before: to, body) else { return }
             start = end
         }
@@ -80,19 +72,19 @@ final class HashLogView: StoreView {
 
     /// The reserved keys that the view may have from `start` to an end that this call chooses.
     private func reservedKeys(from start: [UInt8]) -> (keys: [[UInt8]], end: [UInt8]) {
-        let (present, changed): ([[UInt8]], [[UInt8]]) = withState {
+        let (present, changed) = withState {
             ($0.reservedKeys.keys(from: start, limit: Self.keysPerStep), $0.changedKeys(since: number))
         }
-        let end: [UInt8] = present.count == Self.keysPerStep ? present[present.count - 1] + [0] : ReservedKeys.end
+        let end = present.count == Self.keysPerStep ? present[present.count - 1] + [0] : ReservedKeys.end
         return (union(present, changed.filter { !isBefore($0, start) && isBefore($0, end) }), end)
     }
 
     private func readAllKeys() throws(StorageError) -> [[UInt8]] {
         if let known = allKeys.withLock({ $0 }) { return known }
-        var (slots, files): ([KeySlot], HashLogFiles) = withState { ($0.index.liveSlots(), HashLogFiles($0)) }
+        let snapshot = withState { $0.snapshot() }
         // Read after the slots, so that it has every key that was deleted before them.
-        let changed: [[UInt8]] = withState { $0.changedKeys(since: number) }
-        let keys: [[UInt8]] = union(try files.sortedKeys(slots, where: { _ in true }).map { $0.key }, changed)
+        let changed = withState { $0.changedKeys(since: number) }
+        let keys = union(try snapshot.sortedKeys(where: { _ in true }).map { $0.key }, changed)
         allKeys.withLock { $0 = keys }
         return keys
     }
@@ -103,20 +95,5 @@ final class HashLogView: StoreView {
 
     private func isBefore(_ one: [UInt8], _ other: [UInt8]) -> Bool {
         one.withUnsafeBytes { one in other.withUnsafeBytes { compare(one, $0) < 0 } }
-    }
-}
-
-extension HashLogStore.State {
-    /// Notes for all living views where a key's version is, before a write replaces it.
-    mutating func noteForViews(_ key: UnsafeRawBufferPointer) {
-        guard !replaced.isEmpty else { return }
-        let copy: [UInt8] = [UInt8](key)
-        let place: RecordPlace = place(of: key)
-        for view in Array(replaced.keys) where replaced[view]?[copy] == nil { replaced[view]?[copy] = place }
-    }
-
-    /// The keys that were written since a view was taken, in no order.
-    fileprivate func changedKeys(since view: UInt64) -> [[UInt8]] {
-        replaced[view].map { Array($0.keys) } ?? []
     }
 }

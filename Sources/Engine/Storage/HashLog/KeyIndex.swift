@@ -22,8 +22,8 @@ struct KeySlot {
     var isTombstone: Bool { valueBytes == Record.tombstone }
     /// Bytes of the record on disk.
     var recordBytes: Int { Record.bytes(key: Int(keyBytes), value: valueBytes) }
-
-    func lies(at offset: UInt32, in file: UInt32) -> Bool { self.file == file && self.offset == offset }
+    /// File and offset in one word, never 0.
+    var place: UInt64 { UInt64(file) << 32 | UInt64(offset) }
 }
 
 /// One power-of-two array of slots. Its owner releases it; it is no `~Copyable` type because it moves between
@@ -196,6 +196,15 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
             probe = KeyProbe(hash: probe.hash, position: Int(truncatingIfNeeded: probe.hash), isInOld: true)
         }
         return old == nil ? nil : Self.find(old!, &probe)
+    }
+
+    /// The slot that points to a record; nil if the record is dead.
+    func slot(_ hash: UInt64, at offset: UInt32, in file: UInt32) -> UnsafeMutablePointer<KeySlot>? {
+        var probe = probe(hash)
+        while let slot = next(&probe) {
+            if slot.pointee.file == file, slot.pointee.offset == offset { return slot }
+        }
+        return nil
     }
 
     private static func find(

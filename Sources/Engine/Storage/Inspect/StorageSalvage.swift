@@ -221,7 +221,7 @@ public enum StorageSalvage {
         target.plan(bytes: checkpoint.files.reduce(0) { $0 &+ $1.bytes }, upTo: checkpoint.applied)
         target.lastSequence = checkpoint.lastSequence
         for entry in checkpoint.files {
-            let file: HashLogStore.FileState
+            let file: FileState
             do throws(StorageError) {
                 file = try HashLogStore.openFile(entry, directory, fileSystem, store: checkpoint.store, cutting: false)
             } catch {

@@ -45,6 +45,17 @@ public final class LSMStore: KeyValueStore {
     /// The number of tables on disk.
     public var tableCount: Int { tree.current.version.tableCount }
 
+    /// The current memory use of memtables, block cache, indexes and filters.
+    public var memory: StoreMemory { tree.memory }
+
+    /// The current table sizes, compaction debt and block cache statistics.
+    public var activity: StoreActivity {
+        let version = tree.current.version
+        return StoreActivity(
+            fileBytes: version.levels.indices.reduce(0) { $0 + version.bytes(of: $1) },
+            compactionDebtBytes: compactionDebtBytes, cacheHits: tree.cache.hits, cacheMisses: tree.cache.misses)
+    }
+
     /// Releases the directory lock without flushing. Running reads finish; later writes fail.
     public func close() {
         compactor.withLock { compactor in
