@@ -27,7 +27,7 @@ struct KeySlot {
 }
 
 /// One power-of-two array of slots. Its owner releases it; it is no `~Copyable` type because it moves between
-/// optionals.
+/// the states of a rehash.
 private struct SlotTable {
     let slots: UnsafeMutablePointer<KeySlot>
     let capacity: Int
@@ -64,6 +64,7 @@ private struct SlotTable {
     func slot(_ position: Int) -> UnsafeMutablePointer<KeySlot> { slots + (position & (capacity - 1)) }
 
     mutating func insert(_ slot: KeySlot) {
+        assert(isCleared && slot.isLive, "a live slot goes into a cleared table")
         var position = Int(truncatingIfNeeded: slot.hash)
         while self.slot(position).pointee.isLive { position &+= 1 }
         if self.slot(position).pointee.file == KeySlot.empty { used += 1 }
@@ -83,16 +84,30 @@ struct KeyProbe {
 struct KeyIndex: ~Copyable, @unchecked Sendable {
     // @unchecked: it owns its memory, and the store's lock guards it.
     private var table: SlotTable
-    /// Being emptied into `table`.
-    private var old: SlotTable?
-    private var moved = 0
-    /// Being cleared, to take the place of `table`.
-    private var next: SlotTable?
+    private var rehash: Rehash = .idle
     let source: PageSource
     /// Live keys.
     private(set) var count = 0
     /// The bytes of all keys.
     private(set) var keyBytes: Int = 0
+
+    private enum Rehash {
+        case idle
+        /// A new table is being cleared, to take the place of `table`.
+        case clearing(SlotTable)
+        /// The former table is being emptied into `table`. Its first `moved` slots are done.
+        case moving(SlotTable, moved: Int)
+
+        var table: SlotTable? {
+            switch self {
+            case .idle: nil
+            case .clearing(let table), .moving(let table, _): table
+            }
+        }
+    }
+
+    /// The former table, while it may still hold keys.
+    private var old: SlotTable? { if case .moving(let old, _) = rehash { old } else { nil } }
 
     /// Slots moved per step.
     static let moveSlots = 64
@@ -110,14 +125,11 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
 
     deinit {
         table.release()
-        old?.release()
-        next?.release()
+        rehash.table?.release()
     }
 
     /// Bytes of memory held.
-    var memoryBytes: Int {
-        (table.capacity + (old?.capacity ?? 0) + (next?.capacity ?? 0)) * KeySlot.bytes
-    }
+    var memoryBytes: Int { (table.capacity + (rehash.table?.capacity ?? 0)) * KeySlot.bytes }
 
     /// Makes room for `added` more keys, with one bounded rehash step per key, and more if they would not fit.
     mutating func reserve(_ added: Int) throws(StorageError) {
@@ -132,42 +144,32 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         let isSparse = count * 16 <= table.capacity && table.capacity / 4 >= Self.capacityMin
         guard isSparse || (old?.capacity ?? 0) > table.capacity else { return false }
         // A quarter of the size has room for the keys that writers can add before all are moved.
-        if old == nil, next == nil { next = try SlotTable(capacity: table.capacity / 4, source: source) }
-        for _ in 0..<Self.shrinkSteps where old != nil || next != nil { try advance() }
+        if case .idle = rehash { rehash = .clearing(try SlotTable(capacity: table.capacity / 4, source: source)) }
+        for _ in 0..<Self.shrinkSteps where rehash.table != nil { try advance() }
         return true
     }
 
     private mutating func advance(force: Bool = false) throws(StorageError) {
-        if old != nil {
-            moveSome()
-        } else if next != nil {
-            next!.clear(Self.clearSlots)
-            if next!.isCleared {
-                old = table
-                table = next!
-                next = nil
-                moved = 0
-            }
-        } else if force || table.used * 2 > table.capacity {
+        switch rehash {
+        case .idle:
+            guard force || table.used * 2 > table.capacity else { return }
             // If most used slots are removed ones, a rehash at the same size frees enough.
             let capacity = force || count * 4 > table.capacity ? table.capacity * 2 : table.capacity
-            next = try SlotTable(capacity: capacity, source: source)
-        }
-    }
-
-    private mutating func moveSome() {
-        let end = min(old!.capacity, moved + Self.moveSlots)
-        while moved < end {
-            let slot = old!.slots + moved
-            if slot.pointee.isLive {
-                table.insert(slot.pointee)
-                slot.pointee.file = KeySlot.removed
+            rehash = .clearing(try SlotTable(capacity: capacity, source: source))
+        case .clearing(var next):
+            next.clear(Self.clearSlots)
+            rehash = next.isCleared ? .moving(exchange(&table, with: next), moved: 0) : .clearing(next)
+        case .moving(let old, let moved):
+            let end = min(old.capacity, moved + Self.moveSlots)
+            for position in moved..<end where old.slots[position].isLive {
+                table.insert(old.slots[position])
+                old.slots[position].file = KeySlot.removed
             }
-            moved += 1
-        }
-        if moved == old!.capacity {
-            old!.release()
-            old = nil
+            rehash = .moving(old, moved: end)
+            guard end == old.capacity else { return }
+            old.release()
+            rehash = .idle
+            assert(liveSlots().count == count, "a rehash loses no key")
         }
     }
 
@@ -180,6 +182,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     }
 
     mutating func remove(_ slot: UnsafeMutablePointer<KeySlot>) {
+        assert(slot.pointee.isLive, "a key is removed once")
         slot.pointee.file = KeySlot.removed
         count -= 1
         keyBytes -= Int(slot.pointee.keyBytes)
@@ -195,7 +198,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
             if let found = Self.find(table, &probe) { return found }
             probe = KeyProbe(hash: probe.hash, position: Int(truncatingIfNeeded: probe.hash), isInOld: true)
         }
-        return old == nil ? nil : Self.find(old!, &probe)
+        return old.flatMap { Self.find($0, &probe) }
     }
 
     /// The slot that points to a record; nil if the record is dead.
@@ -230,8 +233,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
 
     func forEach(_ body: (UnsafeMutablePointer<KeySlot>) -> Void) {
         for position in 0..<table.capacity where table.slots[position].isLive { body(table.slots + position) }
-        if old != nil {
-            for position in 0..<old!.capacity where old!.slots[position].isLive { body(old!.slots + position) }
-        }
+        guard let old else { return }
+        for position in 0..<old.capacity where old.slots[position].isLive { body(old.slots + position) }
     }
 }

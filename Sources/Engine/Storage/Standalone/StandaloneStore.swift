@@ -178,6 +178,7 @@ public final class StandaloneStore: Sendable {
 
     /// Commits one group of waiting writes. Unlocks the gate meanwhile.
     private func lead() {
+        assert(!queue.hasLeader, "one group commits at a time")
         queue.hasLeader = true
         let group = takeGroup()
         gate.unlock()

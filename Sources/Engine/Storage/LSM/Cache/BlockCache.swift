@@ -114,7 +114,7 @@ final class BlockCache: @unchecked Sendable {
             {
                 // The exchange fails if the slot was reused meanwhile: the generation is part of the word.
                 let result = Self.field(slot, Slot.state).pointee.compareExchange(
-                    expected: seen, desired: (seen | Self.wound(seen)) &+ 1, ordering: .acquiringAndReleasing)
+                    expected: seen, desired: (seen | Self.clock(afterHit: seen)) &+ 1, ordering: .acquiringAndReleasing)
                 if result.exchanged {
                     let stripe = Int(truncatingIfNeeded: offset >> 12) & (Self.hitStripes &- 1)
                     Self.field(hitCounts, stripe &* Slot.bytes).pointee.add(1, ordering: .relaxed)
@@ -145,7 +145,7 @@ final class BlockCache: @unchecked Sendable {
     }
 
     /// The clock after a use of a slot in this state.
-    private static func wound(_ state: UInt64) -> UInt64 {
+    private static func clock(afterHit state: UInt64) -> UInt64 {
         state & State.high != 0 ? State.clock : State.clockStep
     }
 
@@ -159,6 +159,9 @@ final class BlockCache: @unchecked Sendable {
         guard total <= capacity.load(ordering: .relaxed), let slot = claim(in: set(table, offset)) else {
             return BlockPin(owning: bytes)
         }
+        assert(
+            Self.field(slot, Slot.state).pointee.load(ordering: .relaxed) & ~State.useMask == State.busy,
+            "a claimed slot is invisible and has no readers")
         used.add(total, ordering: .relaxed)
         Self.field(slot, Slot.table).pointee.store(table, ordering: .relaxed)
         Self.field(slot, Slot.offset).pointee.store(offset, ordering: .relaxed)
@@ -210,6 +213,7 @@ final class BlockCache: @unchecked Sendable {
         guard Self.exchange(slot, seen, (seen & State.useMask) &+ State.use | State.busy) else { return false }
         let memory = UnsafeRawBufferPointer(Self.memory(slot))
         used.subtract(memory.blockHeldBytes + Slot.bytes, ordering: .relaxed)
+        assert(usedBytes >= 0, "a block is counted before it can be evicted")
         memory.freeBlock()
         if flag == 0 {
             Self.field(slot, Slot.state).pointee.store(
@@ -266,7 +270,8 @@ struct BlockPin: ~Copyable, @unchecked Sendable {
 
     deinit {
         if let slot {
-            BlockCache.field(slot, BlockCache.Slot.state).pointee.subtract(1, ordering: .releasing)
+            let state = BlockCache.field(slot, BlockCache.Slot.state).pointee.subtract(1, ordering: .releasing).oldValue
+            assert(state & BlockCache.State.visible != 0, "a pinned block is not evicted")
         } else {
             bytes.freeBlock()
         }

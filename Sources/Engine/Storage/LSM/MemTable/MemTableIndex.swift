@@ -198,6 +198,7 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
             if word == 0 {
                 slots[slot].pointee.store(fresh, ordering: .releasing)
                 let count = count &+ 1
+                assert(count <= slots.mask, "an empty slot ends every search")
                 state.storeBytes(of: count, toByteOffset: Field.count, as: Int.self)
                 // Five eighths full: a miss looks at four slots on average, one cache line.
                 if count &* 8 > slots.mask &* 5 { grow(table) }

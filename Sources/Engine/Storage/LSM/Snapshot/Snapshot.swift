@@ -27,7 +27,7 @@ final class SnapshotRegistry: Sendable {
     func take(_ current: () -> UInt64) -> Snapshot {
         let sequence = sequences.withLock { sequences in
             let sequence = current()
-            // Sequences only grow, so the list stays sorted.
+            assert(sequences.last ?? 0 <= sequence, "sequences only grow, so the list stays sorted")
             sequences.append(sequence)
             return sequence
         }

@@ -95,6 +95,7 @@ struct TableBuilder: ~Copyable {
         precondition(properties.entries > 0, "a table holds at least one entry")
         try finishBlock()
         if let handle = waiting { addToIndex(handle, before: nil) }
+        assert(index.rows.count == properties.blocks, "the index has a row for each data block")
         properties.largest = [UInt8](lastKey.bytes)
         let filter = try append(BloomFilter.build(hashes, bitsPerKey: options.bloomBitsPerKey), .filter)
         let hasParts = index.bytes > options.indexBytes
@@ -108,12 +109,14 @@ struct TableBuilder: ~Copyable {
             hasIndexParts: hasParts)
         pending.append(contentsOf: footer.encode())
         try writePending()
+        assert(position == footer.fileSize, "the footer ends the file")
         try disk { () throws(FileIOError) in try file.sync() }
         return TableSummary(
             properties: properties, fileSize: position, checksum: fileChecksum, rangeDeletes: rangeDeletes)
     }
 
     private mutating func finishBlock() throws(StorageError) {
+        assert(!block.isEmpty && waiting == nil, "a block has entries, and the one before it is in the index")
         finished.removeAll(keepingCapacity: true)
         block.finish(into: &finished)
         waiting = try append(finished, .data)

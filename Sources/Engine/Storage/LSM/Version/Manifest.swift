@@ -62,6 +62,7 @@ struct Manifest {
 
     /// Appends one edit; durable on return.
     mutating func append(_ edit: VersionEdit) throws(StorageError) {
+        assert(isAppendable, "nothing follows a write that failed")
         let record = Self.record(edit.encode(), position: position, manifest: number)
         try disk { () throws(FileIOError) in
             try file.write(bytes: record, at: position)

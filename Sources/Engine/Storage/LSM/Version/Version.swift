@@ -23,6 +23,7 @@ final class Version: Sendable {
     let generation: UInt64
 
     init(levels: [[Table]], generation: UInt64 = 0) {
+        assert(levels.count == Self.levelCount, "every level is there, even if it is empty")
         self.generation = generation
         self.levels = levels
         fences = TableFences(runs: Self.runs(of: levels))
