@@ -112,6 +112,11 @@ extension StorageError {
     }
 }
 
+/// Runs a call of an allocator, turning its error into this module's.
+func allocating<Result>(_ call: () throws(MemoryError) -> Result) throws(StorageError) -> Result {
+    do throws(MemoryError) { return try call() } catch { throw StorageError(error) }
+}
+
 /// Runs a call of the log, turning its error into this module's.
 @inline(__always)  // as disk(_:)
 func onLog<Result>(_ call: () throws(SegmentedLogError) -> Result) throws(StorageError) -> Result {

@@ -20,7 +20,7 @@ extension StoreSnapshot {
     }
 
     /// The number of entries between two cancellation checks.
-    static var entriesPerLook: UInt64 { 1024 }
+    static var entriesPerCheck: UInt64 { 1024 }
 }
 
 /// A digest for comparing replicas. It depends only on keys and values, not on the engine or its files.

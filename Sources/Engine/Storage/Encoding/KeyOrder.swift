@@ -11,6 +11,12 @@ func compare(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) ->
     return left.count - right.count
 }
 
+/// Whether `key` comes after all keys of a range that reaches up to `end`.
+func isBeyond(_ key: UnsafeRawBufferPointer, end: UnsafeRawBufferPointer, isExcluded: Bool) -> Bool {
+    let order = compare(end, key)
+    return order < 0 || order == 0 && isExcluded
+}
+
 func equal(_ left: UnsafeRawPointer, _ right: UnsafeRawBufferPointer) -> Bool {
     guard right.count > 0, let other = right.baseAddress else { return true }
     return memcmp(left, other, right.count) == 0

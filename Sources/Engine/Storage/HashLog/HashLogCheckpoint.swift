@@ -110,8 +110,8 @@ enum HashLogFile: Hashable {
 
     var name: String {
         switch self {
-        case .data(let number): Self.padded(number) + ".data"
-        case .hint(let number): Self.padded(number) + ".hint"
+        case .data(let number): StoreFile.padded(UInt64(number)) + ".data"
+        case .hint(let number): StoreFile.padded(UInt64(number)) + ".hint"
         }
     }
 
@@ -130,10 +130,5 @@ enum HashLogFile: Hashable {
         switch self {
         case .data(let number), .hint(let number): number
         }
-    }
-
-    private static func padded(_ number: UInt32) -> String {
-        let text = String(number)
-        return String(repeating: "0", count: max(0, 6 - text.count)) + text
     }
 }

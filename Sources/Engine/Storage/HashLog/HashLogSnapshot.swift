@@ -43,7 +43,7 @@ struct HashLogSnapshot: StoreSnapshot {
         var hash = StoreHash()
         var seen: UInt64 = 0
         for (key, slot) in try sortedKeys(where: { _ in true }) {
-            if seen.isMultiple(of: Self.entriesPerLook), isCancelled() { return nil }
+            if seen.isMultiple(of: Self.entriesPerCheck), isCancelled() { return nil }
             seen += 1
             let value = try value(slot)
             key.withUnsafeBytes { key in value.withUnsafeBytes { hash.add(key, $0, apart: prefix) } }

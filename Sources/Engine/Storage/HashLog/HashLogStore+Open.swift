@@ -29,12 +29,7 @@ extension HashLogStore {
         for file in present where file.number < KeySlot.removed {
             checkpoint.nextNumber = max(checkpoint.nextNumber, file.number + 1)
         }
-        let pages: PageSource
-        do throws(MemoryError) {
-            pages = try PageSource(options.allocator).serving(.keyIndex)
-        } catch {
-            throw StorageError(error)
-        }
+        let pages = try allocating { () throws(MemoryError) in try PageSource(options.allocator).serving(.keyIndex) }
         var state = HashLogState(
             index: try KeyIndex(source: pages),
             files: DataFileSet(folder: folder, store: checkpoint.store, nextNumber: checkpoint.nextNumber),

@@ -38,12 +38,8 @@ private struct SlotTable {
     private(set) var cleared = 0
 
     init(capacity: Int, source: PageSource) throws(StorageError) {
-        do throws(MemoryError) {
-            slots = try source.allocate(bytes: capacity * KeySlot.bytes).bindMemory(
-                to: KeySlot.self, capacity: capacity)
-        } catch {
-            throw StorageError(error)
-        }
+        let memory = try allocating { () throws(MemoryError) in try source.allocate(bytes: capacity * KeySlot.bytes) }
+        slots = memory.bindMemory(to: KeySlot.self, capacity: capacity)
         self.capacity = capacity
         self.source = source
     }

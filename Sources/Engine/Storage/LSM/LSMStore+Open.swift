@@ -24,12 +24,7 @@ extension LSMStore {
     private static func open(
         _ folder: StoreFolder, _ options: LSMOptions, _ lock: any DirectoryLock
     ) throws(StorageError) -> LSMStore {
-        let pages: PageSource
-        do throws(MemoryError) {
-            pages = try PageSource(options.allocator)
-        } catch {
-            throw StorageError(error)
-        }
+        let pages = try allocating { () throws(MemoryError) in try PageSource(options.allocator) }
         let files = try folder.list().compactMap { StoreFile($0) }
         var state = try recoverState(folder, options, files)
         let cache = BlockCache(

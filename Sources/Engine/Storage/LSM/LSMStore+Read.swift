@@ -88,7 +88,7 @@ private struct LSMStoreSnapshot: StoreSnapshot {
         try entries.seekToFirst()
         var seen: UInt64 = 0
         while entries.isValid {
-            if seen.isMultiple(of: Self.entriesPerLook), isCancelled() { return nil }
+            if seen.isMultiple(of: Self.entriesPerCheck), isCancelled() { return nil }
             seen += 1
             hash.add(entries.key, entries.value, apart: prefix)
             try entries.next()

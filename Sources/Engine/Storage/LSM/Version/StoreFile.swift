@@ -44,7 +44,7 @@ enum StoreFile: Hashable {
         UInt64(text).flatMap { $0 < StorageLimits.countMax ? $0 : nil }
     }
 
-    private static func padded(_ number: UInt64) -> String {
+    static func padded(_ number: UInt64) -> String {
         let text = String(number)
         return String(repeating: "0", count: max(0, digits - text.count)) + text
     }

@@ -8,12 +8,6 @@ final class TableFence: @unchecked Sendable {
         let smallest: UnsafeRawBufferPointer
         let largest: UnsafeRawBufferPointer
         let isLargestExcluded: Bool
-
-        /// As ``TableMetadata/lies(before:)``.
-        func lie(before key: UnsafeRawBufferPointer) -> Bool {
-            let order = compare(largest, key)
-            return order < 0 || order == 0 && isLargestExcluded
-        }
     }
 
     fileprivate let bounds: Bounds
@@ -58,7 +52,9 @@ struct TableFences: Sendable {
         while run < runs.count {
             let places = runs[run]
             run += 1
-            let place = places.partitioningIndex { !bounds[$0].lie(before: key) }
+            let place = places.partitioningIndex {
+                !isBeyond(key, end: bounds[$0].largest, isExcluded: bounds[$0].isLargestExcluded)
+            }
             if place < places.upperBound, compare(bounds[place].smallest, key) <= 0 { return tables[place] }
         }
         return nil

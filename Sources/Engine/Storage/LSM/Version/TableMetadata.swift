@@ -46,8 +46,7 @@ struct TableMetadata: Hashable, Sendable {
 
     /// True when every key of the table comes before `key`.
     func lies(before key: UnsafeRawBufferPointer) -> Bool {
-        let order = largest.withUnsafeBytes { compare($0, key) }
-        return order < 0 || order == 0 && isLargestExcluded
+        largest.withUnsafeBytes { isBeyond(key, end: $0, isExcluded: isLargestExcluded) }
     }
 
     /// True when the key ranges meet.
