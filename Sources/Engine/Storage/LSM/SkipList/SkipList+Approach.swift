@@ -25,7 +25,7 @@ struct SkipListWalks: ~Copyable, @unchecked Sendable {
     }
 
     fileprivate let walks: UnsafeMutablePointer<Walk> = .allocate(capacity: SkipList.approachMax)
-    /// For each walk, those of every level.
+    /// The nodes between which each walk ends, on every level.
     fileprivate let neighbours: UnsafeMutablePointer<Neighbours> = .allocate(
         capacity: SkipList.approachMax * SkipList.heightMax)
 
