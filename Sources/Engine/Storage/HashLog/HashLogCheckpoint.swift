@@ -99,7 +99,7 @@ struct HashLogCheckpoint: Hashable {
             else { return false }
             previous = file.number
         }
-        return nextNumber < KeySlot.removed && files.count { !$0.isSealed } <= 1
+        return KeySlot.empty < nextNumber && nextNumber < KeySlot.removed && files.count { !$0.isSealed } <= 1
     }
 }
 

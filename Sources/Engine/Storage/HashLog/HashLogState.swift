@@ -298,8 +298,9 @@ struct HashLogState: ~Copyable, Sendable {
         let slot = KeySlot(
             hash: keyHash(key), sequence: file.data.sequence(timestamp), file: file.number, offset: offset,
             keyBytes: UInt32(key.count), valueBytes: valueBytes)
-        guard slot.sequence <= file.sequenceMax else {
-            throw file.data.corruption(at: offset, "a record is newer than the \(file.sequenceMax) that was promised")
+        let promised = min(file.sequenceMax, sequence)
+        guard slot.sequence <= promised else {
+            throw file.data.corruption(at: offset, "a record is newer than the \(promised) that was promised")
         }
         if slot.isTombstone { files.count(slot) }
         try index.reserve(1)
