@@ -172,8 +172,8 @@ extension EtcdCalls {
         streams[id] = call
         if call.method == .watch {
             count(call, .ok)
-            let watches = service.watches.open(
-                id, headers: call.headers, caller: call.caller, transport: transport, on: loop
+            let watches = EtcdWatchStream(
+                id, headers: call.headers, caller: call.caller, transport: transport, in: service.watches.part(on: loop)
             ) { [self] in cancel(id) }
             return call.enter(.watching(watches))
         }
@@ -185,7 +185,7 @@ extension EtcdCalls {
 
     private func outlet(of call: EtcdCall, _ transport: any EtcdTransport) -> CallOutlet {
         CallOutlet(
-            transport: transport, leaderless: service.watches.part(on: loop).leaderless,
+            transport: transport, leaderless: service.watches.part(on: loop).pump.leaderless,
             header: { [self] revision in
                 if MonotonicClock.now() > nodeAsked + Self.stateNanoseconds { askNode() }
                 return node.header(revision: max(revision, 1))

@@ -12,7 +12,7 @@ package final class EtcdService: Sendable {
     let settings: EtcdSettings
     let layer: RequestLayer
     let admission: ServiceAdmission<Void> = ServiceAdmission { _ in nil }
-    let watches: EtcdWatches
+    let watches: LoopLocal<EtcdWatches>
     let operations: KeyMetrics
     let tracer: TraceFile?
     /// What the node's ``JoinedRange``s hold.
@@ -36,11 +36,14 @@ package final class EtcdService: Sendable {
         status = metrics.operation("Status", of: .etcd)
         signIn = metrics.operation("Authenticate", of: .etcd)
         tracer = metrics.tracer
-        watches = EtcdWatches(layer: layer) {
-            let state = node.etcdState()
-            return WatchedNode(
-                clusterID: state.clusterID, memberID: state.memberID, term: state.term, hasLeader: state.leader != 0,
-                historyFailure: state.historyFailure)
+        watches = LoopLocal { loop in
+            EtcdWatches(on: loop, keys: layer.requests(on: loop)) {
+                let state = node.etcdState()
+                return WatchedNode(
+                    clusterID: state.clusterID, memberID: state.memberID, term: state.term,
+                    hasLeader: state.leader != 0,
+                    historyFailure: state.historyFailure)
+            }
         }
     }
 

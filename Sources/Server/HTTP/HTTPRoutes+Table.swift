@@ -14,7 +14,7 @@ extension HTTPRoutes {
         let monitor = HTTPAccess.permission(.read, .cluster)
         let manager = HTTPAccess.permission(.manage, .cluster)
         addKeyRoutes(to: table)
-        KeyspaceRoutes(layer: layer, node: node, operations: operations.keys, streams: watchStreams).add(to: table)
+        KeyspaceRoutes(layer: layer, operations: operations.keys, streams: watchStreams).add(to: table)
         table.add("/status", operations.status, [([.get, .head], monitor, { _, _ in status() })])
         table.add("/health", operations.status, [([.get, .head], .anybody, health)])
         table.add("/readyz", operations.status, [([.get, .head], .anybody, readiness)])

@@ -37,7 +37,7 @@ package struct HTTPRoutes: Sendable {
     /// Where clients reach this node, by listener.
     package let addresses: [(listener: String, address: String)]
     package let exposure: Exposure?
-    let watchStreams: WatchStream.Count
+    let watchStreams: HTTPWatches
 
     init(
         layer: RequestLayer, node: any NodeStatusService, hashes: any StateHashService,
@@ -45,7 +45,7 @@ package struct HTTPRoutes: Sendable {
         metrics: @escaping @Sendable () -> String,
         pending: PendingRequests, operations: HTTPOperations, authenticator: Authenticator,
         addresses: [(listener: String, address: String)] = [], exposure: Exposure? = nil,
-        watchStreams: WatchStream.Count
+        watchStreams: HTTPWatches
     ) {
         self.watchStreams = watchStreams
         self.addresses = addresses

@@ -20,7 +20,7 @@ package struct HTTPServer: Service {
     static let idleSecondsMax: Int64 = 120
 
     private let address: ListenAddress
-    private let watchStreams: WatchStream.Count
+    private let watchStreams: HTTPWatches
     private let application: Application<RouterResponder<HTTPRequestContext>>
 
     /// - Parameters:
@@ -46,7 +46,7 @@ package struct HTTPServer: Service {
             address: .hostname(address.host, port: address.port), backlog: 1024,
             availableConnectionsDelegate: .maximum(Self.connectionsMax, logger: logger))
         let operations = HTTPOperations(requests)
-        watchStreams = WatchStream.Count(budget: connections.output)
+        watchStreams = HTTPWatches(layer: layer, node: node, budget: connections.output)
         let handlers = HTTPRoutes(
             layer: layer, node: node, hashes: hashes, cluster: cluster, metrics: metrics, pending: pending,
             operations: operations, authenticator: authenticator, addresses: addresses, exposure: exposure,

@@ -123,12 +123,13 @@ final class WatchDesk {
     init(ringBytes: Int = WatchLimits.ringBytes, heldBytesMax: Int = EtcdWatchLimits.heldBytesMax) {
         let store = WatchedStore(ringBytes: ringBytes)
         self.store = store
-        watches = EtcdWatches(layer: RequestLayer { .success(store) }, heldBytesMax: heldBytesMax) {
+        let keys = RequestLayer { .success(store) }.requests(on: loop)
+        watches = EtcdWatches(on: loop, keys: keys, heldBytesMax: heldBytesMax) {
             store.node.withLock { $0 }
         }
     }
 
-    var heldBytes: Int { watches.part(on: loop).heldBytes }
+    var heldBytes: Int { watches.pump.heldBytes }
 
     /// Calls are numbered from 0.
     @discardableResult func open(as caller: Caller = .unchecked, _ headers: [String: String] = [:]) -> EtcdCallID {
@@ -136,7 +137,7 @@ final class WatchDesk {
         var noted = EtcdHeaders()
         for (name, value) in headers { noted.note(name, value) }
         streams.append(
-            watches.open(call, headers: noted, caller: caller, transport: transport, on: loop) { [unowned self] in
+            EtcdWatchStream(call, headers: noted, caller: caller, transport: transport, in: watches) { [unowned self] in
                 ended.append(call)
             })
         return call

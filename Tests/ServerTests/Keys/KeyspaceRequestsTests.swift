@@ -117,7 +117,7 @@ private final class Desk {
 
     func watch(_ range: KeyRange, _ caller: Caller) throws -> KeyWatch {
         var opened: Result<KeyWatch, any Error>?
-        requests.watch(WatchQuery(range), consistency: .linearizable, caller: caller, progressEvery: .seconds(5)) {
+        requests.watch(WatchQuery(range), consistency: .linearizable, caller: caller) {
             opened = $0
         }
         loop.run()
@@ -151,6 +151,7 @@ private final class WatchSocket: ChannelOutboundHandler {
     private let reads: Bool
     private var unread: [EventLoopPromise<Void>] = []
     private(set) var ids: [String] = []
+    private(set) var notices = 0
     private(set) var isClosed = false
 
     init(reads: Bool) { self.reads = reads }
@@ -159,6 +160,9 @@ private final class WatchSocket: ChannelOutboundHandler {
         if case .byteBuffer(let text) = unwrapOutboundIn(data), text.readableBytesView.starts(with: "event: put".utf8) {
             let lines = String(buffer: text).utf8.split(separator: 10).map { String(decoding: $0, as: UTF8.self) }
             ids += lines.filter { $0.hasPrefix("id: ") }.map { String($0.dropFirst(4)) }
+        }
+        if case .byteBuffer(let text) = unwrapOutboundIn(data), text.readableBytesView.starts(with: "event: pro".utf8) {
+            notices += 1
         }
         if reads { promise?.succeed(()) } else if let promise { unread.append(promise) }
     }
@@ -173,20 +177,27 @@ private final class WatchSocket: ChannelOutboundHandler {
 /// Watches over HTTP on a desk's loop.
 private final class Streams {
     let desk = Desk()
-    let count: WatchStream.Count
+    let node = FakeNode()
+    private let budget: OutputBudget
+    private let watches: HTTPWatches
     private var channels: [EmbeddedChannel] = []
 
-    init(unsentBytesMax: Int) { count = WatchStream.Count(budget: OutputBudget(bytesMax: 2 * unsentBytesMax)) }
+    init(unsentBytesMax: Int) {
+        budget = OutputBudget(bytesMax: 2 * unsentBytesMax)
+        watches = HTTPWatches(
+            layer: RequestLayer { [store = desk.store] in .success(store) }, node: node, budget: budget)
+    }
 
-    var unsent: Int { count.budget.usedBytes }
+    var unsent: Int { budget.usedBytes }
 
-    func open(_ prefix: String, reads: Bool, following node: FakeNode? = nil) throws -> WatchSocket {
+    func open(_ prefix: String, reads: Bool, needsLeader: Bool = false) throws -> WatchSocket {
         let socket = WatchSocket(reads: reads)
         let watch = try desk.watch(.prefix(bytes(prefix)), .unchecked)
         let channel = EmbeddedChannel(loop: desk.loop)
         try channel.pipeline.syncOperations.addHandler(socket)
         try channel.pipeline.syncOperations.addHandler(
-            WatchStream(watch, from: WatchText.Start(revision: 1), node: node, count: count))
+            HTTPWatchStream(
+                watch, from: WatchText.Start(revision: 1), needsLeader: needsLeader, in: watches, on: desk.loop))
         channels.append(channel)
         return socket
     }
@@ -360,7 +371,7 @@ extension FakeUsers {
         let streams = Streams(unsentBytesMax: 128 << 20)
         defer { streams.finish() }
         let sockets = try (0..<12).map { _ in try streams.open("a/", reads: true) }
-        streams.desk.store.change("a/1", at: 1, valueBytes: WatchOutput.turnBytesMax / 40)
+        streams.desk.store.change("a/1", at: 1, valueBytes: WatchTurn.bytesMax / 40)
         streams.desk.loop.run()
         #expect(sockets.filter { !$0.ids.isEmpty }.count == 7)
         streams.desk.store.change("a/1", at: 2)
@@ -375,19 +386,30 @@ extension FakeUsers {
         let sockets = try (0..<300).map { _ in try streams.open("a/", reads: true) }
         streams.desk.store.change("a/1", at: 1, valueBytes: valueBytes)
         streams.desk.loop.run()
-        #expect(sockets.count { !$0.ids.isEmpty } == WatchOutput.turnWritesMax)
+        #expect(sockets.count { !$0.ids.isEmpty } == WatchTurn.writesMax)
         streams.desk.store.change("a/1", at: 2)
         streams.desk.loop.advanceTime(by: .seconds(1))
         #expect(sockets.count { $0.ids == ["1", "2"] } == sockets.count)
     }
 
-    @Test func watchesOutlastAnElectionAndEndWithoutALeader() throws {
-        let (streams, node) = (Streams(unsentBytesMax: 128 << 20), FakeNode())
+    @Test func progressIsSentEachPeriodAndAClientThatNeverReadsIsCut() throws {
+        let streams = Streams(unsentBytesMax: 128 << 20)
         defer { streams.finish() }
-        let sockets = try (0..<200).map { _ in try streams.open("a/", reads: true, following: node) }
+        let (reader, stalled) = (try streams.open("a/", reads: true), try streams.open("a/", reads: false))
+        streams.desk.store.change("a/1", at: 1)
+        streams.desk.loop.advanceTime(by: ConnectionFlow.unreadTimeMax - .seconds(1))
+        #expect(reader.notices == 7 && stalled.notices == 0 && !stalled.isClosed)
+        streams.desk.loop.advanceTime(by: .seconds(2))
+        #expect(stalled.isClosed && !reader.isClosed && streams.desk.store.watches?.watchCount == 1)
+    }
+
+    @Test func watchesOutlastAnElectionAndEndWithoutALeader() throws {
+        let streams = Streams(unsentBytesMax: 128 << 20)
+        defer { streams.finish() }
+        let sockets = try (0..<200).map { _ in try streams.open("a/", reads: true, needsLeader: true) }
         let stale = try streams.open("a/", reads: true)
         for (hasLeader, seconds) in [(false, 2), (true, 3), (false, 2)] as [(Bool, Int64)] {
-            node.change { $0.leader = hasLeader ? FakeNode.leading.leader : nil }
+            streams.node.change { $0.leader = hasLeader ? FakeNode.leading.leader : nil }
             streams.desk.loop.advanceTime(by: .seconds(seconds))
         }
         #expect(sockets.count { $0.isClosed } == 0)
@@ -417,14 +439,15 @@ extension FakeUsers {
         var told: [KeyWatch.Next] = []
         watch.next { told.append($0) }
         desk.store.change("b", at: 1)
-        desk.loop.advanceTime(by: .seconds(5))
+        watch.requestProgress()
+        desk.loop.run()
         watch.next { told.append($0) }
         desk.store.change("a/1", at: 2)
         desk.loop.run()
         #expect(try told.map { try $0.get().map { [$0.revision, UInt64($0.events.count)] } } == [[1, 0], [2, 1]])
         watch.next { told.append($0) }
         try users.permit("read:key:a/1*")
-        if isIdle { desk.loop.advanceTime(by: .seconds(10)) } else { desk.store.change("a/1", at: 3) }
+        if isIdle { watch.requestProgress() } else { desk.store.change("a/1", at: 3) }
         desk.loop.run()
         #expect(throws: AccessRefusal.self) { try told.dropFirst(2).first?.get() }
         #expect(desk.store.watches?.watchCount == 0)

@@ -208,7 +208,7 @@ final class CallSteps: KeyClient {
         let consistency: ReadConsistency = caller.user == nil ? .stale : .linearizable
         for range in ranges {
             let query = WatchQuery(range, from: revision + 1)
-            requests.watch(query, consistency: consistency, caller: caller, progressEvery: nil) { [self] opened in
+            requests.watch(query, consistency: consistency, caller: caller) { [self] opened in
                 guard wait?.number == number else { return }
                 switch opened {
                 case .success(let watch):

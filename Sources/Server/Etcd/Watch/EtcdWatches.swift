@@ -1,8 +1,8 @@
-// The Watch streams of a node. Each lives on its connection's event loop, and shares that loop's ``WatchLoop``.
+// The limits of etcd's Watch streams, and what the streams of an event loop share: a pump, and encoded events.
 import FrontEndKit
 import GRPCCore
+import KeyValue
 import NIOCore
-import Synchronization
 
 /// What watches need to know of their node.
 struct WatchedNode: Sendable {
@@ -20,10 +20,8 @@ enum EtcdWatchLimits {
     static let watchesMax: Int = 32_768
     /// The requests of a stream that have no answer yet. Further ones wait in the stream's window.
     static let requestsMax: Int = 128
-    /// The events that an event loop keeps for streams without room. Beyond it, watches give their events back.
+    /// The events that an event loop keeps for full streams. Beyond it, watches give their events back.
     static let heldBytesMax: Int = 32 * 1024 * 1024
-    /// The watches of a stream that fetch the events again which they gave back, at a time.
-    static let recallsMax: Int = 4
     /// The encoded events that an event loop remembers during one pass, to share them.
     static let sharedBytesMax: Int = 4 * 1024 * 1024
     /// The events of one response, if the watch allows fragments and the response has more than one event.
@@ -36,39 +34,67 @@ enum EtcdWatchLimits {
     static let noticeSeconds: Int = 5
 }
 
-/// Opens Watch streams. Any thread may use it.
-final class EtcdWatches: Sendable {
-    private let layer: RequestLayer
-    private let node: @Sendable () -> WatchedNode
-    private let heldBytesMax: Int
-    private let loops: Mutex<[ObjectIdentifier: NIOLoopBound<WatchLoop>]> = Mutex([:])
+/// What the Watch streams of one event loop share.
+final class EtcdWatches {
+    /// Names a run of events: a range has the same changes between two revisions for everybody.
+    private struct Run: Hashable {
+        let selection: WatchSelection
+        let first: UInt64
+        let last: UInt64
+    }
+
+    let loop: any EventLoop
+    let keys: KeyDispatcher
+    let pump: WatchPump
+    private let findNode: () -> WatchedNode
+
+    // These are forgotten after each pass of the pump.
+    private var knownNode: WatchedNode?
+    private var encoded: [Run: EncodedEvents] = [:]
+    private var encodedBytes: Int = 0
 
     init(
-        layer: RequestLayer, heldBytesMax: Int = EtcdWatchLimits.heldBytesMax,
-        node: @escaping @Sendable () -> WatchedNode
+        on loop: any EventLoop, keys: KeyDispatcher, heldBytesMax: Int = EtcdWatchLimits.heldBytesMax,
+        node: @escaping () -> WatchedNode
     ) {
-        self.layer = layer
-        self.heldBytesMax = heldBytesMax
-        self.node = node
+        (self.loop, self.keys, findNode) = (loop, keys, node)
+        pump = WatchPump(
+            .multiplexed(heldBytesMax: heldBytesMax), progressSeconds: EtcdWatchLimits.noticeSeconds,
+            stallSecondsMax: EtcdWatchLimits.stallSecondsMax, keys: keys, hasLeader: { node().hasLeader })
+        pump.whenIdle { [weak self] in
+            self?.knownNode = nil
+            self?.forgetEncoded()
+        }
     }
 
-    /// Begins a stream. Call it on `loop`.
-    /// - Parameter onEnd: runs after the stream has finished its call.
-    func open(
-        _ call: EtcdCallID, headers: EtcdHeaders, caller: Caller, transport: any EtcdTransport, on loop: any EventLoop,
-        onEnd: @escaping () -> Void
-    ) -> EtcdWatchStream {
-        EtcdWatchStream(call, headers: headers, caller: caller, transport: transport, in: part(on: loop), onEnd: onEnd)
+    /// The node as it was earlier in this pass.
+    var node: WatchedNode {
+        if let knownNode { return knownNode }
+        let found = findNode()
+        knownNode = found
+        pump.schedulePass()
+        return found
     }
 
-    /// Call it on `loop`.
-    func part(on loop: any EventLoop) -> WatchLoop {
-        let id = ObjectIdentifier(loop)
-        if let known = loops.withLock({ $0[id] }) { return known.value }
-        let part = WatchLoop(
-            on: loop, keys: layer.requests(on: loop), heldBytesMax: heldBytesMax, node: node)
-        let bound = NIOLoopBound(part, eventLoop: loop)
-        loops.withLock { $0[id] = bound }
-        return part
+    func header(revision: UInt64) -> EtcdResponseHeader {
+        let node = self.node
+        return EtcdResponseHeader(
+            clusterID: node.clusterID, memberID: node.memberID, revision: revision, term: node.term)
     }
+
+    /// Encodes events once for all the watches that get them in one pass.
+    /// - Parameter events: all changes of the selection's range in some revisions, at least one.
+    func encode(_ events: [KeyEvent], for selection: WatchSelection) -> EncodedEvents {
+        let run = Run(
+            selection: selection, first: events[0].record.modRevision,
+            last: events[events.count - 1].record.modRevision)
+        if let known = encoded[run] { return known }
+        if encodedBytes >= EtcdWatchLimits.sharedBytesMax { forgetEncoded() }
+        let new = EncodedEvents(events, for: selection)
+        encoded[run] = new
+        encodedBytes += new.byteCount
+        return new
+    }
+
+    private func forgetEncoded() { (encoded, encodedBytes) = ([:], 0) }
 }

@@ -13,17 +13,15 @@ final class WatchOutbox {
     }
 
     private let call: EtcdCallID
-    private let shared: WatchLoop
+    private let feed: WatchFeed
+    private let shared: EtcdWatches
     /// Nil once the stream is over.
     private var transport: (any EtcdTransport)?
     private var waiting: CircularBuffer<Message> = CircularBuffer(initialCapacity: 1)
     private var needsFlush: Bool = false
-    /// The transport has had no room, so it will call ``EtcdCalls/resume()``.
-    private(set) var isBlocked: Bool = false
-    /// The seconds since the transport last had room.
-    private(set) var stalledSeconds: Int = 0
 
-    init(_ call: EtcdCallID, transport: any EtcdTransport, in shared: WatchLoop) {
+    init(_ call: EtcdCallID, transport: any EtcdTransport, feed: WatchFeed, in shared: EtcdWatches) {
+        self.feed = feed
         self.call = call
         self.transport = transport
         self.shared = shared
@@ -42,11 +40,11 @@ final class WatchOutbox {
         }
     }
 
-    /// Sends what waits, as far as there is room.
+    /// Sends what waits, as far as there is capacity.
     func drain() {
         while !waiting.isEmpty, hasCapacity() {
             let message = waiting.removeFirst()
-            if let events = message.events { shared.release(events) }
+            if let events = message.events { shared.pump.changeHeldBytes(by: -events.release()) }
             transmit(message.head, message.body)
         }
     }
@@ -57,11 +55,6 @@ final class WatchOutbox {
 
     func resumeInput() { transport?.resumeInput(of: call) }
 
-    /// Call it once a second.
-    func tick() {
-        if isBlocked { stalledSeconds += 1 }
-    }
-
     /// Ends the call. What waits is dropped: the client resumes after the last whole response that it has read.
     func finish(with failure: RPCError) {
         transport?.finish(call, with: failure)
@@ -71,20 +64,20 @@ final class WatchOutbox {
     func close() {
         transport = nil
         while let message = waiting.popFirst() {
-            if let events = message.events { shared.release(events) }
+            if let events = message.events { shared.pump.changeHeldBytes(by: -events.release()) }
         }
     }
 
     private func hasCapacity() -> Bool {
-        isBlocked = transport?.capacity(forCall: call) != .free
-        if !isBlocked { stalledSeconds = 0 }
-        return !isBlocked
+        let isFree = transport?.capacity(forCall: call) == .free
+        feed.isStalled = !isFree
+        return isFree
     }
 
     private func send(_ response: WatchResponse, _ body: [UInt8], of events: EncodedEvents?) {
         let head = response.encoded(under: shared.header(revision: response.revision))
         if isFree() { return transmit(head, body) }
-        if let events { shared.hold(events) }
+        if let events { shared.pump.changeHeldBytes(by: events.hold()) }
         waiting.append(Message(head: head, body: body, events: events))
     }
 

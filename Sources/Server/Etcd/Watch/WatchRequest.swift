@@ -1,17 +1,7 @@
 // What a client sends on a Watch stream, read from the wire format.
+import FrontEndKit
 import GRPCCore
 import KeyValue
-
-/// Which events a watch is sent, and in which form. Watches with the same selection share encoded events.
-struct WatchSelection: Hashable {
-    var range: KeyRange = .all
-    var returnsPrevious: Bool = false
-    var omitsPuts: Bool = false
-    var omitsDeletes: Bool = false
-    var allowsFragments: Bool = false
-
-    func includes(_ event: KeyEvent) -> Bool { event.kind == .put ? !omitsPuts : !omitsDeletes }
-}
 
 /// A `WatchCreateRequest`.
 struct WatchCreation {

@@ -1,6 +1,7 @@
 // What a Watch stream sends. A response is a head of its own, followed by events that many watches may share: protobuf
 // reads two runs of fields as one message.
 import Base
+import FrontEndKit
 import GRPCCore
 import KeyValue
 
@@ -46,10 +47,10 @@ struct WatchResponse {
 
 /// The events of a batch as the field `events`.
 final class EncodedEvents {
-    /// One for each response. Several are fragments; there is none if the filters leave no event.
+    /// Each part goes into one response. Several parts are fragments; there is none if the filters leave no event.
     let parts: [[UInt8]]
     let byteCount: Int
-    /// The messages that wait for room with these events.
+    /// How many messages wait for capacity with these events.
     private var holders: Int = 0
 
     init(_ events: [KeyEvent], for selection: WatchSelection) {
@@ -77,6 +78,7 @@ final class EncodedEvents {
 
     /// - Returns: the bytes that are held no longer, which are none before the last holder.
     func release() -> Int {
+        assert(holders > 0, "only events that are held are released")
         holders -= 1
         return holders == 0 ? byteCount : 0
     }

@@ -31,15 +31,14 @@ extension RequestLayer {
         }
     }
 
-    /// Opens a watch; see ``KeyDispatcher/watch(_:consistency:caller:progressEvery:completion:)``.
+    /// Opens a watch; see ``KeyDispatcher/watch(_:consistency:caller:completion:)``.
     /// - Throws: `WatchEnd` or ``AccessRefusal``.
     package func watch(
-        _ query: WatchQuery, consistency: ReadConsistency = .linearizable, caller: Caller,
-        progressEvery period: TimeAmount? = nil, on loop: any EventLoop
+        _ query: WatchQuery, consistency: ReadConsistency = .linearizable, caller: Caller, on loop: any EventLoop
     ) async throws -> KeyWatch {
         try await withCheckedThrowingContinuation { continuation in
             loop.execute { [self] in
-                requests(on: loop).watch(query, consistency: consistency, caller: caller, progressEvery: period) {
+                requests(on: loop).watch(query, consistency: consistency, caller: caller) {
                     continuation.resume(with: $0)
                 }
             }

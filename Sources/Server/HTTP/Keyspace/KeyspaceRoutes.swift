@@ -23,9 +23,8 @@ struct KeyspaceRoutes: Sendable {
     static let watchPath: String = "/v1/watch"
 
     let layer: RequestLayer
-    let node: any NodeStatusService
     let operations: KeyMetrics
-    let streams: WatchStream.Count
+    let streams: HTTPWatches
 
     func add(to table: HTTPRouteTable) {
         let reader: HTTPAccess = .someOf(.read, .key)
@@ -142,9 +141,9 @@ struct KeyspaceRoutes: Sendable {
         } catch let end as WatchEnd {
             throw HTTPProblem(end)
         }
-        return try await WatchStream.takeOver(
+        return try await HTTPWatchStream.takeOver(
             context.channel, for: watch, from: start ?? WatchText.Start(revision: watch.revision &+ 1),
-            following: consistency == .stale ? nil : node, countedIn: streams)
+            needsLeader: consistency != .stale, in: streams)
     }
 
     /// A browser's EventSource gives up for good after any status but 200. So a watch that resumes learns of a passing

@@ -68,10 +68,10 @@ struct WatchText {
     }
 
     /// Whether the text of the next batch is the same as for any other stream.
-    var isBetweenRevisions: Bool { next.seen == 0 }
+    fileprivate var isBetweenRevisions: Bool { next.seen == 0 }
 
     /// Moves past a batch whose text is written.
-    mutating func pass(_ batch: WatchBatch) {
+    fileprivate mutating func pass(_ batch: WatchBatch) {
         if batch.revision >= next.revision { next = Start(revision: min(batch.revision, .max - 1) + 1) }
     }
 
@@ -105,5 +105,23 @@ struct WatchText {
         text.writeStaticString("data: ")
         text.writeImmutableBuffer(data.finished())
         text.writeStaticString("\n\n")
+    }
+}
+
+/// Remembers the latest text, so that streams with the same events encode them once.
+final class SharedText {
+    private var latest: (events: [KeyEvent], bytes: ByteBuffer)?
+
+    func forget() { latest = nil }
+
+    func encode(_ batch: WatchBatch, as text: inout WatchText) -> (bytes: ByteBuffer, isNew: Bool) {
+        guard text.isBetweenRevisions else { return (text.events(of: batch), true) }
+        if let latest, latest.events == batch.events {
+            text.pass(batch)
+            return (latest.bytes, false)
+        }
+        let bytes = text.events(of: batch)
+        latest = (batch.events, bytes)
+        return (bytes, true)
     }
 }

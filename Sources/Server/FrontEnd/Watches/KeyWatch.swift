@@ -3,7 +3,7 @@
 import AccessControl
 import Cluster
 package import KeyValue
-package import NIOCore
+import NIOCore
 import Synchronization
 
 /// One open watch of one event loop. It is closed when it is released.
@@ -11,9 +11,11 @@ package final class KeyWatch: Sendable {
     /// Nil once the watch is closed. A failure is a `WatchEnd` or an ``AccessRefusal``, and closes the watch.
     package typealias Next = Result<WatchBatch?, any Error>
 
-    /// How long a batch waits before it asks again whether the rates have room.
+    /// How long a batch waits before it asks again whether the rates have capacity.
     private static let pacingPause: TimeAmount = .milliseconds(20)
 
+    /// The first revision that the watch reports; nil if it follows ``revision``.
+    let start: UInt64?
     private let watcher: Watcher
     private let range: KeyRange
     private let caller: Caller
@@ -21,27 +23,19 @@ package final class KeyWatch: Sendable {
     private let loop: any EventLoop
     private let mailbox: OpenRequests.Mailbox
     private let isClosed: Atomic<Bool> = Atomic(false)
-    /// Whether events were given out since the timer last ran.
-    private let wasActive: Atomic<Bool> = Atomic(false)
     /// The events through this revision were counted against the rates.
     private let counted: Atomic<UInt64> = Atomic(0)
-    private let timer: Mutex<RepeatedTask?> = Mutex(nil)
 
     fileprivate init(
-        _ watcher: Watcher, of range: KeyRange, _ consistency: ReadConsistency, caller: Caller,
-        progressEvery period: TimeAmount?, loop: any EventLoop, mailbox: OpenRequests.Mailbox
+        _ watcher: Watcher, for query: WatchQuery, _ consistency: ReadConsistency, caller: Caller,
+        loop: any EventLoop, mailbox: OpenRequests.Mailbox
     ) {
         self.watcher = watcher
-        self.range = range
+        (start, range) = (query.from, query.range)
         self.caller = caller
         self.loop = loop
         self.mailbox = mailbox
         needsConfirmation = caller.needsConfirmation(for: consistency)
-        guard let period else { return }
-        let task = loop.scheduleRepeatedTask(initialDelay: period, delay: period) { [weak self] _ in
-            if let self, !wasActive.exchange(false, ordering: .relaxed) { requestProgress() }
-        }
-        timer.withLock { $0 = task }
     }
 
     deinit { close() }
@@ -50,16 +44,15 @@ package final class KeyWatch: Sendable {
     package var revision: UInt64 { watcher.revision }
 
     /// Asks for a batch without events. It follows all events that this node has applied so far. Any thread.
-    package func requestProgress() { watcher.requestProgress() }
+    func requestProgress() { watcher.requestProgress() }
 
-    /// Gives back the last batch's events from the revision of one of them on, so that a reader without room holds
+    /// Gives back the last batch's events from the revision of one of them on, so that a reader without capacity holds
     /// nothing. They come again, and count against the rates once.
-    package func rewind(to revision: UInt64) { watcher.rewind(to: revision) }
+    func rewind(to revision: UInt64) { watcher.rewind(to: revision) }
 
     /// Ends the watch. Any thread.
     package func close() {
         isClosed.store(true, ordering: .relaxed)
-        timer.withLock { $0.take() }?.cancel()
         watcher.close()
     }
 
@@ -75,19 +68,7 @@ package final class KeyWatch: Sendable {
             })
     }
 
-    /// Waits for the next batch; nil once the watch is closed. Cancelling the task closes it.
-    /// - Throws: `WatchEnd` or ``AccessRefusal``.
-    package func next() async throws -> WatchBatch? {
-        try await withTaskCancellationHandler {
-            try await withCheckedThrowingContinuation { (continuation: CheckedContinuation<WatchBatch?, any Error>) in
-                loop.execute { self.next { continuation.resume(with: $0) } }
-            }
-        } onCancel: {
-            close()
-        }
-    }
-
-    /// Waits until the rates have room for the batch.
+    /// Waits until the rates have capacity for the batch.
     private func pace(_ batch: WatchBatch, since begun: UInt64?, _ completion: @escaping (Next) -> Void) {
         let limits = caller.authenticator.limits
         let paid = counted.load(ordering: .relaxed)
@@ -119,7 +100,6 @@ package final class KeyWatch: Sendable {
         } catch {
             return fail(error, completion)
         }
-        if !batch.events.isEmpty { wasActive.store(true, ordering: .relaxed) }
         completion(.success(batch))
     }
 
@@ -134,12 +114,10 @@ extension KeyDispatcher {
     package var appliedRevision: UInt64 { (try? findStore().get())?.watches?.revision ?? 0 }
 
     /// Opens a watch. The front end counts this request, in the metrics and against the rates.
-    /// - Parameters:
-    ///   - period: after each such period without events, the watch gives a progress notice.
-    ///   - completion: runs on the event loop, perhaps inside the call. It fails with a `WatchEnd` or an
-    ///     ``AccessRefusal``.
+    /// - Parameter completion: runs on the event loop, perhaps inside the call. It fails with a `WatchEnd` or an
+    ///   ``AccessRefusal``.
     package func watch(
-        _ query: WatchQuery, consistency: ReadConsistency, caller: Caller, progressEvery period: TimeAmount?,
+        _ query: WatchQuery, consistency: ReadConsistency, caller: Caller,
         completion: @escaping (Result<KeyWatch, any Error>) -> Void
     ) {
         do throws(AccessRefusal) {
@@ -152,8 +130,8 @@ extension KeyDispatcher {
             completion(
                 Result {
                     KeyWatch(
-                        try result.mapError { WatchEnd.failed($0) }.get().get(), of: query.range, consistency,
-                        caller: caller, progressEvery: period, loop: loop, mailbox: mailbox)
+                        try result.mapError { WatchEnd.failed($0) }.get().get(), for: query, consistency,
+                        caller: caller, loop: loop, mailbox: mailbox)
                 })
         }
         // A watcher that arrives after the deadline is released, which closes it.
@@ -174,5 +152,7 @@ extension WatchBatch {
 
 extension KeyEvent {
     /// The size of the key and the values.
-    package var payloadBytes: Int { record.key.count + record.value.count + (previous?.value.count ?? 0) }
+    fileprivate var payloadBytes: Int { record.key.count + record.value.count + (previous?.value.count ?? 0) }
+    /// About the size of the encoded event.
+    var estimatedBytes: Int { payloadBytes + 128 }
 }

@@ -1,0 +1,62 @@
+// Keeps a change with thousands of watchers from holding up the requests of an event loop. The watches write in turns
+// of a limited size. NIO reads its sockets only when no task is due, so a turn must never begin before a whole pause
+// has passed without writes.
+import KeyValue
+import NIOCore
+
+/// Counts what the watches of an event loop have written since the last pause.
+struct WatchTurn {
+    /// A batch of at most this size is small: it needs no share of the node's budget.
+    static let smallBytesMax: Int = 4096
+    /// The size of a turn's large writes.
+    static let bytesMax: Int = 4 * 1024 * 1024
+    /// A turn has at most this many small writes, and as many large ones.
+    static let writesMax: Int = 128
+    static let pause: TimeAmount = .microseconds(100)
+    /// How often arriving batches may extend the pause. They can fill it, so that the loop reads no socket.
+    static let extraPausesMax: Int = 16
+    /// Encoding an event counts like writing this many bytes.
+    private static let encodingBytes: Int = 1024
+
+    private var smallWrites: Int = 0
+    private var largeBytes: Int = 0
+    private var hasWrittenInPause: Bool = false
+    private var hasReceivedInPause: Bool = false
+    private var extraPauses: Int = 0
+
+    var hasSmallWrites: Bool { smallWrites < Self.writesMax }
+    var hasLargeWrites: Bool { largeBytes < Self.bytesMax }
+
+    mutating func grantSmallWrites(upTo wanted: Int) -> Int {
+        let granted = min(wanted, Self.writesMax - smallWrites)
+        smallWrites += granted
+        hasWrittenInPause = true
+        return granted
+    }
+
+    mutating func countLargeWrite(bytes: Int, encodedEvents: Int) {
+        assert(hasLargeWrites, "only its last write may exceed a turn")
+        largeBytes += max(bytes + encodedEvents * Self.encodingBytes, Self.bytesMax / Self.writesMax)
+        hasWrittenInPause = true
+    }
+
+    mutating func noteBatch() { hasReceivedInPause = true }
+
+    /// Begins the next turn. Returns false if the pause was not quiet, so that another one must pass first.
+    mutating func beginAfterPause() -> Bool {
+        let isExtended = exchange(&hasReceivedInPause, with: false) && extraPauses < Self.extraPausesMax
+        guard !exchange(&hasWrittenInPause, with: false) else { return false }
+        if isExtended { extraPauses += 1 } else { self = WatchTurn() }
+        return !isExtended
+    }
+
+    /// The revision with which a batch stops being small; nil if the whole batch is small.
+    static func firstLargeRevision(of batch: WatchBatch) -> UInt64? {
+        var bytes = 0
+        for event in batch.events {
+            bytes += event.estimatedBytes
+            if bytes > smallBytesMax { return event.record.modRevision }
+        }
+        return nil
+    }
+}
