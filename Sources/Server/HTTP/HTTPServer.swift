@@ -84,22 +84,11 @@ package struct HTTPServer: Service {
 
 /// Hummingbird's HTTP/1 with ``HTTPConnectionHandler`` and ``RouteDispatcher`` on every connection.
 private struct HTTPConnections: ServerChildChannel {
-    private let http: HTTP1Channel
-    private let metrics: ConnectionMetrics
-    private let gate: ConnectionGate
-    private let etcd: EtcdService?
-    private let keyRoutes: @Sendable (AcceptedConnection, any EventLoop) -> DirectKeyRoutes
-
-    init(
-        responder: @escaping HTTPChannelHandler.Responder, metrics: ConnectionMetrics, gate: ConnectionGate,
-        etcd: EtcdService?, keyRoutes: @escaping @Sendable (AcceptedConnection, any EventLoop) -> DirectKeyRoutes
-    ) {
-        self.keyRoutes = keyRoutes
-        self.gate = gate
-        self.etcd = etcd
-        self.metrics = metrics
-        http = HTTP1Channel(responder: responder)
-    }
+    let responder: HTTPChannelHandler.Responder
+    let metrics: ConnectionMetrics
+    let gate: ConnectionGate
+    let etcd: EtcdService?
+    let keyRoutes: @Sendable (AcceptedConnection, any EventLoop) -> DirectKeyRoutes
 
     /// Takes the place of Hummingbird's own setup, which can't be given another decoder.
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<HTTP1Channel.Value> {
@@ -113,12 +102,18 @@ private struct HTTPConnections: ServerChildChannel {
             let keys = keyRoutes(connection, channel.eventLoop)
             try pipeline.addHandlers(
                 RequestDecoder.handlers(for: connection, gate: gate, keys: keys, etcd: etcd, logger: logger))
+            let lent = try pipeline.handler(type: RouteDispatcher.self).lend(channel)
             return try HTTP1Channel.Value(
-                wrappingChannelSynchronously: channel, configuration: .init(isOutboundHalfClosureEnabled: true))
+                wrappingChannelSynchronously: lent, configuration: .init(isOutboundHalfClosureEnabled: true))
         }
     }
 
     func handle(value: HTTP1Channel.Value, logger: Logger) async {
+        guard let lent = value.channel as? LentChannel else { preconditionFailure("the setup lends every channel") }
+        let http = HTTP1Channel { [responder] (request, writer: consuming ResponseWriter, _) in
+            // Requests that were pipelined behind a watch can get no answer, so they must not run.
+            if lent.isLent { try await responder(request, writer, lent.socket) }
+        }
         await http.handle(value: value, logger: logger)
     }
 }

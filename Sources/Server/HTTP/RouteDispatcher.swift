@@ -29,6 +29,7 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
     private let keys: DirectKeyRoutes?
 
     private var context: ChannelHandlerContext?
+    private var lent: LentChannel?
     /// The socket is not read while there is any.
     private var waiting: CircularBuffer<HTTPInput> = CircularBuffer(initialCapacity: 4)
     /// Requests that Hummingbird has not answered yet.
@@ -56,6 +57,19 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
         waiting.removeAll()
         keys?.close()
         gateway?.close()
+    }
+
+    /// Makes the channel on which Hummingbird's task runs.
+    func lend(_ socket: any Channel) -> LentChannel {
+        let channel = LentChannel(socket)
+        lent = channel
+        return channel
+    }
+
+    /// Takes the socket back for a watch. Hummingbird's task ends as it does after a client has closed.
+    func takeSocketBack() {
+        lent.take()?.takeBack()
+        context?.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
     }
 
     // MARK: In

@@ -1,4 +1,4 @@
-"""A node in trouble tells its watches and its probes, in a form that lets them go on."""
+"""A watch keeps its connection. A node in trouble tells its watches and its probes, in a form that lets them go on."""
 from harness import Answer, Part, wait
 
 from .wire import Connection, ask, request
@@ -9,6 +9,26 @@ END = 'event: end\ndata: {"code":"unavailable"'
 def may_resume(answer: Answer) -> bool:
     """Whether a browser's EventSource would try again."""
     return (answer.status, answer.headers["Content-Type"]) == (200, "text/event-stream") and answer.text.startswith(END)
+
+
+def takeover(part: Part) -> None:
+    with part.cluster(1, tls="off") as cluster:
+        node = cluster.nodes[0]
+        node.must("PUT", "/v1/kv/k", 0)
+        put = request("PUT /v1/kv/behind", body="123")
+        for name, fields, rest in [("alone", [], ""), ("that says close", ["Connection: close"], ""),
+                                   ("before a request", [], put), ("before half a request", [], put[:-1])]:
+            with Connection(node) as watch:
+                watch.ask(request("GET /v1/kv/k") + request("GET /v1/watch/k", *fields) + rest)
+                watch.answer()
+                node.must("PUT", "/v1/kv/k", 1)
+                names = [watch.input.readline() for _ in range(8)][::4]
+                part.check(f"a watch {name} gets events", names == [b"event: ready\n", b"event: put\n"], names)
+        part.check("no request behind a watch runs", ask(node, request("GET /v1/kv/behind")).status == 404)
+        with Connection(node) as watch:
+            watch.ask(request("GET /v1/watch/k"))
+            node.stop()
+            part.check("a watch learns that the node stops", END in watch.rest())
 
 
 def lost_leader(part: Part) -> None:

@@ -41,9 +41,6 @@ final class HTTPWatchStream: ChannelDuplexHandler, WatchEncoder {
         case ended
     }
 
-    /// Thrown into Hummingbird's task to end it.
-    private struct TakenOver: Error {}
-
     /// `X-Accel-Buffering` keeps nginx from holding events back.
     private static let head: ByteBuffer = ByteBuffer(
         string: "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nCache-Control: no-store\r\n"
@@ -73,7 +70,7 @@ final class HTTPWatchStream: ChannelDuplexHandler, WatchEncoder {
         text = WatchText(from: start)
     }
 
-    /// Begins the stream, or closes the watch. Returns the response that the route must give to Hummingbird.
+    /// Begins the stream, or closes the watch. The response counts in the route's metrics, and is never sent.
     /// - Parameter needsLeader: the stream ends when the node knows no leader, so that the client can use another.
     static func takeOver(
         _ channel: any Channel, for watch: KeyWatch, from start: WatchText.Start, needsLeader: Bool,
@@ -89,7 +86,7 @@ final class HTTPWatchStream: ChannelDuplexHandler, WatchEncoder {
             }
         }
         try await installed.get()
-        return Response(status: .ok, body: ResponseBody { _ in throw TakenOver() })
+        return Response(status: .ok)
     }
 
     private func install(on channel: any Channel) throws {
@@ -101,16 +98,18 @@ final class HTTPWatchStream: ChannelDuplexHandler, WatchEncoder {
         let pipeline = channel.pipeline.syncOperations
         let connection = try pipeline.handler(type: HTTPConnectionHandler.self)
         guard !connection.flow.isStopping else { throw Self.stopping }
+        let dispatcher = try pipeline.handler(type: RouteDispatcher.self)
         let handlers: [any RemovableChannelHandler] = try [
             pipeline.handler(type: HTTPResponseEncoder.self),
             pipeline.handler(type: ByteToMessageHandler<RequestDecoder>.self), connection,
             pipeline.handler(type: HTTP1ToHTTPServerCodec.self),
-            pipeline.handler(type: HTTPConnectionStateHandler.self), pipeline.handler(type: RouteDispatcher.self),
+            pipeline.handler(type: HTTPConnectionStateHandler.self), dispatcher,
             pipeline.handler(type: WriteCoalescer.self),
         ]
         // This frees all receive buffers but the first.
         try channel.syncOptions?.setOption(.maxMessagesPerRead, value: 1)
         try pipeline.addHandler(self, position: .before(handlers[0]))
+        dispatcher.takeSocketBack()
         for handler in handlers { pipeline.removeHandler(handler, promise: nil) }
     }
 
@@ -154,14 +153,14 @@ final class HTTPWatchStream: ChannelDuplexHandler, WatchEncoder {
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         guard context.channel.isWritable else { return }
-        // Hummingbird's task may still wait to write its head.
+        // Hummingbird's task may still wait to write the response.
         context.fireChannelWritabilityChanged()
     }
 
-    /// Hummingbird's head is discarded.
+    /// The route's response is discarded, because the stream has sent its own head.
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) { promise?.succeed() }
 
-    /// Hummingbird's task closes the output, and then the connection, once.
+    /// When Hummingbird's task ends, it closes the output, and then the connection, once. The stream ignores both.
     func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
         if mode == .input || mode == .all && hasTaskEnded { return context.close(promise: promise) }
         if mode == .all { hasTaskEnded = true }
