@@ -10,12 +10,10 @@ import ServerConfig
 final class GatewayRoutes {
     /// Nil once the connection is closed.
     private var dispatcher: RouteDispatcher?
-    /// Whether the parts that come next belong to a request of the gateway.
-    private(set) var isReading: Bool = false
 
     private let service: EtcdService
     private let connection: AcceptedConnection
-    /// Made at the first request.
+    /// It is made at the first request, because most connections never use the gateway.
     private var calls: GatewayCalls?
     private var expectsContinue: Bool = false
     private var answerShare: AnyObject?
@@ -46,7 +44,6 @@ final class GatewayRoutes {
     func begin(_ head: HTTPRequest, on loop: any EventLoop) {
         let calls = self.calls ?? GatewayCalls(service, connection: self, accepted: connection, on: loop)
         self.calls = calls
-        isReading = true
         expectsContinue = head.headerFields[.expect] != nil
         let authenticator = service.authenticator
         guard let refusal = CrossSite.refusal(of: head, hostNames: authenticator.settings.hostNames)
@@ -70,7 +67,7 @@ final class GatewayRoutes {
             return calls.isBusy && bytes.readableBytes > 0 ? .part(.body(bytes)) : nil
         case .part(.end):
             guard calls.wantsBody || !calls.isBusy else { return input }
-            (isReading, expectsContinue) = (false, false)
+            expectsContinue = false
             calls.endBody()
         case .part(.head), .end, .failure: dispatcher?.flow.cut()
         }

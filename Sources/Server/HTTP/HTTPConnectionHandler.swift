@@ -18,11 +18,11 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     typealias OutboundOut = HTTPServerResponsePart
 
     /// The size limit of the path with its query, and of each header field.
-    static let headFieldBytesMax = 200 * 1024
-    static let headBytesMax = ConnectionLimits.httpHeadBytesMax
-    static let headFieldsMax = 200
+    static let headFieldBytesMax: Int = 200 * 1024
+    static let headBytesMax: Int = ConnectionLimits.httpHeadBytesMax
+    static let headFieldsMax: Int = 200
     /// Unanswered requests of a connection that has not authenticated to a secured node.
-    static let unauthenticatedRequestsMax = 8
+    static let unauthenticatedRequestsMax: Int = 8
     /// A client may take as long to read the last answer as on a connection that stays open. It may still be sending a
     /// large body then.
     static let timeouts: ConnectionFlow.Timeouts = ConnectionFlow.Timeouts(
@@ -36,24 +36,33 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         var keepsAlive: Bool
         var isOld: Bool
         var expectsContinue: Bool
-        /// Its answer says that it is the last.
-        var isLast = false
-        /// What has arrived of its body. Nil once the answer has begun, because the body of a stream has no end.
-        var bodyBytes: Int? = 0
+        var answer: Answer = .awaited(bodyBytes: 0)
+    }
+
+    private enum Answer {
+        /// The request's body counts against the node's budget only until the answer begins, because the body of a
+        /// stream has no end.
+        case awaited(bodyBytes: Int)
+        /// Its head is written, and has told the client whether the connection ends with it.
+        case begun(isLast: Bool)
+    }
+
+    private enum Input {
+        /// Hummingbird times out slow heads and idle connections.
+        case awaitingHead
+        /// The newest request has not ended. Its deadline is set by the first part of its body.
+        case readingBody(deadline: NIODeadline?)
+        /// No further request is accepted. The refusal follows the earlier answers, unless one ends the connection.
+        case refused(HTTPResponseStatus, message: String)
     }
 
     let flow: ConnectionFlow
-    /// No further request is accepted. The refusal follows the earlier answers, unless one ends the connection.
-    private var refusal: (status: HTTPResponseStatus, message: String)?
-    /// Oldest first.
+    private var input: Input = .awaitingHead
+    /// The oldest exchange comes first.
     private var exchanges: [Exchange] = []
-    /// The newest request's body has not ended.
-    private var isReading = false
-    /// What the decoder has to do once that body has ended.
+    /// What the decoder has to do once the newest request has ended.
     private var decoderStep: RequestDecoder.NextStep = .proceed
-    /// The deadline of that body; nil before its first part. Hummingbird times out slow heads and idle connections.
-    private var bodyDeadline: NIODeadline?
-    /// The sum over all exchanges.
+    /// The size of the bodies of all requests whose answer is awaited.
     private var bodyBytes: Int = 0
     private let connection: AcceptedConnection?
 
@@ -71,7 +80,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         context.fireChannelInactive()
     }
 
-    private var takesRequests: Bool { refusal == nil && flow.stage == .open }
+    private var takesRequests: Bool { if case .refused = input { false } else { flow.stage == .open } }
+    private var isReading: Bool { if case .readingBody = input { true } else { false } }
 
     // MARK: In
 
@@ -86,7 +96,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
                 return refuse(
                     .tooManyRequests, "too many requests before authentication; wait for the first answer", context)
             }
-            isReading = true
+            input = .readingBody(deadline: nil)
             decoderStep = RequestDecoder.NextStep(after: head)
             let isOld = Self.isOld(head.version)
             exchanges.append(
@@ -95,18 +105,23 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
                     expectsContinue: !isOld && head.headers.contains(name: "Expect")))
         case .body(let bytes):
             let now = context.eventLoop.now
-            if let bodyDeadline, now > bodyDeadline { return context.close(promise: nil) }
-            bodyDeadline = bodyDeadline ?? now + ConnectionLimits.requestTimeMax
-            if let count = exchanges.last?.bodyBytes {
-                exchanges[exchanges.count - 1].bodyBytes = count + bytes.readableBytes
+            if case .readingBody(let deadline) = input {
+                if let deadline, now > deadline { return context.close(promise: nil) }
+                input = .readingBody(deadline: deadline ?? now + ConnectionLimits.requestTimeMax)
+            }
+            if case .awaited(let count)? = exchanges.last?.answer {
+                exchanges[exchanges.count - 1].answer = .awaited(bodyBytes: count + bytes.readableBytes)
                 bodyBytes += bytes.readableBytes
             }
-        case .end: (isReading, bodyDeadline) = (false, nil)
+        case .end: input = .awaitingHead
         }
         context.fireChannelRead(data)
     }
 
-    private func countBodies() { flow.holdInput(bytes: bodyBytes, awaitsAnswer: !isReading || exchanges.count > 1) }
+    private func countBodies() {
+        assert(exchanges.isEmpty ? bodyBytes == 0 : bodyBytes >= 0, "only unanswered requests hold input")
+        flow.holdInput(bytes: bodyBytes, awaitsAnswer: !isReading || exchanges.count > 1)
+    }
 
     /// Tells the decoder how to go on after the parts that it has passed on. A restart is asked for once.
     func nextDecoderStep() -> RequestDecoder.NextStep {
@@ -201,8 +216,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
                 head.headers.remove(name: "Transfer-Encoding")
             }
             let isLast = isCutShort || endsByClose || !exchange.keepsAlive || !head.isKeepAlive
-            exchanges[0].isLast = isLast
-            bodyBytes -= exchanges[0].bodyBytes.take() ?? 0
+            if case .awaited(let count) = exchange.answer { bodyBytes -= count }
+            exchanges[0].answer = .begun(isLast: isLast)
             if isLast {
                 head.headers.replaceOrAdd(name: "Connection", value: "close")
             } else if exchange.isOld {
@@ -219,7 +234,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         case .end:
             exchanges.removeFirst()
             flow.write(data, bytes: Self.frameBytes, isAwaited: true, promise: promise)
-            if exchange.isLast { flow.end() } else { answerRefused(context) }
+            if case .begun(isLast: true) = exchange.answer { flow.end() } else { answerRefused(context) }
             countBodies()
         }
     }
@@ -244,12 +259,13 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     // MARK: The end of a connection
 
     private func refuse(_ status: HTTPResponseStatus, _ message: String, _ context: ChannelHandlerContext) {
-        refusal = (status, message)
+        assert(takesRequests && !isReading, "a connection is refused once, between two requests")
+        input = .refused(status, message: message)
         answerRefused(context)
     }
 
     private func answerRefused(_ context: ChannelHandlerContext) {
-        guard let (status, message) = refusal, flow.takesAnswers, exchanges.isEmpty else { return }
+        guard case .refused(let status, let message) = input, flow.takesAnswers, exchanges.isEmpty else { return }
         var text = JSONText()
         text.write("success", false)
         text.write("error", message)

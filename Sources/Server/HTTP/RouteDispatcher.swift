@@ -23,6 +23,19 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
     /// With this many bytes unsent, no request and no message of a stream follows.
     static let unsentBytesMax: Int = 64 * 1024
 
+    /// Who serves the connection. A request for anybody else waits until the state is `idle` again.
+    private enum State: Equatable {
+        case idle
+        /// The key routes collect a request, and may still give it back for Hummingbird.
+        case keysReading
+        case keysAnswering
+        /// The gateway gets a request's body, and may answer meanwhile.
+        case gatewayReading
+        case gatewayAnswering
+        /// Only Hummingbird takes pipelined requests, because it answers them in their order.
+        case hummingbird(unanswered: Int)
+    }
+
     let flow: ConnectionFlow
     let gateway: GatewayRoutes?
     /// Nil if no Hummingbird follows, so that every request is the gateway's.
@@ -30,10 +43,10 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
 
     private var context: ChannelHandlerContext?
     private var lent: LentChannel?
-    /// The socket is not read while there is any.
+    /// The socket is not read while any input waits here.
     private var waiting: CircularBuffer<HTTPInput> = CircularBuffer(initialCapacity: 4)
-    /// Requests that Hummingbird has not answered yet.
-    private var passedCount: Int = 0
+    private var state: State = .idle
+    /// Whether Hummingbird has been given input for which its task is not woken yet.
     private var hasPassed: Bool = false
 
     init(_ flow: ConnectionFlow, keys: DirectKeyRoutes?, gateway: GatewayRoutes?) {
@@ -81,7 +94,7 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         // No turn follows the close, and Hummingbird would take the end of its input for the end of a body.
-        if passedCount > 0, !context.channel.isActive { return context.fireErrorCaught(error) }
+        if case .hummingbird = state, !context.channel.isActive { return context.fireErrorCaught(error) }
         waiting.append(.failure(error))
         flow.proceedLater()
     }
@@ -97,21 +110,26 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// Returns what has to wait of the input.
     private func handle(_ input: HTTPInput, _ context: ChannelHandlerContext) -> HTTPInput? {
-        if let gateway, gateway.isReading { return gateway.feed(input) }
-        guard gateway?.isBusy != true, keys?.isBusy != true else { return input }
-        if case .part(.head(let head)) = input {
-            guard passedCount > 0 || !isFull else { return input }
-            if let gateway, keys == nil || gateway.serves(head) {
-                guard passedCount == 0 else { return input }
-                gateway.begin(head, on: context.eventLoop)
+        switch state {
+        case .gatewayReading:
+            let rest = gateway?.feed(input)
+            if case (.part(.end), nil) = (input, rest) { state = .gatewayAnswering }
+            return rest
+        case .keysReading:
+            if let keys, keys.take(input) {
+                if keys.isBusy { state = .keysAnswering }
                 return nil
             }
-            if passedCount == 0, keys?.begin(head) == true { return nil }
-        } else if keys?.take(input) == true {
-            return nil
+            state = .idle
+            for part in keys?.giveBack() ?? [] { pass(part, context) }
+        case .keysAnswering, .gatewayAnswering:
+            guard isAnswered else { return input }
+            state = .idle
+        case .idle, .hummingbird: break
         }
-        for part in keys?.giveBack() ?? [] { pass(part, context) }
+        assert(keys?.isBusy != true && gateway?.isBusy != true, "input waits for the key routes and the gateway")
         switch input {
+        case .part(.head(let head)): return begin(head, context) ? nil : input
         case .part(let part): pass(part, context)
         case .end:
             // Hummingbird may close at once, which discards what is unsent.
@@ -122,8 +140,26 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
         return nil
     }
 
+    /// Chooses who serves a request. Returns false if the request has to wait.
+    private func begin(_ head: HTTPRequest, _ context: ChannelHandlerContext) -> Bool {
+        if state == .idle, isFull { return false }
+        if let gateway, keys == nil || gateway.serves(head) {
+            guard state == .idle else { return false }
+            state = .gatewayReading
+            gateway.begin(head, on: context.eventLoop)
+        } else if state == .idle, keys?.begin(head) == true {
+            state = .keysReading
+        } else {
+            pass(.head(head), context)
+        }
+        return true
+    }
+
+    private var passedCount: Int { if case .hummingbird(let unanswered) = state { unanswered } else { 0 } }
+
     private func pass(_ part: HTTPRequestPart, _ context: ChannelHandlerContext) {
-        if case .head = part { passedCount += 1 }
+        assert(state == .idle || passedCount > 0, "Hummingbird gets no input while another serves the connection")
+        if case .head = part { state = .hummingbird(unanswered: passedCount + 1) }
         hasPassed = true
         context.fireChannelRead(wrapInboundOut(part))
     }
@@ -132,7 +168,8 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         if case .end = unwrapOutboundIn(data) {
-            passedCount = max(0, passedCount - 1)
+            // Hummingbird also answers a parse error, for which it has no request.
+            if case .hummingbird(let count) = state { state = count > 1 ? .hummingbird(unanswered: count - 1) : .idle }
             if !waiting.isEmpty { flow.proceedLater() }
         }
         context.write(data, promise: promise)
@@ -140,6 +177,7 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// Writes for the key routes or the gateway. A write can make the decoder pass on more input.
     func send(_ part: HTTPResponsePart) {
+        assert(passedCount == 0, "no answer overtakes those of Hummingbird")
         flow.withoutProceeding { context?.write(wrapOutboundOut(part), promise: nil) }
     }
 
