@@ -185,7 +185,9 @@ package final class Suite {
         if plan.expectsSteadyLoad { elections = ElectionWatch(cluster.nodes.map(\.probe)) }
         let facts = ServerFacts.ask(cluster.nodes[leader].probe)
         if facts.backend == "posix", plan.serverArguments.contains(["--io", "uring"]) {
-            progress.say("warning: io_uring is not available, so this run measures posix; `strata doctor` says why")
+            progress.say(
+                "warning: io_uring is not available, so this run measures posix; `\(ProgramName.server) doctor` "
+                    + "says why")
         }
         report.identity.backend = facts.backend
         report.identity.allocator = facts.allocator
