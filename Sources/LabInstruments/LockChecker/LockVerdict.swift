@@ -1,7 +1,7 @@
 // The anomalies found among the holders of a lock, counted by kind, with a few examples for debugging.
 
 /// The judgement of the ``LockChecker``.
-package struct LockVerdict: Hashable, Sendable {
+package struct LockVerdict: CheckerVerdict, Hashable, Sendable {
     /// A broken guarantee. The raw values appear in reports.
     package enum Anomaly: String, Hashable, Sendable, CaseIterable {
         /// Two holdings have one token.
@@ -16,45 +16,27 @@ package struct LockVerdict: Hashable, Sendable {
         case refusedHolder = "refused holder"
     }
 
-    /// How often each anomaly occurred. Anomalies that never occurred have no entry.
-    package private(set) var anomalies: [Anomaly: UInt64] = [:]
-    /// The first few occurrences of each anomaly.
-    package private(set) var examples: [String] = []
+    package var tally: AnomalyTally<Anomaly> = AnomalyTally()
     package internal(set) var holdings: UInt64 = 0
     package internal(set) var acceptedWrites: UInt64 = 0
     /// Writes that began after the lock had passed on, and were refused.
     package internal(set) var staleRefusals: UInt64 = 0
 
-    /// The limit applies to each kind of anomaly.
-    private static let examplesMax: UInt64 = 3
     private static let acceptedWritesMin: UInt64 = 10
-
-    package var isClean: Bool { anomalies.isEmpty }
 
     /// Whether enough holders wrote, and a stale one tried to.
     package var isConclusive: Bool { !isClean || acceptedWrites >= Self.acceptedWritesMin && staleRefusals > 0 }
 
-    /// A one-line summary.
     package var line: String {
-        let seen = Anomaly.allCases.compactMap { kind in
-            anomalies[kind].map { "\(kind.rawValue) ×\(NumberText.grouped($0))" }
-        }
-        let clean = isConclusive ? "no anomaly" : "inconclusive"
-        return "locks: \(NumberText.grouped(holdings)) holdings, \(NumberText.grouped(acceptedWrites)) guarded writes, "
+        "locks: \(NumberText.grouped(holdings)) holdings, \(NumberText.grouped(acceptedWrites)) guarded writes, "
             + "\(NumberText.grouped(staleRefusals)) stale holders refused: "
-            + (isClean ? clean : seen.joined(separator: ", "))
+            + (isConclusive ? anomaliesText : "inconclusive")
     }
 
     /// The verdict as a check of the run. An inconclusive one fails too, but not as a data error.
     package var check: Check {
         Check(
-            "fencing_tokens_rise", passed: isClean && isConclusive,
-            detail: line + (examples.first.map { "; first: \($0)" } ?? ""), isAboutData: isConclusive)
+            "fencing_tokens_rise", passed: isClean && isConclusive, detail: detail, isAboutData: isConclusive)
     }
 
-    mutating func note(_ anomaly: Anomaly, _ example: @autoclosure () -> String) {
-        let count = anomalies[anomaly, default: 0]
-        anomalies[anomaly] = count + 1
-        if count < Self.examplesMax { examples.append("\(anomaly.rawValue): \(example())") }
-    }
 }

@@ -1,7 +1,7 @@
 // The anomalies found in a topic's log, counted by kind, with a few examples for debugging.
 
 /// The judgement on the log of one topic.
-public struct LogVerdict: Hashable, Sendable {
+public struct LogVerdict: CheckerVerdict, Hashable, Sendable {
     /// A violation of a replicated log's guarantees. The raw values appear in reports.
     public enum Anomaly: String, Hashable, Sendable, CaseIterable {
         /// A record that was acknowledged or read is gone.
@@ -22,10 +22,7 @@ public struct LogVerdict: Hashable, Sendable {
         case resurrected = "deleted key returned"
     }
 
-    /// How often each anomaly occurred. Anomalies that never occurred have no entry.
-    public private(set) var anomalies: [Anomaly: UInt64] = [:]
-    /// The first few occurrences of each anomaly, as `anomaly: partition/offset: detail`.
-    public private(set) var examples: [String] = []
+    package var tally: AnomalyTally<Anomaly> = AnomalyTally()
     /// Acknowledged, refused and unknown records.
     public private(set) var sends = OperationCounts()
     /// The number of records of unknown outcome that were found in the log.
@@ -33,37 +30,21 @@ public struct LogVerdict: Hashable, Sendable {
     /// Records that consumers got, each as often as it was read.
     public private(set) var reads: UInt64 = 0
 
-    /// The limit applies to each kind of anomaly.
-    private static let examplesMax = 3
-
     /// Creates an empty verdict.
     public init() {}
 
-    /// Whether no anomaly was found.
-    public var isClean: Bool { anomalies.isEmpty }
-
     /// A one-line summary.
     public var line: String {
-        let seen = Anomaly.allCases.compactMap { kind in
-            anomalies[kind].map { "\(kind.rawValue) ×\(NumberText.grouped($0))" }
-        }
-        return "record log: \(NumberText.grouped(sends.ok)) acknowledged, \(NumberText.grouped(sends.error)) refused, "
+        "record log: \(NumberText.grouped(sends.ok)) acknowledged, \(NumberText.grouped(sends.error)) refused, "
             + "\(NumberText.grouped(sends.unknown)) unknown (\(NumberText.grouped(unknownStored)) stored), "
-            + "\(NumberText.grouped(reads)) reads: " + (isClean ? "no anomaly" : seen.joined(separator: ", "))
+            + "\(NumberText.grouped(reads)) reads: " + anomaliesText
     }
 
     /// The verdict as a check of the run. It also fails if nothing was acknowledged or read, but not as a data error.
     public var check: Check {
         let isJudged = sends.ok > 0 && reads > 0
         return Check(
-            "record_log_consistent", passed: isClean && isJudged,
-            detail: line + (examples.first.map { "; first: \($0)" } ?? ""), isAboutData: isJudged || !isClean)
-    }
-
-    mutating func note(_ anomaly: Anomaly, _ example: @autoclosure () -> String) {
-        let count = anomalies[anomaly, default: 0]
-        anomalies[anomaly] = count + 1
-        if count < Self.examplesMax { examples.append("\(anomaly.rawValue): \(example())") }
+            "record_log_consistent", passed: isClean && isJudged, detail: detail, isAboutData: isJudged || !isClean)
     }
 
     mutating func countRead() { reads += 1 }
