@@ -87,7 +87,7 @@ import Testing
             strata_log_syncs_total{log="b"} 4
             strata_log_syncs_total_more 9
             """
-        #expect(NodeProbe.metrics(["strata_log_syncs_total", "strata_other"], in: text) == [7, 0])
+        #expect(["strata_log_syncs_total", "strata_other"].map(MetricsPage(Array(text.utf8)).sum) == [7, 0])
     }
 
     @Test func wrongCostsAreRefused() throws {

@@ -77,6 +77,17 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
         return environment
     }
 
+    /// Captures the environment of a program, with the checkout that it was built in.
+    /// - Parameters:
+    ///   - executable: nil for this program.
+    ///   - dataFolder: nil for the current folder.
+    package static func ofProgram(_ executable: String? = nil, dataFolder: String? = nil) -> RunEnvironment {
+        let executable = executable ?? (try? PackageCheckout.runningExecutable())
+        return capture(
+            dataFolder: dataFolder ?? FileManager.default.currentDirectoryPath,
+            checkout: executable.flatMap { PackageCheckout.containing(executable: $0)?.folder })
+    }
+
     /// As ``capture(dataFolder:checkout:built:)``, but starts no process: Swift and the branch stay unknown.
     package static func captureMachine(dataFolder: String, built: String? = builtCommit) -> RunEnvironment {
         let mount = mountPoint(of: dataFolder, mounts: text("/proc/self/mounts") ?? "")

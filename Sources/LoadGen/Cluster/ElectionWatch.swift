@@ -2,6 +2,7 @@
 // first seen. Load alone should cause no election after a group's first.
 import Base
 import LabKit
+import LoadCore
 import Synchronization
 
 package final class ElectionWatch: Sendable {
@@ -15,7 +16,6 @@ package final class ElectionWatch: Sendable {
     private let hasEnded = Atomic<Bool>(false)
     private let probes: [NodeProbe]
     private static let pauseSeconds = 1.0
-    private static let metric = "strata_raft_term"
 
     /// Watches from a thread of its own until ``stop()``.
     package init(_ probes: [NodeProbe]) {
@@ -45,8 +45,7 @@ package final class ElectionWatch: Sendable {
 
     private func look() {
         for probe in probes {
-            guard let body = probe.get("/metrics", seconds: 2) else { continue }
-            let terms = Self.terms(String(decoding: body, as: UTF8.self))
+            guard let terms = probe.metrics().map(Self.terms) else { continue }
             state.withLock { state in
                 for (group, term) in terms where term > 0 {
                     if state.first[group] == nil { state.first[group] = term }
@@ -57,13 +56,7 @@ package final class ElectionWatch: Sendable {
     }
 
     /// Parses each group's term from a node's metrics.
-    static func terms(_ metrics: String) -> [(group: String, term: UInt64)] {
-        metrics.split(separator: "\n").compactMap { line in
-            guard line.hasPrefix(metric + "{"), let end = line.lastIndex(of: "}") else { return nil }
-            let labels = line[line.index(line.startIndex, offsetBy: metric.count + 1)..<end]
-            let value = line[line.index(after: end)...].drop { $0 == " " }
-            guard let term = Double(value) else { return nil }
-            return (String(labels), UInt64(term))
-        }
+    static func terms(_ metrics: MetricsPage) -> [(group: String, term: UInt64)] {
+        metrics.samples("strata_raft_term").map { ($0.labels, UInt64($0.value)) }
     }
 }

@@ -224,12 +224,7 @@ package final class EmbeddedCluster {
 
     /// The server's binary beside LoadGen's own.
     package static func serverExecutable() throws(LoadGenError) -> String {
-        let own: String
-        do {
-            own = try PackageCheckout.runningExecutable()
-        } catch {
-            throw LoadGenError.failed(error.description)
-        }
+        let own = try LoadGenError.wrapping(PackageCheckout.runningExecutable())
         let path = serverPath(beside: own)
         guard access(path, X_OK) == 0 else {
             let configuration = RunEnvironment.isDebugBuild ? "debug" : "release"

@@ -68,6 +68,11 @@ package struct NodeProbe: Sendable {
         return try? JSONDecoder().decode(MembersReport.self, from: Data(body))
     }
 
+    /// Returns nil if the node does not answer within `seconds`.
+    package func metrics(seconds: Double = 2) -> MetricsPage? {
+        get("/metrics", seconds: seconds).map(MetricsPage.init)
+    }
+
     /// The body of a 2xx answer; nil for any other answer, or none.
     package func get(_ path: String, seconds: Double) -> [UInt8]? { ask("GET", path, seconds: seconds) }
 

@@ -168,8 +168,9 @@ package struct RunningCluster: Sendable {
     /// The member that leads the keys now.
     package func leadingMember() throws(LoadGenError) -> Member? {
         // The cluster has answered before, so a busy moment gets a second chance.
-        if let members = try? Self.describe(grpcEndpoints) { return members.first { $0.details.leadsKeys } }
-        return try Self.describe(grpcEndpoints).first { $0.details.leadsKeys }
+        let members =
+            if let found = try? Self.describe(grpcEndpoints) { found } else { try Self.describe(grpcEndpoints) }
+        return members.first { $0.details.leadsKeys }
     }
 
     /// The values of the members' options.

@@ -25,8 +25,8 @@ package struct StateHashes: Hashable, Sendable {
     package static func ask(_ cluster: EmbeddedCluster) -> StateHashes {
         var hashes = StateHashes()
         hashes.nodes = cluster.nodes.count
-        let metrics = cluster.nodes.first?.probe.get("/metrics", seconds: 2).map { String(decoding: $0, as: UTF8.self) }
-        hashes.groups = ElectionWatch.terms(metrics ?? "").compactMap { label in
+        let metrics = cluster.nodes.first?.probe.metrics()
+        hashes.groups = (metrics.map(ElectionWatch.terms) ?? []).compactMap { label in
             label.group.split(separator: "\"").dropFirst().first.map(String.init)
         }
         for node in cluster.nodes {

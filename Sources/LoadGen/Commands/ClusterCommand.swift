@@ -61,9 +61,7 @@ struct ClusterCommand: ParsableCommand, DirectCommand {
     }
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
-        guard (1...SuitePlan.nodesMax).contains(nodes) else {
-            throw .usage("--nodes must be between 1 and \(SuitePlan.nodesMax)")
-        }
+        try OptionValue.check("nodes", nodes, 1...SuitePlan.nodesMax)
         try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: debugOk)
         let server = try servers.program()
         let runtimeOptions = [("io", io), ("allocator", allocator), ("engine", engine), ("transport", transport)]

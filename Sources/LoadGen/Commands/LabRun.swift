@@ -172,7 +172,7 @@ enum LabRun {
             // Probe before choosing the ports, so that the nodes bind them soon after the choice.
             if !plan.isSample { report.machineFloors = MachineFloors.probe() }
             target = try embedded(plan, options.servers, folder: data)
-            if !plan.isSample { report.floor = try probe(folder: data) }
+            if !plan.isSample { report.floor = try LoadGenError.wrapping(DiskFloor.probe(folder: data)) }
         }
         let partial = options.noWrite || plan.isSample ? nil : PartialRun(results: options.results)
         let suite = Suite(plan, target: target, report: report, started: started, partial: partial)
@@ -186,10 +186,8 @@ enum LabRun {
     static func emptyReport(
         _ plan: SuitePlan, started: WallTime, folder: String, _ external: Target?
     ) -> RunReport {
-        let executable = try? PackageCheckout.runningExecutable()
-        let checkout = executable.flatMap { PackageCheckout.containing(executable: $0)?.folder }
         let environment: RunEnvironment =
-            plan.isSample ? .captureMachine(dataFolder: folder) : .capture(dataFolder: folder, checkout: checkout)
+            plan.isSample ? .captureMachine(dataFolder: folder) : .ofProgram(dataFolder: folder)
         let running = external?.running
         var nodes = running?.members.count ?? plan.nodes
         if case .foreign(_, let endpoints) = external { nodes = endpoints.count }
@@ -223,14 +221,6 @@ enum LabRun {
         options.hasFalseClocks =
             plan.kind == .chaos && plan.chaosFaults.contains(where: \.needsFalseClock) && ClockShift.isPossible
         return .embedded(try EmbeddedCluster(options, serverExecutable: server))
-    }
-
-    private static func probe(folder: String) throws(LoadGenError) -> DiskFloor {
-        do {
-            return try DiskFloor.probe(folder: folder)
-        } catch {
-            throw LoadGenError.failed(error.description)
-        }
     }
 
     private static func finish(_ report: RunReport, _ options: LabOptions) throws(LoadGenError) {

@@ -61,7 +61,6 @@ package struct BlockOptions: ParsableArguments {
     @Flag(help: "Run a debug build as it is; the result is then not valid.")
     var debugOk = false
 
-    private static let blocksRange = 2...ComparisonLength.blocksMax
     private static let budgetRange = 1.0...86_400
     private static let precisionRange = 0.005...0.5
     /// In seconds. The quick total leaves time to start and to report within five minutes.
@@ -111,9 +110,7 @@ package struct BlockOptions: ParsableArguments {
 
     /// Validates the length and `--loadgen`.
     package func check() throws(LoadGenError) {
-        if let blocks, !Self.blocksRange.contains(blocks) {
-            throw .usage("--blocks must be between \(Self.blocksRange.lowerBound) and \(Self.blocksRange.upperBound)")
-        }
+        try OptionValue.check("blocks", blocks, 2...ComparisonLength.blocksMax)
         if blocks != nil, budget != nil || precision != nil {
             throw .usage("--blocks fixes the length; leave it out, or leave --budget and --precision out")
         }

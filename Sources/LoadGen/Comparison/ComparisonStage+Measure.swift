@@ -45,10 +45,7 @@ extension ComparisonStage {
     /// A result without rows, as of now and of this machine.
     static func emptyResult(_ kind: ComparisonKind, seed: UInt64, quick: Bool) -> ComparisonReport {
         let started = WallTime.now()
-        let executable = try? PackageCheckout.runningExecutable()
-        let checkout = executable.flatMap { PackageCheckout.containing(executable: $0)?.folder }
-        let environment = RunEnvironment.capture(
-            dataFolder: FileManager.default.currentDirectoryPath, checkout: checkout)
+        let environment = RunEnvironment.ofProgram()
         return ComparisonReport(
             id: "\(started.compact)-\(kind.rawValue)-\(environment.shortCommit)", kind: kind,
             started: started.iso8601, environment: environment, blocks: 1, seed: seed, quick: quick)

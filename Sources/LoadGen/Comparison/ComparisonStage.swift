@@ -86,10 +86,6 @@ package enum ComparisonStage {
     }
 
     package static func executable() throws(LoadGenError) -> String {
-        do {
-            return try PackageCheckout.runningExecutable()
-        } catch {
-            throw .failed(error.description)
-        }
+        try LoadGenError.wrapping(PackageCheckout.runningExecutable())
     }
 }

@@ -74,8 +74,8 @@ package struct KafkaCommand: ParsableCommand, DirectCommand {
 
     private func check() throws(LoadGenError) {
         try options.check()
-        try LabOptions.check("nodes", nodes, 1...SuitePlan.nodesMax)
-        try LabOptions.check("partitions", partitions, 1...SuitePlan.partitionsMax)
+        try OptionValue.check("nodes", nodes, 1...SuitePlan.nodesMax)
+        try OptionValue.check("partitions", partitions, 1...SuitePlan.partitionsMax)
         if let seconds, !(0.1...600).contains(seconds) { throw .usage("--seconds must be between 0.1 and 600") }
         if brokers == nil, let flag = setting.isEmpty ? access.arguments.first : "--setting" {
             throw .usage("\(flag) needs --brokers")

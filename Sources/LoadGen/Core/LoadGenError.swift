@@ -18,6 +18,15 @@ package enum LoadGenError: Error, Hashable, Sendable, CustomStringConvertible {
         }
     }
 
+    /// Returns a value from a module below, and turns that module's error into `failed`.
+    package static func wrapping<Value>(_ value: @autoclosure () throws -> Value) throws(LoadGenError) -> Value {
+        do {
+            return try value()
+        } catch {
+            throw .failed("\(error)")
+        }
+    }
+
     package var exitCode: ExitStatus {
         switch self {
         case .usage: .usage

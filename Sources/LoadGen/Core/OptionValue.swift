@@ -13,6 +13,12 @@ package enum OptionValue {
     /// The plain spelling of an `--io` that LoadGen passes on. The servers refuse an unknown one.
     package static func ioName(_ word: String) -> String { IOBackendKind(typed: word)?.rawValue ?? word }
 
+    /// Refuses a value outside of `range`. Nil stands for an option that was not given.
+    package static func check(_ name: String, _ value: Int?, _ range: ClosedRange<Int>) throws(LoadGenError) {
+        guard let value, !range.contains(value) else { return }
+        throw .usage("--\(name) must be between \(range.lowerBound) and \(range.upperBound)")
+    }
+
     private static func parse<Value: RawRepresentable & CaseIterable>(
         _ name: String, _ word: String
     ) throws -> Value where Value.RawValue == String {

@@ -27,12 +27,7 @@ package enum ReleaseBuild {
     /// release build, if a debug build is allowed, or if there is no checkout.
     package static func enter(arguments: [String], isDebugAllowed: Bool) throws(LoadGenError) {
         guard RunEnvironment.isDebugBuild else { return }
-        let executable: String
-        do {
-            executable = try PackageCheckout.runningExecutable()
-        } catch {
-            throw LoadGenError.failed(error.description)
-        }
+        let executable = try LoadGenError.wrapping(PackageCheckout.runningExecutable())
         let checkout = PackageCheckout.containing(executable: executable)?.folder
         switch decide(
             isDebug: true, isDebugAllowed: isDebugAllowed, executable: executable, checkout: checkout)

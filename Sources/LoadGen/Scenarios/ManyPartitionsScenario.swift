@@ -44,27 +44,13 @@ struct GroupCounts: Hashable {
     var awake = 0
 
     static func ask(_ probe: NodeProbe, seconds: Double = 1) -> GroupCounts? {
-        probe.get("/metrics", seconds: seconds).flatMap { parse(String(decoding: $0, as: UTF8.self)) }
+        let page = probe.metrics(seconds: seconds)
+        let counts = ["", "_led", "_leaderless", "_awake"].compactMap { page?.value("strata_groups" + $0) }.map(
+            Int.init)
+        guard counts.count == 4 else { return nil }
+        return GroupCounts(groups: counts[0], led: counts[1], leaderless: counts[2], awake: counts[3])
     }
 
-    static func parse(_ metrics: String) -> GroupCounts? {
-        var counts = GroupCounts()
-        var found = 0
-        for line in metrics.split(separator: "\n") where line.hasPrefix("strata_groups") {
-            guard let space = line.lastIndex(of: " "), let value = Double(line[line.index(after: space)...]) else {
-                continue
-            }
-            found += 1
-            switch line[..<space] {
-            case "strata_groups": counts.groups = Int(value)
-            case "strata_groups_led": counts.led = Int(value)
-            case "strata_groups_leaderless": counts.leaderless = Int(value)
-            case "strata_groups_awake": counts.awake = Int(value)
-            default: found -= 1
-            }
-        }
-        return found == 4 ? counts : nil
-    }
 }
 
 package struct ManyPartitionsScenario {

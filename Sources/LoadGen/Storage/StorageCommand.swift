@@ -156,23 +156,23 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
 
     /// The checked plan.
     package func plan() throws(LoadGenError) -> StoragePlan {
-        try Self.check("num", num, 1...StoragePlan.operationsMax)
-        try Self.check("reads", reads ?? num, 1...StoragePlan.operationsMax)
-        try Self.check("writes", writes ?? num, 1...StoragePlan.operationsMax)
-        try Self.check("key-size", keySize, StorageKeys.keyBytesMin...StoragePlan.keyBytesMax)
-        try Self.check("value-size", valueSize, 0...StoragePlan.valueBytesMax)
-        try Self.check("batch-size", batchSize, 1...StoragePlan.batchMax)
-        try Self.check("threads", threads, 1...StoragePlan.threadsMax)
-        try Self.check("seek-nexts", seekNexts, 0...StoragePlan.operationsMax)
-        try Self.check("bloom-bits", bloomBits, 1...32)
-        try Self.check("block-size", blockSize, 512...1 << 20)
-        try Self.check("write-buffer-size", writeBufferSize, 1 << 20...4 << 30)
-        try Self.check("max-write-buffer-number", maxWriteBufferNumber, 2...64)
-        try Self.check("target-file-size-base", targetFileSizeBase, 1 << 20...1 << 30)
-        try Self.check("max-bytes-for-level-base", maxBytesForLevelBase, 1 << 20...64 << 30)
-        if let cacheSize { try Self.check("cache-size", cacheSize, 0...StoragePlan.cacheBytesMax) }
+        try OptionValue.check("num", num, 1...StoragePlan.operationsMax)
+        try OptionValue.check("reads", reads ?? num, 1...StoragePlan.operationsMax)
+        try OptionValue.check("writes", writes ?? num, 1...StoragePlan.operationsMax)
+        try OptionValue.check("key-size", keySize, StorageKeys.keyBytesMin...StoragePlan.keyBytesMax)
+        try OptionValue.check("value-size", valueSize, 0...StoragePlan.valueBytesMax)
+        try OptionValue.check("batch-size", batchSize, 1...StoragePlan.batchMax)
+        try OptionValue.check("threads", threads, 1...StoragePlan.threadsMax)
+        try OptionValue.check("seek-nexts", seekNexts, 0...StoragePlan.operationsMax)
+        try OptionValue.check("bloom-bits", bloomBits, 1...32)
+        try OptionValue.check("block-size", blockSize, 512...1 << 20)
+        try OptionValue.check("write-buffer-size", writeBufferSize, 1 << 20...4 << 30)
+        try OptionValue.check("max-write-buffer-number", maxWriteBufferNumber, 2...64)
+        try OptionValue.check("target-file-size-base", targetFileSizeBase, 1 << 20...1 << 30)
+        try OptionValue.check("max-bytes-for-level-base", maxBytesForLevelBase, 1 << 20...64 << 30)
+        try OptionValue.check("cache-size", cacheSize, 0...StoragePlan.cacheBytesMax)
         if let memoryBudget {
-            try Self.check(
+            try OptionValue.check(
                 "memory-budget", memoryBudget, maxWriteBufferNumber * writeBufferSize...StoragePlan.cacheBytesMax)
             if cacheSize != nil { throw LoadGenError.usage("give --memory-budget or --cache-size, not both") }
         }
@@ -204,11 +204,6 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
         return plan
     }
 
-    private static func check(_ name: String, _ value: Int, _ range: ClosedRange<Int>) throws(LoadGenError) {
-        guard range.contains(value) else {
-            throw LoadGenError.usage("--\(name) must be between \(range.lowerBound) and \(range.upperBound)")
-        }
-    }
 }
 
 /// What a run of `LoadGen storage` does. All bounds were checked.

@@ -123,10 +123,7 @@ package enum StorageRun {
     private static func emptyReport(
         _ command: StorageCommand, _ plan: StoragePlan, _ backend: IOBackend, _ arguments: [String], started: WallTime
     ) -> RunReport {
-        let executable = try? PackageCheckout.runningExecutable()
-        let checkout = executable.flatMap { PackageCheckout.containing(executable: $0)?.folder }
-        let environment = RunEnvironment.capture(
-            dataFolder: FileManager.default.currentDirectoryPath, checkout: checkout)
+        let environment = RunEnvironment.ofProgram()
         let durability = plan.isSynced ? "power" : plan.hasLog ? "process" : "none"
         let identity = RunIdentity(
             host: environment.host, backend: backend.kind.rawValue, allocator: plan.allocator.rawValue,

@@ -133,9 +133,10 @@ import Testing
     }
 
     @Test func termsAreReadFromMetrics() {
-        let terms = ElectionWatch.terms(
+        let text =
             "# TYPE strata_raft_term gauge\nstrata_raft_term{group=\"keyvalue\"} 3\nstrata_raft_term_x{group=\"a\"} 9\n"
-                + "strata_raft_term{group=\"partition-16\"} 12\n")
+            + "strata_raft_term{group=\"partition-16\"} 12\n"
+        let terms = ElectionWatch.terms(MetricsPage(Array(text.utf8)))
         #expect(terms.map(\.term) == [3, 12])
     }
 }

@@ -120,11 +120,7 @@ extension SelfTest {
     }
 
     private static func objective(_ text: String) throws(LoadGenError) -> Objective {
-        do throws(LabError) {
-            return try Objective(parsing: text)
-        } catch {
-            throw .failed(error.description)
-        }
+        try LoadGenError.wrapping(Objective(parsing: text))
     }
 
     private static func milliseconds(_ seconds: Double?) -> String { NumberText.milliseconds(seconds) }

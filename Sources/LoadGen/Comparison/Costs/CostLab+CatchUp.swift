@@ -69,11 +69,7 @@ extension CostLab {
     private func diskRate() throws(LoadGenError) -> Double {
         // Closing the previous round's cluster removed the folder.
         try ResultFolder.create(folder)
-        do {
-            return try DiskFloor.transferRate(folder: folder) / Self.mib
-        } catch {
-            throw .failed(error.description)
-        }
+        return try LoadGenError.wrapping(DiskFloor.transferRate(folder: folder) / Self.mib)
     }
 
     private func catchUpOnce(_ cluster: EmbeddedCluster, seed: UInt64) throws(LoadGenError) -> CatchUpRound {
@@ -91,12 +87,7 @@ extension CostLab {
             codec: KeyValueCodec(seed: ~seed, valueBytes: 256))
         writes.loop.giveUpSeconds = Self.foregroundSecondsMax
         let load = writes.start()
-        var measured: Result<(round: CatchUpRound, times: [UInt64]), LoadGenError>
-        do throws(LoadGenError) {
-            measured = .success(try transfer(cluster, to: late))
-        } catch {
-            measured = .failure(error)
-        }
+        let measured = Result { () throws(LoadGenError) in try transfer(cluster, to: late) }
         let outcome = try load.finish().result
         var (round, times) = try measured.get()
         guard outcome.all.counts.error + outcome.all.counts.unknown == 0 else {
@@ -121,14 +112,13 @@ extension CostLab {
         try cluster.start(late)
         var samples: [(time: UInt64, bytes: Double)] = []
         var isWhole = false
-        let names = ["strata_snapshot_received_bytes_total", "strata_snapshots_received_total"]
         while !isWhole, MonotonicClock.seconds(from: started, to: MonotonicClock.now()) < Self.catchUpSecondsMax {
             MonotonicClock.sleep(seconds: 0.05)
             try Interruption.check()
             try cluster.checkAlive()
-            guard let found = cluster.nodes[late].probe.metrics(names) else { continue }
-            samples.append((MonotonicClock.now(), found[0]))
-            isWhole = found[1] >= 1
+            guard let found = cluster.nodes[late].probe.metrics() else { continue }
+            samples.append((MonotonicClock.now(), found.sum("strata_snapshot_received_bytes_total")))
+            isWhole = found.sum("strata_snapshots_received_total") >= 1
         }
         let received = samples.last?.bytes ?? 0
         guard isWhole else {

@@ -20,7 +20,9 @@ extension CostLab {
             }
             func counts() throws(LoadGenError) -> [[Double]] {
                 let counts = cluster.nodes.compactMap {
-                    $0.probe.metrics(["strata_log_syncs_total", "strata_committed_commands_total"])
+                    $0.probe.metrics().map {
+                        [$0.sum("strata_log_syncs_total"), $0.sum("strata_committed_commands_total")]
+                    }
                 }
                 guard counts.count == cluster.nodes.count else {
                     throw .cluster("a node does not answer for its metrics")

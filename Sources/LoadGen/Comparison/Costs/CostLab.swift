@@ -63,9 +63,7 @@ struct CostLab {
 
     private func emptyReport() -> CostReport {
         let started = WallTime.now()
-        let checkout = PackageCheckout.containing(executable: loadgen)?.folder
-        let environment = RunEnvironment.capture(
-            dataFolder: FileManager.default.currentDirectoryPath, checkout: checkout)
+        let environment = RunEnvironment.ofProgram(loadgen)
         return CostReport(
             id: "\(started.compact)-costs-\(environment.shortCommit)", started: started.iso8601,
             environment: environment, backend: command.io, transport: command.transport, seed: seed)
@@ -151,23 +149,4 @@ private struct KeyFiller: LoopWorkload {
     func complete(_ client: Int, _ reply: Reply) -> Completion { if case .stored = reply { .done } else { .mismatch } }
 
     func abandon(_ client: Int, mayBeApplied: Bool) {}
-}
-
-extension NodeProbe {
-    /// Reads metrics from the node, each summed over its labels; nil if the node does not answer.
-    func metrics(_ names: [String]) -> [Double]? {
-        get("/metrics", seconds: 2).map { Self.metrics(names, in: String(decoding: $0, as: UTF8.self)) }
-    }
-
-    /// - Parameter text: in Prometheus' text format. A metric that is not there counts as 0.
-    static func metrics(_ names: [String], in text: String) -> [Double] {
-        var sums = [Double](repeating: 0, count: names.count)
-        for line in text.split(separator: "\n") {
-            guard let place = names.firstIndex(of: String(line.prefix { $0 != "{" && $0 != " " })),
-                let space = line.lastIndex(of: " ")
-            else { continue }
-            sums[place] += Double(line[line.index(after: space)...]) ?? 0
-        }
-        return sums
-    }
 }

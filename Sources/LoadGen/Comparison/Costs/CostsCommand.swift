@@ -88,18 +88,14 @@ package struct CostsCommand: ParsableCommand, DirectCommand {
 
     /// Validates the options.
     package func check() throws(LoadGenError) {
-        func check(_ name: String, _ value: Int, _ range: ClosedRange<Int>) throws(LoadGenError) {
-            guard !range.contains(value) else { return }
-            throw .usage("--\(name) must be between \(range.lowerBound) and \(range.upperBound)")
-        }
-        try check("clients", clients, 1...SuitePlan.clientsMax)
-        try check("writes", writes, 1000...100_000_000)
-        try check("groups", groups, 1...100_000)
-        try check("mib", mib, 64...1 << 20)
-        try check("rounds", rounds, 1...1000)
-        try check("budget", budget, 8...1 << 20)
-        try check("rate", rate, 1...1_000_000_000)
-        try check("keys", keys, 1000...1_000_000_000)
+        try OptionValue.check("clients", clients, 1...SuitePlan.clientsMax)
+        try OptionValue.check("writes", writes, 1000...100_000_000)
+        try OptionValue.check("groups", groups, 1...100_000)
+        try OptionValue.check("mib", mib, 64...1 << 20)
+        try OptionValue.check("rounds", rounds, 1...1000)
+        try OptionValue.check("budget", budget, 8...1 << 20)
+        try OptionValue.check("rate", rate, 1...1_000_000_000)
+        try OptionValue.check("keys", keys, 1000...1_000_000_000)
         guard (0.01...1440).contains(minutes) else { throw .usage("--minutes must be between 0.01 and 1440") }
         if let server, !FileManager.default.isExecutableFile(atPath: server) {
             throw .usage("there is no program at \(server); --server needs the path of Server")

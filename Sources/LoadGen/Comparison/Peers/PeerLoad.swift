@@ -77,12 +77,7 @@ struct PeerLoad: Sendable {
         let meter = LoopThread(LoopControl()) {
             BusyProcessors.measure(servers.processes, warmupSeconds: warmupSeconds, windowSeconds: windowSeconds)
         }
-        let loaded: Result<LoopResult, LoadGenError>
-        do throws(LoadGenError) {
-            loaded = .success(try plan.run(&workloads, live: LiveCounters()))
-        } catch {
-            loaded = .failure(error)
-        }
+        let loaded = Result { () throws(LoadGenError) in try plan.run(&workloads, live: LiveCounters()) }
         let (busy, result) = (try meter.finish(), try loaded.get())
         if let error = result.firstError { throw .failed(error) }
         return LoadFigures(

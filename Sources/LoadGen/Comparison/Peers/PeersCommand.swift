@@ -117,16 +117,12 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
 
     /// Validates the options.
     package func check() throws(LoadGenError) {
-        func check(_ name: String, _ value: Int?, _ range: ClosedRange<Int>) throws(LoadGenError) {
-            guard let value, !range.contains(value) else { return }
-            throw .usage("--\(name) must be between \(range.lowerBound) and \(range.upperBound)")
-        }
         try options.check()
-        try check("num", num, 1000...StoragePlan.operationsMax / 8)
-        try check("sync-writes", syncWrites, 1...StoragePlan.operationsMax)
-        try check("cache-size", cacheSize, 0...StoragePlan.cacheBytesMax)
-        try check("memory-budget", memoryBudget, 4 << 20...4 << 30)
-        try check("timeout", timeout, 1...86_400)
+        try OptionValue.check("num", num, 1000...StoragePlan.operationsMax / 8)
+        try OptionValue.check("sync-writes", syncWrites, 1...StoragePlan.operationsMax)
+        try OptionValue.check("cache-size", cacheSize, 0...StoragePlan.cacheBytesMax)
+        try OptionValue.check("memory-budget", memoryBudget, 4 << 20...4 << 30)
+        try OptionValue.check("timeout", timeout, 1...86_400)
         if let seconds, !(0.1...600).contains(seconds) { throw .usage("--seconds must be between 0.1 and 600") }
         if let dbBench, !FileManager.default.isExecutableFile(atPath: dbBench) {
             throw .usage("there is no program at \(dbBench); --db-bench needs the path of RocksDB's db_bench")

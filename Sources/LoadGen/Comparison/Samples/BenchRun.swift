@@ -8,13 +8,13 @@ import StorageLab
 /// A finished run of `LoadGen storage --results`.
 struct StorageResult {
     let report: RunReport
-    /// The lines of its run.prom, which has had the memory in every release.
-    private let metrics: [Substring]
+    /// The run's run.prom. No other file has the memory, and every release writes it there.
+    private let metrics: MetricsPage
 
     init(below folder: String) throws(LoadGenError) {
         let run = try Measurement.run(below: folder)
         report = try StoredRun.read(run)
-        metrics = try StoredRun.text(of: run + "/run.prom").split(separator: "\n")
+        metrics = MetricsPage(Array(try StoredRun.text(of: run + "/run.prom").utf8))
     }
 
     /// The last run of a verb.
@@ -26,8 +26,7 @@ struct StorageResult {
     /// The greatest of all verbs.
     /// - Parameter kind: `peak` or `steady`.
     func mebibytes(_ kind: String) -> Double? {
-        let samples = metrics.filter { $0.hasPrefix("loadgen_storage_\(kind)_resident_bytes{") }
-        return samples.compactMap { $0.split(separator: " ").last.flatMap { Double($0) } }.max().map { $0 / 1_048_576 }
+        metrics.samples("loadgen_storage_\(kind)_resident_bytes").map(\.value).max().map { $0 / 1_048_576 }
     }
 }
 

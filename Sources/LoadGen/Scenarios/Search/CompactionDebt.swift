@@ -1,6 +1,7 @@
 // Checks that compaction kept up with a write rate. An LSM tree can accept writes faster than it compacts them for a
 // while, so a short trial may show an unsustainable rate. The check never waits for a compaction.
 import LabKit
+import LoadCore
 
 enum CompactionDebt {
     /// By how much the debt may grow during a trial.
@@ -22,6 +23,6 @@ enum CompactionDebt {
 extension Target {
     /// The largest compaction debt of a server, in bytes; nil when it is not known.
     func compactionDebt() -> Double? {
-        scrape().compactMap { metricValue("strata_store_compaction_debt_bytes", in: $0) }.max()
+        scrape().compactMap { MetricsPage($0).value("strata_store_compaction_debt_bytes") }.max()
     }
 }

@@ -90,17 +90,10 @@ extension NodeProbe {
 extension ServerCounters {
     /// - Parameter metrics: a node's `/metrics`. The metrics that are read here have no labels.
     init(metrics: [UInt8], deviceBytes: UInt64?) {
-        func value(_ name: String) -> Double? { metricValue(name, in: metrics) }
+        let value = MetricsPage(metrics).value
         self.init(
             startSeconds: value("process_start_time_seconds"), cpuSeconds: value("process_cpu_seconds_total"),
             deviceBytes: deviceBytes.map { Double($0) },
             syncs: value("strata_log_syncs_total") ?? value("etcd_disk_wal_fsync_duration_seconds_count"))
     }
-}
-
-/// The value of a metric without labels in a node's `/metrics`.
-func metricValue(_ name: String, in metrics: [UInt8]) -> Double? {
-    let prefix = Array((name + " ").utf8)
-    let line = metrics.split(separator: UInt8(ascii: "\n")).first { $0.starts(with: prefix) }
-    return line.flatMap { Double(String(decoding: $0.dropFirst(prefix.count), as: UTF8.self)) }
 }

@@ -250,13 +250,13 @@ package struct LabOptions: ParsableArguments {
 
     private func check(_ plan: SuitePlan) throws(LoadGenError) {
         try live.check()
-        try LabOptions.check("nodes", plan.nodes, 1...SuitePlan.nodesMax)
-        try LabOptions.check("clients", plan.clients, 1...SuitePlan.clientsMax)
+        try OptionValue.check("nodes", plan.nodes, 1...SuitePlan.nodesMax)
+        try OptionValue.check("clients", plan.clients, 1...SuitePlan.clientsMax)
         for size in [plan.valueSizes.lowerBound, plan.valueBytes] {
-            try LabOptions.check("value-size", size, KeyValueCodec.valueBytesMin...SuitePlan.valueBytesMax)
+            try OptionValue.check("value-size", size, KeyValueCodec.valueBytesMin...SuitePlan.valueBytesMax)
         }
-        try LabOptions.check("trials", plan.trials, 1...SuitePlan.trialsMax)
-        try LabOptions.check("partitions", plan.partitions, 1...SuitePlan.partitionsMax)
+        try OptionValue.check("trials", plan.trials, 1...SuitePlan.trialsMax)
+        try OptionValue.check("partitions", plan.partitions, 1...SuitePlan.partitionsMax)
         if plan.isAboutFaults, noFailover {
             throw LoadGenError.usage("\(plan.kind.rawValue) is what --no-failover leaves out: give one of them")
         }
@@ -337,12 +337,6 @@ package struct LabOptions: ParsableArguments {
             throw InputError("\(TypedValue.quoted(text)) is not a range of sizes; write the smaller first: 100..4KiB")
         }
         return first...last
-    }
-
-    package static func check(_ name: String, _ value: Int, _ range: ClosedRange<Int>) throws(LoadGenError) {
-        guard range.contains(value) else {
-            throw LoadGenError.usage("--\(name) must be between \(range.lowerBound) and \(range.upperBound)")
-        }
     }
 
     /// Returns the external server or cluster, if one was given. Blocks the main thread during discovery.

@@ -43,7 +43,7 @@ package struct ServerOptions: ParsableArguments {
 
     /// Returns the words of `--server-options`, after it has checked all options.
     package func arguments() throws(LoadGenError) -> [String] {
-        if let slowDown { try LabOptions.check("slow-down", slowDown, Self.slowDownRange) }
+        if let slowDown { try OptionValue.check("slow-down", slowDown, Self.slowDownRange) }
         if let linkDelay, !(0...1000).contains(linkDelay) { throw .usage("--link-delay must be between 0 and 1s") }
         var words: [String] = []
         for text in flags { words += try ShellWords.split(text, of: "--server-options") }

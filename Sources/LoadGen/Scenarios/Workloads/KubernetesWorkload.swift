@@ -76,10 +76,10 @@ package struct KubernetesOptions: ParsableArguments {
         plan.watchers = watchers ?? plan.watchers
         if let rate { plan.rate = try RateOptions.rate(rate, of: "rate") }
         for text in threshold { plan.thresholds.append(.init(objective: try RateOptions.objective(text))) }
-        try LabOptions.check("keys", plan.keys, KubernetesPlan.keysRange)
-        try LabOptions.check("clients", suite.clients, 1...plan.keys)
-        try LabOptions.check("watchers", plan.watchers, KubernetesPlan.watchersRange)
-        try LabOptions.check(
+        try OptionValue.check("keys", plan.keys, KubernetesPlan.keysRange)
+        try OptionValue.check("clients", suite.clients, 1...plan.keys)
+        try OptionValue.check("watchers", plan.watchers, KubernetesPlan.watchersRange)
+        try OptionValue.check(
             "value-size", suite.valueBytes, KeyValueCodec.valueBytesMin...KubernetesPlan.valueBytesMax)
         guard (0...600).contains(suite.warmupSeconds) else {
             throw .usage("--warmup must be between 0 and 600 seconds")

@@ -61,11 +61,7 @@ extension Suite {
         }
         var parts: [RunReport] = []
         for results in results { parts.append(try Self.part(in: results)) }
-        do {
-            try RunMerge.add(parts, to: &report)
-        } catch {
-            throw .failed(error.description)
-        }
+        try LoadGenError.wrapping(RunMerge.add(parts, to: &report))
         report.checks.removeAll { Self.ownChecks.contains($0.check) }
         checkThresholds(workload.thresholds, of: report.scenarios)
     }

@@ -131,7 +131,7 @@ extension Suite {
     func awaitQuietStores() throws(LoadGenError) {
         var before: [Double] = []
         for _ in 0..<60 {
-            let debts = target.scrape().compactMap { metricValue("strata_store_compaction_debt_bytes", in: $0) }
+            let debts = target.scrape().compactMap { MetricsPage($0).value("strata_store_compaction_debt_bytes") }
             if exchange(&before, with: debts) == debts { return }
             try Interruption.check()
             MonotonicClock.sleep(seconds: 1)

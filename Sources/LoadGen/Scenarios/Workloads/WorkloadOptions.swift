@@ -244,12 +244,12 @@ package struct WorkloadOptions: ParsableArguments {
         }
         plan.keys = keys ?? (options.quick && plan.mix.needsKeys ? plan.keys / 10 : plan.keys)
         (plan.connections, plan.expirySeconds, plan.scanLength) = (connections, ttl ?? 0, scanLength ?? plan.scanLength)
-        try LabOptions.check("keys", Int(plan.keys), max(suite.clients, 2)...Int(WorkloadPlan.keysMax))
+        try OptionValue.check("keys", Int(plan.keys), max(suite.clients, 2)...Int(WorkloadPlan.keysMax))
         plan.keyBytes = keySize ?? plan.keyBytes
-        try LabOptions.check("key-size", plan.keyBytes, KeyValueCodec.keySizes)
-        try LabOptions.check("connections", connections ?? 1, 1...suite.clients)
-        try LabOptions.check("ttl", ttl ?? 1, 1...WorkloadPlan.expirySecondsMax)
-        try LabOptions.check("scan-length", plan.scanLength, 1...WorkloadPlan.scanLengthMax)
+        try OptionValue.check("key-size", plan.keyBytes, KeyValueCodec.keySizes)
+        try OptionValue.check("connections", connections ?? 1, 1...suite.clients)
+        try OptionValue.check("ttl", ttl ?? 1, 1...WorkloadPlan.expirySecondsMax)
+        try OptionValue.check("scan-length", plan.scanLength, 1...WorkloadPlan.scanLengthMax)
         if plan.mix.scan > 0 { plan.wireProtocol = wireProtocol ?? .etcd }
         if wireProtocol == .kafka { throw .usage("--protocol kafka has no keys; use resp, http, grpc or etcd") }
         if plan.mix.scan > 0, plan.wireProtocol != .etcd {
@@ -281,13 +281,13 @@ package struct WorkloadOptions: ParsableArguments {
             plan.settings[parts[0]] = parts[1]
         }
         for size in [sizes.lowerBound, sizes.upperBound] {
-            try LabOptions.check("record-size", size, IngestCodec.recordBytesMin...WorkloadPlan.recordBytesMax)
+            try OptionValue.check("record-size", size, IngestCodec.recordBytesMin...WorkloadPlan.recordBytesMax)
         }
-        try LabOptions.check("batch", plan.shape.records, 1...WorkloadPlan.recordsPerBatchMax)
-        try LabOptions.check("readers", readers ?? 1, 1...WorkloadPlan.readersMax)
-        try LabOptions.check("topics", plan.topics, 1...SuitePlan.partitionsMax / suite.partitions)
-        try LabOptions.check("replicas", replicas ?? 1, 1...SuitePlan.nodesMax)
-        try LabOptions.check("record-keys", recordKeys ?? suite.partitions, suite.partitions...Int(Int32.max))
+        try OptionValue.check("batch", plan.shape.records, 1...WorkloadPlan.recordsPerBatchMax)
+        try OptionValue.check("readers", readers ?? 1, 1...WorkloadPlan.readersMax)
+        try OptionValue.check("topics", plan.topics, 1...SuitePlan.partitionsMax / suite.partitions)
+        try OptionValue.check("replicas", replicas ?? 1, 1...SuitePlan.nodesMax)
+        try OptionValue.check("record-keys", recordKeys ?? suite.partitions, suite.partitions...Int(Int32.max))
         guard sizes.upperBound * plan.shape.records <= WorkloadPlan.batchBytesMax else {
             throw .usage("--batch times --record-size must be at most 8 MiB")
         }
@@ -305,7 +305,7 @@ package struct WorkloadOptions: ParsableArguments {
         plan.shape.keys = recordKeys ?? WorkloadPlan.recordKeysUsual
         plan.shape.tombstonePercent = tombstones ?? WorkloadPlan.tombstonePercentUsual
         plan.settings["cleanup.policy"] = plan.settings["cleanup.policy"] ?? "compact"
-        try LabOptions.check("tombstones", plan.shape.tombstonePercent, 0...100)
+        try OptionValue.check("tombstones", plan.shape.tombstonePercent, 0...100)
         guard plan.shape.keys <= WorkloadPlan.keysMax else {
             throw .usage("compact checks each key, so --record-keys must be at most \(WorkloadPlan.keysMax)")
         }
@@ -327,10 +327,10 @@ package struct WorkloadOptions: ParsableArguments {
         transact.abortPercent = aborts ?? transact.abortPercent
         plan.transactions = transact
         suite.clients = options.clients == nil ? 1 : suite.clients
-        try LabOptions.check("commit-interval", transact.commitMilliseconds, 1...TransactPlan.commitMillisecondsMax)
-        try LabOptions.check("transaction-records", transactionRecords ?? 1, 1...TransactPlan.recordsMax)
-        try LabOptions.check("aborts", transact.abortPercent, 0...99)
-        try LabOptions.check("clients", suite.clients, 1...TransactPlan.producersMax)
+        try OptionValue.check("commit-interval", transact.commitMilliseconds, 1...TransactPlan.commitMillisecondsMax)
+        try OptionValue.check("transaction-records", transactionRecords ?? 1, 1...TransactPlan.recordsMax)
+        try OptionValue.check("aborts", transact.abortPercent, 0...99)
+        try OptionValue.check("clients", suite.clients, 1...TransactPlan.producersMax)
         guard commitInterval == nil || transactionRecords == nil else {
             throw .usage("give --commit-interval or --transaction-records, not both")
         }
@@ -352,7 +352,7 @@ package struct WorkloadOptions: ParsableArguments {
         guard meet == nil || (options.endpoints != nil && workers == 1) else {
             throw .usage("--meet is for generators that load one running cluster: give --endpoints, and no --workers")
         }
-        try LabOptions.check("workers", workers, 1...WorkloadPlan.generatorsMax)
+        try OptionValue.check("workers", workers, 1...WorkloadPlan.generatorsMax)
         if let rate = plan.rate, workers > 1, rate / Double(workers) < RateSearch.rateMin {
             throw .usage("each of \(workers) --workers needs a rate of \(Int(RateSearch.rateMin)) per second or more")
         }

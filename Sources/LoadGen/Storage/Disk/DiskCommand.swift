@@ -117,21 +117,19 @@ package struct DiskCommand: ParsableCommand, DirectCommand {
 
     package func check() throws(LoadGenError) {
         let block = FileCaching.alignmentBytes
-        guard blockSize >= 1, blockSize <= 1 << 24 else {
-            throw LoadGenError.usage("--block-size must be between 1 and \(1 << 24)")
-        }
+        try OptionValue.check("block-size", blockSize, 1...1 << 24)
         if direct, blockSize % block != 0 {
             throw LoadGenError.usage("--direct needs a --block-size that is a multiple of \(block)")
         }
         guard fileSize >= blockSize, fileSize <= 1 << 38 else {
             throw LoadGenError.usage("--file-size must be between --block-size and \(1 << 38)")
         }
-        guard depth >= 1, depth <= 256 else { throw LoadGenError.usage("--depth must be between 1 and 256") }
-        guard perEnter >= 1, perEnter <= 256 else { throw LoadGenError.usage("--per-enter must be between 1 and 256") }
+        try OptionValue.check("depth", depth, 1...256)
+        try OptionValue.check("per-enter", perEnter, 1...256)
         guard pattern == .randread || depth == 1 else {
             throw LoadGenError.usage("append waits for each block before the next: leave --depth out")
         }
-        guard logs >= 1, logs <= 256 else { throw LoadGenError.usage("--logs must be between 1 and 256") }
+        try OptionValue.check("logs", logs, 1...256)
         guard pattern == .append || logs == 1 else { throw LoadGenError.usage("--logs is for append") }
         guard fileSize / logs >= blockSize else {
             throw LoadGenError.usage("--file-size is for all --logs together: each needs room for --block-size")
