@@ -1,64 +1,10 @@
 // Checks the logs of a consumer group's members for three rules: a partition has one owner at a time, no committed
 // offset is lost, and no record is missed. Each member writes its own log, using the machine's shared clock. The
 // checker never asks the cluster.
-
-/// Something that a member of a consumer group did or saw. Times are nanoseconds of one clock.
-public struct GroupEvent: Hashable, Sendable {
-    /// The kinds of events that a member logs.
-    public enum Kind: Hashable, Sendable {
-        /// The member believes that it owns these partitions. It logs this periodically.
-        case owns([UInt32])
-        /// The member received a record to process.
-        case reads(partition: UInt32, offset: UInt64)
-        /// The group acknowledged the commit of this offset; `since` is when the commit was sent.
-        case committed(partition: UInt32, offset: UInt64, since: UInt64)
-    }
-
-    /// When the event happened, in nanoseconds.
-    public var time: UInt64
-    /// What the member did or saw.
-    public var kind: Kind
-
-    /// Creates an event at `time`, in nanoseconds.
-    public init(time: UInt64, kind: Kind) {
-        self.time = time
-        self.kind = kind
-    }
-
-    /// One line of a member's log.
-    public var line: String {
-        switch kind {
-        case .owns(let partitions): "owns \(time) " + partitions.map(String.init).joined(separator: ",")
-        case .reads(let partition, let offset): "reads \(time) \(partition) \(offset)"
-        case .committed(let partition, let offset, let since): "committed \(time) \(partition) \(offset) \(since)"
-        }
-    }
-
-    /// Parses a log line. Fails for a malformed one, but can't detect a line that was cut within its last field.
-    public init?(line: some StringProtocol) {
-        let words = line.split(separator: " ", omittingEmptySubsequences: false)
-        guard words.count >= 3, let time = UInt64(words[1]) else { return nil }
-        let numbers = words[2...].map { UInt64($0) }
-        switch (words[0], numbers.count) {
-        case ("owns", 1):
-            let partitions = words[2].split(separator: ",").map { UInt32($0) }
-            guard !partitions.contains(nil) else { return nil }
-            self.init(time: time, kind: .owns(partitions.compactMap(\.self)))
-        case ("reads", 2):
-            guard let partition = numbers[0].flatMap(UInt32.init(exactly:)), let offset = numbers[1] else { return nil }
-            self.init(time: time, kind: .reads(partition: partition, offset: offset))
-        case ("committed", 3):
-            guard let partition = numbers[0].flatMap(UInt32.init(exactly:)), let offset = numbers[1],
-                let since = numbers[2]
-            else { return nil }
-            self.init(time: time, kind: .committed(partition: partition, offset: offset, since: since))
-        default: return nil
-        }
-    }
-}
+import LabKit
 
 /// Judges the logs of all members of one group.
-public struct GroupChecker: Sendable {
+struct GroupChecker: Sendable {
     private struct Claim {
         var member: String
         var from: UInt64
@@ -79,10 +25,10 @@ public struct GroupChecker: Sendable {
 
     /// Creates a checker without any logs.
     /// - Parameter claimGap: nanoseconds; several times the interval between two `owns` events of a member.
-    public init(claimGap: UInt64 = 50_000_000) { self.claimGap = claimGap }
+    init(claimGap: UInt64 = 50_000_000) { self.claimGap = claimGap }
 
     /// The numbers of claims, reads and commits in the logs.
-    public var counts: (claims: Int, reads: Int, commits: Int) {
+    var counts: (claims: Int, reads: Int, commits: Int) {
         (
             claims.values.reduce(0) { $0 + $1.count }, reads.values.reduce(0) { $0 + $1.count },
             commits.values.reduce(0) { $0 + $1.count }
@@ -90,10 +36,10 @@ public struct GroupChecker: Sendable {
     }
 
     /// The highest offset of each partition that was acknowledged.
-    public var committed: [UInt32: UInt64] { commits.mapValues { $0.map(\.offset).max() ?? 0 } }
+    var committed: [UInt32: UInt64] { commits.mapValues { $0.map(\.offset).max() ?? 0 } }
 
     /// Adds the log of a member.
-    public mutating func add(_ events: [GroupEvent], of member: String) {
+    mutating func add(_ events: [GroupEvent], of member: String) {
         var open: [UInt32: Claim] = [:]
         for event in events.sorted(by: { $0.time < $1.time }) {
             switch event.kind {
@@ -122,7 +68,7 @@ public struct GroupChecker: Sendable {
     }
 
     /// Descriptions of the violations found; empty if the logs are consistent.
-    public var violations: [String] {
+    var violations: [String] {
         claims.keys.sorted().flatMap { sharedTimes(of: $0) } + commits.keys.sorted().flatMap { lostOffsets(of: $0) }
     }
 
