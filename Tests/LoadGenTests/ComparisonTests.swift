@@ -38,11 +38,8 @@ private func command(_ line: String...) throws -> CompareCommand { try CompareCo
 
     /// LoadGen must accept the command line of every child.
     @Test(arguments: ComparisonKind.allCases) func everyMeasurementIsACommandOfLoadGen(kind: ComparisonKind) throws {
-        for measurement in Measurement.all(for: kind) where !measurement.rows.isEmpty {
-            for side in measurement.sides(of: kind.sides(executable: "LoadGen")) {
-                try accept(measurement.arguments(side, .quick, folder: "/data", seed: 7))
-            }
-        }
+        let measurements = Sampler(sides: kind.sides(executable: "LoadGen"), size: .quick).preset(kind)
+        for command in measurements.flatMap(\.commands) { try accept(command.arguments(folder: "/data", seed: 7)) }
     }
 
     @Test(arguments: [[], ["--brokers", "127.0.0.1:1,127.0.0.1:2", "--setting", "flush.messages=1"]])
@@ -50,9 +47,11 @@ private func command(_ line: String...) throws -> CompareCommand { try CompareCo
         let kafka = try #require(try CompareCommand.parse(["kafka", "--quick"] + words).ownCommand() as? KafkaCommand)
         #expect(kafka.options.quick)
         let side = ComparisonSide(name: "", executable: "", options: try kafka.baseline().options)
-        #expect(side.options.contains("--endpoints=kafka://127.0.0.1:1,kafka://127.0.0.1:2") != words.isEmpty)
-        for measurement in kafka.measurements { try accept(measurement.arguments(side, .quick, folder: "", seed: 7)) }
-        let rows = kafka.measurements.flatMap(\.rows).map(\.name)
+        #expect(
+            side.options.map(\.word).contains("--endpoints=kafka://127.0.0.1:1,kafka://127.0.0.1:2") != words.isEmpty)
+        let measurements = kafka.measurements(on: [side])
+        for command in measurements.flatMap(\.commands) { try accept(command.arguments(folder: "/data", seed: 7)) }
+        let rows = measurements.flatMap(\.rows).map(\.name)
         #expect(Set(rows).isSuperset(of: ["ingest", "batch latency, mean", "raw reads"]))
         #expect(rows.contains("servers' memory") == words.isEmpty)
     }
@@ -102,16 +101,17 @@ private func command(_ line: String...) throws -> CompareCommand { try CompareCo
             ComparisonSide(name: "posix", executable: "/bin/true"),
             ComparisonSide(name: "uring", executable: "/bin/true", changed: [.io: "uring"]),
         ]
-        func figures(_ work: LabComparison.Measurement.Work, side: Int = 0) throws -> [Double?] {
-            try Measurement(name: "", work: work).work(sides, .quick).measure(side, folder.path, 1).figures
+        let sampler = Sampler(sides: sides, size: .quick)
+        func figures(_ measurement: Measurement, side: Int = 0) throws -> [Double?] {
+            try measurement.measure(side, folder.path, 1).figures
         }
-        func store(_ verb: String) -> LabComparison.Measurement.Work {
-            .storage(verbs: [verb, "flush"], counted: [verb], options: [], keys: 1)
+        func store(_ verb: StorageVerb) -> Measurement {
+            sampler.storage("", [verb, .flush], counted: [verb], keys: 1)
         }
-        #expect(try figures(.disk(["append"])) == [8000] && figures(store("fillrandom")) == [50_000, 40])
-        #expect(throws: LoadGenError.self) { try figures(.disk(["append"]), side: 1) }
-        #expect(throws: LoadGenError.self) { try figures(store("fillrandom"), side: 1) }
-        #expect(throws: LoadGenError.self) { try figures(store("overwrite")) }
+        #expect(try figures(sampler.disk("", .append)) == [8000] && figures(store(.fillrandom)) == [50_000, 40])
+        #expect(throws: LoadGenError.self) { try figures(sampler.disk("", .append), side: 1) }
+        #expect(throws: LoadGenError.self) { try figures(store(.fillrandom), side: 1) }
+        #expect(throws: LoadGenError.self) { try figures(store(.overwrite)) }
     }
 
     @Test(arguments: ["backends", "allocators"]) func aQuickPresetHasTheFourHeadlineRows(preset: String) throws {
@@ -126,9 +126,11 @@ private func command(_ line: String...) throws -> CompareCommand { try CompareCo
     }
 
     @Test func anOlderBuildRunsItsSuiteInPlaceOfSamples() throws {
-        let measurements = Measurement.forOlderBuild(try command("commits", "A", "B", "--quick").measurements())
+        let commits = try command("commits", "A", "B", "--quick")
+        let measurements = try Sampler(sides: commits.plannedSides(), size: .quick).forOlderBuild(
+            commits.measurements())
         #expect(measurements.flatMap(\.rows).map(\.name) == ["suite ingest", "suite kv_write", "suite failover"])
-        let line = measurements[1].arguments(ComparisonSide(name: "", executable: ""), .quick, folder: "/", seed: 1)
+        let line = measurements[1].commands[0].arguments
         #expect(line.starts(with: ["suite", "quick", "--trials=1"]))
     }
 }

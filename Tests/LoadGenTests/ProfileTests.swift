@@ -51,7 +51,7 @@ import Testing
 
     @Test func aBusyFunctionLeadsTheDifferences() {
         let rows = [ComparedRow("writes", .rate, isPrimary: true)]
-        let work = ComparedWork(name: "writes", sides: ["A", "B"], rows: rows) { side, _, _ throws(LoadGenError) in
+        let work = Measurement(name: "writes", sides: ["A", "B"], rows: rows) { side, _, _ throws(LoadGenError) in
             SideOutcome(figures: [1], functionTimes: side == 0 ? ["copy": 9] : ["copy": 8, "<busy>": 4])
         }
         let result = SimulatedMachine().compare([work], .blocks(3))

@@ -79,8 +79,8 @@ struct ListCommand: ParsableCommand, DirectCommand {
 
     /// Returns the row for the option that a comparison varies.
     private static func optionRow(_ kind: ComparisonKind) -> Row {
-        let name = kind.runtimeOptions.first ?? .io
-        let positions = kind.sides(executable: "").map { $0.position(name) }
+        let changes = kind.sides(executable: "").flatMap(\.changed)
+        let (name, positions) = (changes.first?.key ?? .io, changes.map(\.value))
         return Row("--" + name.rawValue, positions.joined(separator: ", ") + "; told apart by compare " + kind.rawValue)
     }
 

@@ -72,6 +72,8 @@ package struct BlockOptions: ParsableArguments {
     /// The seed that was asked for, or another one each time.
     var anySeed: UInt64 { seed ?? UInt64.random(in: 0..<1_000_000_000) }
 
+    var size: MeasurementSize { quick ? .quick : .full }
+
     /// Whether an option is given that only makes sense if something is measured.
     var isAboutMeasuring: Bool {
         blocks != nil || budget != nil || precision != nil || quick || rows != nil || loadgen != nil

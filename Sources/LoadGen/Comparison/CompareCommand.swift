@@ -98,14 +98,21 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
         }
     }
 
-    /// The measurements that were asked for.
-    package func measurements() throws(LoadGenError) -> [Measurement] {
-        var all = Measurement.all(for: kind)
-        if kind == .run {
-            let workload = try SampledWorkload(typed: words, sides: ComparisonSide.parse(sides, executable: ""))
-            all = [Measurement(name: workload.workload, work: .workload(workload))]
+    /// The sides without their builds, which is enough to check the command line.
+    func plannedSides() throws(LoadGenError) -> [ComparisonSide] {
+        switch kind {
+        case .run: try ComparisonSide.parse(sides, executable: "")
+        case .commits: words.map { ComparisonSide(name: $0, executable: "") }
+        default: kind.sides(executable: "")
         }
-        guard !isTour else { return all.filter { Measurement.tour(of: kind).contains($0.name) } }
+    }
+
+    /// The measurements that were asked for, on these sides or on the planned ones.
+    func measurements(on sides: [ComparisonSide]? = nil) throws(LoadGenError) -> [Measurement] {
+        let planned = try plannedSides()
+        let sampler = Sampler(sides: sides ?? planned, size: options.size)
+        let all = kind == .run ? [try sampler.workload(typed: words)] : sampler.preset(kind)
+        guard !isTour else { return all.filter { Sampler.tour(of: kind).contains($0.name) } }
         return try options.choose(among: all, name: \.name)
     }
 

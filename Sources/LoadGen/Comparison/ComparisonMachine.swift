@@ -13,7 +13,7 @@ protocol ComparisonMachine: AnyObject {
     /// Gets ready for one run of one side, and returns an empty folder for it.
     func prepareRun(block: Int) throws(LoadGenError) -> String
     /// The checks of the machine since they were last returned; none if that time is too short to tell.
-    func noiseChecks(after work: ComparedWork) -> [Check]
+    func noiseChecks(after measurement: Measurement) -> [Check]
     func say(_ line: @autoclosure () -> String)
 }
 
@@ -55,9 +55,9 @@ final class LocalMachine: ComparisonMachine {
         return folder
     }
 
-    func noiseChecks(after work: ComparedWork) -> [Check] {
-        noise.mark(work.name, processes: [])
-        let checks = noise.checks(knowsServers: work.knowsServers)
+    func noiseChecks(after measurement: Measurement) -> [Check] {
+        noise.mark(measurement.name, processes: [])
+        let checks = noise.checks(knowsServers: measurement.knowsServers)
         guard !checks.isEmpty else { return [] }
         let now = ProcessorTimes.now()
         steal = max(steal, now.steal(since: times))

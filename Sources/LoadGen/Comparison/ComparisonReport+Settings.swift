@@ -9,8 +9,8 @@ extension ComparisonReport.Side {
     private static let fileVariable: String = "STRATA_CONFIG"
 
     /// Every setting of the run's servers. One that came from the environment also stands under its variable.
-    static func settings(of report: RunReport, options: [String]) -> [String: String] {
-        var settings = ["options": options.isEmpty ? "none" : ComparisonText.shellLine(options)]
+    static func settings(of report: RunReport, options: [RunOption]) -> [String: String] {
+        var settings = ["options": options.isEmpty ? "none" : ComparisonText.shellLine(options.map(\.word))]
         settings["nodes"] = String(report.nodes)
         settings["build"] = report.servers.map { $0.version + ($0.commit.isEmpty ? "" : " (\($0.commit))") }
         let own = RunEnvironment.version.replacing("strata-loadgen", with: "strata")

@@ -18,14 +18,14 @@ enum ComparisonLength: Hashable, Sendable {
 final class ComparisonRun {
     /// What one measurement has given so far.
     private struct Tally {
-        let work: ComparedWork
+        let measurement: Measurement
         /// By block, side and row.
         var figures: [[[Double?]]] = []
         var longestBlockSeconds = 0.0
         var progress = VerdictRule.Progress.undecided
         var failure: String?
 
-        var isRunning: Bool { failure == nil && work.untouchedReason == nil }
+        var isRunning: Bool { failure == nil && measurement.untouchedReason == nil }
 
         /// The lowest runs next.
         var turn: (Int, Int) {
@@ -34,15 +34,16 @@ final class ComparisonRun {
 
         /// Each row for each side but the baseline, from the blocks in which both have a figure.
         var rows: [ComparisonRow] {
-            work.rows.enumerated().flatMap { index, row in
-                work.sides.indices.dropFirst().compactMap { side -> ComparisonRow? in
+            measurement.rows.enumerated().flatMap { index, row in
+                measurement.sides.indices.dropFirst().compactMap { side -> ComparisonRow? in
                     var samples = ComparisonRow.Samples()
                     for block in figures {
                         guard let baseline = block[0][index], let other = block[side][index] else { continue }
                         samples.baseline.append(baseline)
                         samples.side.append(other)
                     }
-                    return ComparisonRow(row, baseline: work.sides[0], other: work.sides[side], samples: samples)
+                    return ComparisonRow(
+                        row, baseline: measurement.sides[0], other: measurement.sides[side], samples: samples)
                 }
             }
         }
@@ -62,16 +63,16 @@ final class ComparisonRun {
     /// By side, for each run with a profile. Only `compare run`, which has one measurement, takes profiles.
     private var functionTimes: [String: [[String: Double]]] = [:]
 
-    init(_ works: [ComparedWork], length: ComparisonLength, seed: UInt64, machine: any ComparisonMachine) {
+    init(_ measurements: [Measurement], length: ComparisonLength, seed: UInt64, machine: any ComparisonMachine) {
         func count(isPrimary: Bool) -> Int {
-            works.reduce(0) { sum, work in sum + work.rows.count { $0.isPrimary == isPrimary } * (work.sides.count - 1)
-            }
+            measurements.map { $0.rows.count { $0.isPrimary == isPrimary } * ($0.sides.count - 1) }.reduce(0, +)
         }
+        assert(measurements.allSatisfy { $0.untouchedReason != nil || $0.sides.count > 1 }, "two sides at least")
         self.length = length
         self.seed = seed
         self.machine = machine
         rule = VerdictRule(primaryRows: count(isPrimary: true), otherRows: count(isPrimary: false))
-        tallies = works.map { Tally(work: $0) }
+        tallies = measurements.map { Tally(measurement: $0) }
     }
 
     /// Measures until the end or an interruption, and adds what was found to `result`.
@@ -84,23 +85,24 @@ final class ComparisonRun {
                     result.state = .aborted
                 } else {
                     tallies[index].failure = error.description
-                    machine.say("\(tallies[index].work.name): \(error); left out from now on")
+                    machine.say("\(tallies[index].measurement.name): \(error); left out from now on")
                 }
             }
         }
         for tally in tallies {
-            if let reason = tally.work.untouchedReason {
-                let row = ComparisonReport.UntouchedRow(row: tally.work.name, reason: reason, place: result.rows.count)
+            if let reason = tally.measurement.untouchedReason {
+                let row = ComparisonReport.UntouchedRow(
+                    row: tally.measurement.name, reason: reason, place: result.rows.count)
                 result.untouched = (result.untouched ?? []) + [row]
             }
-            if let failure = tally.failure { result.failures.append("\(tally.work.name): \(failure)") }
+            if let failure = tally.failure { result.failures.append("\(tally.measurement.name): \(failure)") }
             result.rows += tally.rows
         }
         result.blocks = tallies.map(\.figures.count).max() ?? 0
         result.seconds = machine.seconds
-        let order = tallies.flatMap(\.work.sides)
+        let order = tallies.flatMap(\.measurement.sides)
         result.sides = sides.sorted { order.firstIndex(of: $0.name) ?? 0 < order.firstIndex(of: $1.name) ?? 0 }
-        if !functionTimes.isEmpty, let names = tallies.first?.work.sides {
+        if !functionTimes.isEmpty, let names = tallies.first?.measurement.sides {
             result.profileDifferences = names.dropFirst().flatMap {
                 ProfileDifference.largest(
                     baseline: functionTimes[names[0]] ?? [], other: functionTimes[$0] ?? [], side: $0)
@@ -130,13 +132,13 @@ final class ComparisonRun {
     }
 
     private func measureBlock(of index: Int) throws(LoadGenError) {
-        let (work, block, begun) = (tallies[index].work, tallies[index].figures.count, machine.seconds)
-        var figures = [[Double?]](repeating: [], count: work.sides.count)
-        for side in Self.order(sides: work.sides.count, block: block, seed: seed) {
-            figures[side] = try run(work, side: side, block: block)
+        let (measurement, block, begun) = (tallies[index].measurement, tallies[index].figures.count, machine.seconds)
+        var figures = [[Double?]](repeating: [], count: measurement.sides.count)
+        for side in Self.order(sides: measurement.sides.count, block: block, seed: seed) {
+            figures[side] = try run(measurement, side: side, block: block)
         }
-        let noise = machine.noiseChecks(after: work)
-        if !noise.isEmpty { checks.add(noise, of: work.name, unit: "block") }
+        let noise = machine.noiseChecks(after: measurement)
+        if !noise.isEmpty { checks.add(noise, of: measurement.name, unit: "block") }
         tallies[index].figures.append(figures)
         tallies[index].longestBlockSeconds = max(tallies[index].longestBlockSeconds, machine.seconds - begun)
         if case .budget(_, let precision) = length {
@@ -147,10 +149,11 @@ final class ComparisonRun {
         machine.say(progressLine(tallies[index], figures))
     }
 
-    private func run(_ work: ComparedWork, side: Int, block: Int) throws(LoadGenError) -> [Double?] {
-        let name = work.sides[side]
-        let outcome = try work.measure(side, machine.prepareRun(block: block), (seed &+ UInt64(block)) % 1_000_000_000)
-        checks.add(outcome.checks, of: "\(work.name) on \(name)", unit: "run")
+    private func run(_ measurement: Measurement, side: Int, block: Int) throws(LoadGenError) -> [Double?] {
+        let name = measurement.sides[side]
+        let outcome = try measurement.measure(
+            side, machine.prepareRun(block: block), (seed &+ UInt64(block)) % 1_000_000_000)
+        checks.add(outcome.checks, of: "\(measurement.name) on \(name)", unit: "run")
         if !outcome.functionTimes.isEmpty { functionTimes[name, default: []].append(outcome.functionTimes) }
         if let known = sides.firstIndex(where: { $0.name == name }) {
             sides[known].settings.merge(outcome.settings) { first, _ in first }
@@ -158,7 +161,7 @@ final class ComparisonRun {
             sides.append(ComparisonReport.Side(name: name, settings: outcome.settings))
         }
         var figures: [Double?] = []
-        for (index, row) in work.rows.enumerated() {
+        for (index, row) in measurement.rows.enumerated() {
             let figure = (index < outcome.figures.count ? outcome.figures[index] : nil) ?? 0
             let isKnown = figure > 0 && figure.isFinite
             guard isKnown || !row.isPrimary else { throw .failed("\(name) gave no figure of \(row.name)") }
@@ -169,8 +172,8 @@ final class ComparisonRun {
 
     /// `[12 s of 80 s] block 2, writes: posix 8 000 ops/s, uring 8 100 ops/s`, with each primary row.
     private func progressLine(_ tally: Tally, _ figures: [[Double?]]) -> String {
-        let rows = tally.work.rows.enumerated().filter(\.element.isPrimary).map { index, row in
-            let values = zip(tally.work.sides, figures).map { side, values in
+        let rows = tally.measurement.rows.enumerated().filter(\.element.isPrimary).map { index, row in
+            let values = zip(tally.measurement.sides, figures).map { side, values in
                 "\(side) \(ComparisonText.figure(values[index] ?? 0)) \(row.quantity.rawValue)"
             }
             return "\(row.name): \(values.joined(separator: ", "))"

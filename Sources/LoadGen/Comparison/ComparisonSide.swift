@@ -35,11 +35,21 @@ package struct ComparisonSide: Hashable, Sendable {
     /// Its LoadGen, with a Server in the same folder.
     package var executable: String
     /// The values that a preset gives this side. Each run must prove that it used them.
-    var changed: [ComparedOption: String] = [:]
-    /// Further options of `LoadGen run`, in the form of ``RunWords/options``.
-    var options: [String] = []
+    package var changed: [ComparedOption: String] = [:]
+    /// Further options of `LoadGen run`.
+    var options: [RunOption] = []
 
-    package func position(_ of: ComparedOption) -> String { changed[of] ?? of.standard }
+    /// The options that give this side its values, or the standard ones.
+    func values(of compared: [ComparedOption]) -> [RunOption] {
+        compared.map { .compared($0, changed[$0] ?? $0.standard) }
+    }
+
+    /// - Throws: `failed` if a run has `used` other values than this side has.
+    func require(_ compared: [ComparedOption], used: (ComparedOption) -> String) throws(LoadGenError) {
+        let (ran, wanted) = (compared.map(used), values(of: compared).compactMap(\.value))
+        guard ran != wanted else { return }
+        throw .failed("ran on '\(ran.joined(separator: " "))', not on \(wanted.joined(separator: " "))")
+    }
 }
 
 extension ComparisonSide {
@@ -69,20 +79,6 @@ extension ComparisonSide {
 package enum ComparisonKind: String, CaseIterable, Codable, Sendable {
     case run, backends, allocators, engines, transports, security, matrix, keys, commits, runs, aa, peers, kafka
     case programs
-
-    /// The options that differ between the sides. Measurements that depend on none of them are skipped.
-    package var runtimeOptions: Set<ComparedOption> {
-        switch self {
-        case .backends: [.io]
-        case .allocators: [.allocator]
-        case .engines: [.engine]
-        case .transports: [.transport]
-        case .security: [.security]
-        case .matrix: [.io, .allocator]
-        case .commits, .aa: Set(ComparedOption.allCases)
-        case .run, .programs, .keys, .runs, .peers, .kafka: []
-        }
-    }
 
     /// The sides of a comparison of option values, the baseline first. `aa` has two identical sides.
     package func sides(executable: String) -> [ComparisonSide] {

@@ -1,26 +1,31 @@
-// The steps that every kind of comparison shares: measuring its works, and printing and storing the result.
+// The steps that every kind of comparison shares: measuring, and printing and storing the result.
 import Base
 import Foundation
 import LabKit
 import LoadCore
 
 extension ComparisonStage {
-    /// Measures for as long as `options` say. An interruption keeps the complete blocks.
+    /// Refuses wrong sides, then measures for as long as `options` say. An interruption keeps the complete blocks.
     /// - Parameter arguments: LoadGen's command line without secrets; it is stored in the result.
     static func measure(
-        _ works: [ComparedWork], kind: ComparisonKind, options: BlockOptions, arguments: [String], notes: [String] = []
+        _ measurements: [Measurement], kind: ComparisonKind, options: BlockOptions, arguments: [String],
+        notes: [String] = []
     ) throws(LoadGenError) -> ComparisonReport {
+        for command in measurements.flatMap(\.commands) { try command.check() }
+        if let first = measurements.first, measurements.allSatisfy({ $0.untouchedReason != nil }) {
+            throw .usage("\(first.name) is not measured (\(first.untouchedReason ?? "")); choose other --rows")
+        }
         var result = emptyResult(kind, seed: options.anySeed, quick: options.quick)
         result.command = arguments
         result.notes = notes
         result.slowdownLimit = options.failIfSlower
-        let measured = works.filter { $0.untouchedReason == nil }
+        let measured = measurements.filter { $0.untouchedReason == nil }
         let length = options.length(measurements: measured.count)
         StandardError.write(announcement(measured, length) + "; seed \(result.seed); Ctrl-C keeps complete blocks\n")
         SignalThread.start()
         let machine = try LocalMachine(data: URL(fileURLWithPath: options.folder).path)
         defer { machine.close() }
-        ComparisonRun(works, length: length, seed: result.seed, machine: machine).measure(into: &result)
+        ComparisonRun(measurements, length: length, seed: result.seed, machine: machine).measure(into: &result)
         result.steal = machine.steal
         // With another build or program, this process only waits; but it drives some peers itself.
         let onlyWaits = kind == .commits || kind == .programs || options.loadgen != nil
@@ -31,15 +36,15 @@ extension ComparisonStage {
         return result
     }
 
-    private static func announcement(_ works: [ComparedWork], _ length: ComparisonLength) -> String {
-        let sides = Set(works.map(\.sides)).count == 1 ? works[0].sides : []
+    private static func announcement(_ measurements: [Measurement], _ length: ComparisonLength) -> String {
+        let sides = Set(measurements.map(\.sides)).count == 1 ? measurements[0].sides : []
         let pairing = sides.first.map { "\(sides.dropFirst().joined(separator: ", ")) against \($0): " } ?? ""
         let end =
             switch length {
             case .blocks(let count): "\(count) blocks"
             case .budget(let seconds, _): "until the intervals are narrow or \(NumberText.fixed(seconds, 0)) s are over"
             }
-        return "\(pairing)\(NumberText.counted(works.count, "measurement")), \(end)"
+        return "\(pairing)\(NumberText.counted(measurements.count, "measurement")), \(end)"
     }
 
     /// A result without rows, as of now and of this machine.

@@ -17,12 +17,14 @@ package enum ComparisonStage {
             return try finish(result, options: command.options)
         }
         if command.kind == .programs {
-            let work = try SampledPrograms(sides: command.sides, figures: command.figures).work
-            let result = try measure([work], kind: .programs, options: command.options, arguments: arguments)
+            let programs = try SampledPrograms(sides: command.sides, figures: command.figures).measurement
+            let result = try measure([programs], kind: .programs, options: command.options, arguments: arguments)
             return try finish(result, options: command.options)
         }
-        var measurements = try command.measurements()
+        // A wrong command line is refused before anything is built.
+        _ = try command.measurements()
         let sides = try sides(command, arguments: arguments)
+        var measurements = try command.measurements(on: sides)
         var notes: [String] = []
         if command.isTour {
             notes.append("--quick measures only the main rows. Leave it out for all, or choose others with --rows.")
@@ -32,27 +34,14 @@ package enum ComparisonStage {
             guard command.kind != .run else {
                 throw .usage("that LoadGen is too old for compare run; measure its server with --side '--server PATH'")
             }
-            measurements = Measurement.forOlderBuild(measurements)
+            measurements = Sampler(sides: sides, size: command.options.size).forOlderBuild(measurements)
         }
-        let works = try works(measurements, on: sides, command.options.quick ? .quick : .full)
         let result = try measure(
-            works, kind: command.kind, options: command.options, arguments: arguments, notes: notes)
+            measurements, kind: command.kind, options: command.options, arguments: arguments, notes: notes)
         return try finish(result, options: command.options)
     }
 
-    /// Refuses wrong sides before anything is measured.
-    static func works(
-        _ measurements: [Measurement], on sides: [ComparisonSide], _ size: MeasurementSize
-    ) throws(LoadGenError) -> [ComparedWork] {
-        var works: [ComparedWork] = []
-        for measurement in measurements { works.append(try measurement.work(sides, size)) }
-        if let first = works.first, works.allSatisfy({ $0.untouchedReason != nil }) {
-            throw .usage("\(first.name) is not measured (\(first.untouchedReason ?? "")); choose other --rows")
-        }
-        return works
-    }
-
-    /// Whether this LoadGen has the workloads and options that ``SampledWorkload`` uses.
+    /// Whether this LoadGen has the workloads and options that ``Sampler`` uses.
     private static func givesSamples(_ executable: String) -> Bool {
         ChildRun.ask(executable, ["run", "ingest", "--check-only", "--debug-ok"])?.status == 0
     }

@@ -44,31 +44,28 @@ package struct KafkaCommand: ParsableCommand, DirectCommand {
 
     package func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
         try check()
-        let measurements = try options.choose(among: [measurements]) { _ in "kafka" }.flatMap(\.self)
+        _ = try options.choose(among: ["kafka"], name: \.self)
         let baseline = try baseline()
         let loadgen = try ComparisonStage.loadgen(options, arguments: arguments)
-        let sides = [baseline, ("Strata Kafka", ["--protocol=kafka", "--nodes=\(nodes)"])].map { name, options in
+        let sides = [baseline, ("Strata Kafka", [.wire(.kafka), .nodes(nodes)])].map { name, options in
             ComparisonSide(name: name, executable: loadgen, options: options)
         }
-        var size = options.quick ? MeasurementSize.quick : .full
-        size.serverSeconds = seconds ?? size.serverSeconds
-        let works = try ComparisonStage.works(measurements, on: sides, size)
         let result = try ComparisonStage.measure(
-            works, kind: .peers, options: options, arguments: arguments, notes: notes)
+            measurements(on: sides), kind: .peers, options: options, arguments: arguments, notes: notes)
         return try ComparisonStage.finish(result, options: options)
     }
 
-    var measurements: [Measurement] {
+    func measurements(on sides: [ComparisonSide]) -> [Measurement] {
+        var size = options.size
+        size.serverSeconds = seconds ?? size.serverSeconds
+        let sampler = Sampler(sides: sides, size: size)
         let inFlight = min(Self.batchesPerPartition * partitions, SuitePlan.clientsMax)
-        let load = ["--partitions=\(partitions)", "--batch=1000", "--clients=\(inFlight)"]
-        var ingest = SampledWorkload("ingest", options: load)
-        ingest.rows.append(("batch latency, mean", .meanLatency))
-        if brokers == nil { ingest.rows.append(("servers' memory", .anonymousMemory)) }
-        var reads = SampledWorkload("backlog", options: load, name: "raw reads")
-        reads.readsBack = true
+        let load: [RunOption] = [.partitions(partitions), .batch(1000), .clients(inFlight)]
+        var rows = [ComparedRow("batch latency, mean", of: .meanLatency)]
+        if brokers == nil { rows.append(ComparedRow("servers' memory", of: .anonymousMemory)) }
         return [
-            Measurement(name: "ingest", work: .workload(ingest)),
-            Measurement(name: "raw reads", work: .workload(reads)),
+            sampler.workload(.run(.ingest), load, adding: rows),
+            sampler.workload(.run(.backlog), load, name: "raw reads", readsBack: true),
         ]
     }
 
@@ -82,16 +79,15 @@ package struct KafkaCommand: ParsableCommand, DirectCommand {
         }
     }
 
-    func baseline() throws(LoadGenError) -> (name: String, options: [String]) {
-        guard let brokers else { return ("Strata gRPC", ["--protocol=grpc", "--nodes=\(nodes)"]) }
-        var addresses: [String] = []
-        for text in TypedValue.list(brokers) { addresses.append("kafka://\(try SocketAddress(parsing: text))") }
+    func baseline() throws(LoadGenError) -> (name: String, options: [RunOption]) {
+        guard let brokers else { return ("Strata gRPC", [.wire(.grpc), .nodes(nodes)]) }
+        let addresses = try TypedValue.list(brokers).map(SocketAddress.init(parsing:))
         guard !addresses.isEmpty else { throw .usage("--brokers needs at least one address") }
         if let text = setting.first(where: { $0.split(separator: "=", maxSplits: 1).count != 2 }) {
             throw .usage("--setting '\(text)' is not name=value")
         }
-        let endpoints = "--endpoints=" + addresses.joined(separator: ",")
-        return ("your brokers", [endpoints] + setting.map { "--topic-setting=\($0)" } + access.arguments)
+        let access = try RunWords(access.arguments).options
+        return ("your brokers", [.brokers(addresses)] + setting.map(RunOption.topicSetting) + access)
     }
 
     private var notes: [String] {

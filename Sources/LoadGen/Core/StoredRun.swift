@@ -14,6 +14,13 @@ package enum StoredRun {
         return place.hasSuffix(".json") ? place : place + "/run.json"
     }
 
+    /// Returns the folder of the one run that a child process has written to a folder of results.
+    package static func only(in results: String) throws(LoadGenError) -> String {
+        let runs = (try? FileManager.default.contentsOfDirectory(atPath: results + "/runs")) ?? []
+        guard runs.count == 1 else { throw .failed("no result was written") }
+        return results + "/runs/" + runs[0]
+    }
+
     /// - Parameter path: a run.json or its folder.
     package static func read(_ path: String) throws(LoadGenError) -> RunReport {
         let file = path.hasSuffix(".json") ? path : path + "/run.json"

@@ -3,7 +3,7 @@ import ArgumentParser
 import UserInput
 
 /// One measurement, or one step between measurements.
-package enum StorageVerb: String, CaseIterable, ExpressibleByArgument {
+package enum StorageVerb: String, CaseIterable, ExpressibleByArgument, Sendable {
     case fillseq, fillrandom, overwrite, fillsync
     case readrandom, multireadrandom, readmissing, readseq, seekrandom, readwhilewriting
     case compact, flush, waitforcompaction

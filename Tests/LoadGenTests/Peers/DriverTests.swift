@@ -201,7 +201,7 @@ private struct Talk {
 
     @Test func pairsNameTheirProtocol() {
         let load = PeerLoad(warmupSeconds: 0, windowSeconds: 1)
-        let works = ServerPair.keyValue.map { $0.work(load, program: "", server: "") }
+        let works = ServerPair.keyValue.map { $0.measurement(load, program: "", server: "") }
         #expect(
             works.map { [$0.name] + $0.sides } == [
                 ["kv Redis by RESP, one node, fsync", "Redis", "Strata RESP"],

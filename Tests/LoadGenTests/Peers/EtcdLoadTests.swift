@@ -260,7 +260,7 @@ private final class MemoryStore: EtcdChannel {
 
     @Test func rowsSelectOnePair() throws {
         let works = EtcdPair.Work.allCases.map {
-            EtcdPair(work: $0, seconds: 1, isQuick: true).work(program: "", server: "")
+            EtcdPair(work: $0, seconds: 1, isQuick: true).measurement(program: "", server: "")
         }
         let chosen = try BlockOptions.parse(["--rows", "watch"]).choose(among: works) { $0.name }
         #expect(chosen.map(\.name) == ["etcd API watch"])

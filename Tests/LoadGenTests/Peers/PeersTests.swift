@@ -127,7 +127,7 @@ private func parse(_ text: String) -> RESPParse {
             #expect(Set(group.counted).isSubset(of: group.verbs))
         }
         for pair in DiskPair.all {
-            let line = pair.arguments(.quick, folder: "/data", seed: 7)
+            let line = pair.command(.quick, loadgen: "").arguments(folder: "/data", seed: 7)
             try #require(try LoadGenCommand.parseSubcommand(line) as? DiskCommand).check()
         }
     }

@@ -92,10 +92,10 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
 
     @Test func thePageShowsSamplesSettingsAndUntouchedRows() throws {
         let rows = [ComparedRow("a|<b>", .rate, isPrimary: true)]
-        let work = ComparedWork(name: "a", sides: ["<x>", "y"], rows: rows) { side, _, _ throws(LoadGenError) in
+        let work = Measurement(name: "a", sides: ["<x>", "y"], rows: rows) { side, _, _ throws(LoadGenError) in
             SideOutcome(figures: [Double(side + 1)], settings: ["STRATA_IO": "<io\(side)>", "nodeCount": "3"])
         }
-        let skipped = ComparedWork.untouched("skip list", reason: "--io does not touch the skip list")
+        let skipped = Measurement.untouched("skip list", reason: "--io does not touch the skip list")
         var result = SimulatedMachine().compare([skipped, work], .blocks(4))
         result.command = ["compare", "--side", "--io <x>"]
         let (page, markdown) = (ComparisonPage.render(result), ComparisonText.markdown(result))

@@ -8,10 +8,10 @@ import Testing
 @testable import LoadCore
 
 /// A rate and its p99 on two sides; `outcome` gets the side and the number of its earlier runs.
-private func work(_ outcome: @escaping (Int, Int) throws(LoadGenError) -> SideOutcome) -> ComparedWork {
+private func work(_ outcome: @escaping (Int, Int) throws(LoadGenError) -> SideOutcome) -> Measurement {
     var runs = [0, 0]
     let rows = [ComparedRow("writes", .rate, isPrimary: true), ComparedRow("writes p99", .latency)]
-    return ComparedWork(name: "writes", sides: ["A", "B"], rows: rows) { side, _, _ throws(LoadGenError) in
+    return Measurement(name: "writes", sides: ["A", "B"], rows: rows) { side, _, _ throws(LoadGenError) in
         runs[side] += 1
         return try outcome(side, runs[side] - 1)
     }

@@ -53,7 +53,7 @@ private func status(_ result: ComparisonReport) throws -> LoadCore.ExitStatus {
 
     @Test func aDoubtfulDetailDoesNotProlongAClearResult() throws {
         let rows = [ComparedRow("a", .rate, isPrimary: true), ComparedRow("b", .count, detail: RowDetail())]
-        let work = ComparedWork(name: "a", sides: ["x", "y"], rows: rows) { side, _, seed throws(LoadGenError) in
+        let work = Measurement(name: "a", sides: ["x", "y"], rows: rows) { side, _, seed throws(LoadGenError) in
             let sign: Double = seed % 2 == 0 ? 1 : -1
             return SideOutcome(figures: side == 0 ? [100, 1] : [50 + sign / 10, exp(0.4 + 0.15 * sign)])
         }

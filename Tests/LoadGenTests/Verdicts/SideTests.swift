@@ -14,6 +14,14 @@ import Testing
 
 private func sides(_ texts: String...) throws -> [ComparisonSide] { try ComparisonSide.parse(texts, executable: "") }
 
+private func sampler(_ sides: [ComparisonSide]) -> Sampler { Sampler(sides: sides, size: .quick) }
+
+extension Measurement {
+    fileprivate func outcome(of report: RunReport) throws -> SideOutcome {
+        try commands[0].outcome(of: report, rows: rows)
+    }
+}
+
 /// A run of kv_write with the latencies 1 ms … 200 ms.
 private func report() -> RunReport {
     let identity = RunIdentity(
@@ -47,10 +55,13 @@ private func report() -> RunReport {
     @Test func flagsThatRunDoesNotKnowGoToTheServers() throws {
         let found = try sides("", "--io uring --history on -nodes=1 --audit-file 'a b'", "name=old --server /s", "")
         #expect(found.map(\.name).filter { !$0.hasPrefix("--io uring") } == ["defaults", "old", "defaults again"])
-        #expect(found[1].options == ["--io=uring", "--nodes=1", "--server-options=--history on --audit-file 'a b'"])
-        #expect(found[2].options == ["--server=/s"])
+        #expect(
+            found[1].options.map(\.word) == [
+                "--io=uring", "--nodes=1", "--server-options=--history on --audit-file 'a b'",
+            ])
+        #expect(found[2].options.map(\.word) == ["--server=/s"])
         let both = try sides("--server-options '--compression zstd'")
-        #expect(both[0].options == ["--server-options=--compression zstd"])
+        #expect(both[0].options.map(\.word) == ["--server-options=--compression zstd"])
     }
 
     @Test(arguments: ["uring", "--io", "--seed 3", "--sample=x", "name=", "--io 'uring"])
@@ -64,14 +75,13 @@ private func report() -> RunReport {
             "--server-options", "--threads 2",
         ])
         try command.check()
-        let side = try ComparisonSide.parse(command.sides, executable: "")[1]
         #expect(
-            try command.measurements()[0].arguments(side, .quick, folder: "", seed: 1) == [
+            try command.measurements()[0].commands[1].arguments == [
                 "run", "kv_a", "--warmup=0.3", "--clients=8", "--server-options=--threads 2", "--clients=16",
                 "--duration=2", "--debug-ok", "--quick",
             ])
         for words in [[], ["kv_a", "uring"]] {
-            #expect(throws: LoadGenError.self) { try SampledWorkload(typed: words, sides: []) }
+            #expect(throws: LoadGenError.self) { try sampler([]).workload(typed: words) }
         }
     }
 
@@ -80,24 +90,24 @@ private func report() -> RunReport {
     ])
     func aPacedLoadIsJudgedByItsLatency(line: String, primary: String) throws {
         let sides = try sides("", "")
-        let workload = try SampledWorkload(typed: line.split(separator: " ").map(String.init), sides: sides)
-        #expect(workload.work("", sides, .quick).rows.filter(\.isPrimary).map(\.name) == [primary])
+        let workload = try sampler(sides).workload(typed: line.split(separator: " ").map(String.init))
+        #expect(workload.rows.filter(\.isPrimary).map(\.name) == [primary])
     }
 
     @Test func aReportGivesFiguresChecksAndSettings() throws {
         var (run, side) = (report(), try sides("--slow-down 20")[0])
-        let outcome = try SampledWorkload("kv_write", isPaced: true).outcome(of: run, on: side)
+        let outcome = try sampler([side]).workload(.run(.keyWrite), isPaced: true).outcome(of: run)
         #expect(outcome.figures.map { $0?.rounded() } == [198, 200, 50])
         #expect(outcome.checks.contains { $0.check == "enough_latencies" && !$0.passed && !$0.voidsRun })
         #expect(outcome.settings["options"] == "--slow-down=20" && outcome.settings["store.memory"] == "1")
 
         side.changed = [.io: "uring"]
-        #expect(throws: LoadGenError.self) { try SampledWorkload("kv_write").outcome(of: run, on: side) }
+        #expect(throws: LoadGenError.self) { try sampler([side]).workload(.run(.keyWrite)).outcome(of: run) }
         side.changed = [:]
         run.state = .failed
-        #expect(throws: LoadGenError.self) { try SampledWorkload("kv_write").outcome(of: run, on: side) }
+        #expect(throws: LoadGenError.self) { try sampler([side]).workload(.run(.keyWrite)).outcome(of: run) }
         run.checks = [Check("kv_write_values", passed: false, detail: "", isAboutData: true)]
-        #expect(try SampledWorkload("kv_write").outcome(of: run, on: side).checks == run.checks)
+        #expect(try sampler([side]).workload(.run(.keyWrite)).outcome(of: run).checks == run.checks)
     }
 
     @Test func yourOwnSidesHaveRowsForCostsAndKindsOfOperations() throws {
@@ -113,8 +123,8 @@ private func report() -> RunReport {
         run.scenarios[0].cost = OperationCost(from: [readings[0]], to: [readings[1]], operations: 200)
         run.scenarios.append(run.scenarios[0])
         run.scenarios[1].operation = "update"
-        let workload = try SampledWorkload(typed: ["kv_a"], sides: two)
-        let rows = zip(workload.work("", two, .quick).rows, try workload.outcome(of: run, on: two[0]).figures)
+        let workload = try sampler(two).workload(typed: ["kv_a"])
+        let rows = zip(workload.rows, try workload.outcome(of: run).figures)
         let found = Dictionary(uniqueKeysWithValues: rows.map { ($0.name.dropFirst(5), $1?.rounded()) })
         let expected: [Substring: Double?] = [
             "user time": 20_000, "kernel time": 40_000, "context switches": 4, "page faults": 4, "network bytes": 200,
@@ -151,17 +161,17 @@ private func report() -> RunReport {
     @Test func transactionsAreReadBackAndHaveAMedian() throws {
         var run = report()
         run.scenarios[0].generatorSecondsPerOperation = 7e-6
-        let workload = SampledWorkload("transact")
-        #expect(workload.readsBack)
-        #expect(try workload.outcome(of: run, on: sides("")[0]).figures.suffix(2).map { $0?.rounded() } == [100, 7])
+        let workload = sampler(try sides("")).workload(.run(.transact))
+        #expect(workload.commands[0].readsBack)
+        #expect(try workload.outcome(of: run).figures.suffix(2).map { $0?.rounded() } == [100, 7])
     }
 
     @Test func aProgramsLastLineHasItsFigures() throws {
         let programs = try SampledPrograms(
             sides: ["'name=a b' ./bench", "./bench 2", "./bench 2"], figures: ["p99=ms", "server=CPU us/op"])
-        #expect(programs.work.sides == ["a b", "./bench 2", "./bench 2 again"])
-        #expect(programs.work.rows.map(\.quantity) == [.latency, .cost])
-        #expect(programs.work.rows.map(\.isPrimary) == [true, false])
+        #expect(programs.measurement.sides == ["a b", "./bench 2", "./bench 2 again"])
+        #expect(programs.measurement.rows.map(\.quantity) == [.latency, .cost])
+        #expect(programs.measurement.rows.map(\.isPrimary) == [true, false])
         #expect(try programs.figures(in: "3 4\r\n 1.5\t2e3\r\n\n") == [1.5, 2000])
         for output in ["", "1", "1 2 3", "1 ms", "1 2\ndone"] {
             #expect(throws: LoadGenError.self, "\(output)") { try programs.figures(in: output) }

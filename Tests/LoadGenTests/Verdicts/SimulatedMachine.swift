@@ -7,6 +7,9 @@ import LabKit
 @testable import LabComparison
 @testable import LoadCore
 
+/// Foundation has a type of this name too.
+typealias Measurement = LabComparison.Measurement
+
 final class SimulatedMachine: ComparisonMachine {
     enum Noise: String, Sendable {
         case normal
@@ -39,7 +42,7 @@ final class SimulatedMachine: ComparisonMachine {
         return ""
     }
 
-    func noiseChecks(after work: ComparedWork) -> [Check] { checks(block) }
+    func noiseChecks(after work: Measurement) -> [Check] { checks(block) }
 
     func say(_ line: @autoclosure () -> String) { lines?.append(line()) }
 
@@ -58,7 +61,7 @@ final class SimulatedMachine: ComparisonMachine {
     ///   - hasDetails: adds p99 with three times the noise, processor time, and memory that does not differ.
     func work(
         _ name: String, ratios: [Double], noise: Double = 0.1, runSeconds: Double = 3, hasDetails: Bool = false
-    ) -> ComparedWork {
+    ) -> Measurement {
         var rows = [ComparedRow(name, .rate, isPrimary: true)]
         if hasDetails {
             rows += [
@@ -66,7 +69,7 @@ final class SimulatedMachine: ComparisonMachine {
                 ComparedRow(name + " memory", .memory),
             ]
         }
-        return ComparedWork(name: name, sides: Array(["A", "B", "C"].prefix(ratios.count + 1)), rows: rows) {
+        return Measurement(name: name, sides: Array(["A", "B", "C"].prefix(ratios.count + 1)), rows: rows) {
             [self] side, _, _ throws(LoadGenError) in
             seconds += runSeconds
             let speed = (side == 0 ? 1 : ratios[side - 1]) * (1 + 0.2 * sin(Double(block)))
@@ -79,11 +82,11 @@ final class SimulatedMachine: ComparisonMachine {
     }
 
     /// A measurement of a preset, with its real rows. Only side B has this ratio.
-    func work(_ measurement: LabComparison.Measurement, sides: Int, ratio: Double) -> ComparedWork {
+    func work(_ measurement: Measurement, sides: Int, ratio: Double) -> Measurement {
         let rows = measurement.rows.enumerated().map { ComparedRow($1.name, $1.quantity, isPrimary: $0 == 0) }
         // With the start and the end of its processes.
         let runSeconds: Double = ["skiplist": 1.0, "failover": 4.0][measurement.name] ?? 2
-        return ComparedWork(name: measurement.name, sides: Array(["A", "B", "C"].prefix(sides)), rows: rows) {
+        return Measurement(name: measurement.name, sides: Array(["A", "B", "C"].prefix(sides)), rows: rows) {
             [self] side, _, _ throws(LoadGenError) in
             seconds += runSeconds
             let speed = (side == 1 ? ratio : 1) * (1 + 0.2 * sin(Double(block)))
@@ -99,7 +102,7 @@ final class SimulatedMachine: ComparisonMachine {
         }
     }
 
-    func compare(_ works: [ComparedWork], _ length: ComparisonLength) -> ComparisonReport {
+    func compare(_ works: [Measurement], _ length: ComparisonLength) -> ComparisonReport {
         var result = ComparisonReport(
             id: "test", kind: .backends, started: "2026-11-21T10:15:02.118Z", environment: Self.environment, blocks: 1,
             seed: seed, quick: true)

@@ -9,7 +9,8 @@ import StorageLab
 struct DiskPair: Sendable {
     let name: String
     let fio: [String]
-    let strata: [String]
+    let pattern: DiskPattern
+    let strata: [RunOption]
 
     static let all: [DiskPair] = reads + appends
 
@@ -17,29 +18,32 @@ struct DiskPair: Sendable {
         [false, true].flatMap { isDirect in
             let cache = isDirect ? "direct" : "buffered"
             let fio = ["--rw=randread", "--norandommap", "--fadvise_hint=0", "--direct=\(isDirect ? 1 : 0)"]
-            let strata = ["randread"] + (isDirect ? ["--direct"] : [])
+            let strata: [RunOption] = isDirect ? [.direct] : []
             return [
                 DiskPair(
                     name: "\(cache) random read QD1, posix", fio: fio + ["--ioengine=psync"],
-                    strata: strata + ["--io=posix"]),
+                    pattern: .randread, strata: strata + [.compared(.io, "posix")]),
                 DiskPair(
                     name: "\(cache) random read QD32, uring", fio: fio + ["--ioengine=io_uring", "--iodepth=32"],
-                    strata: strata + ["--io=uring", "--depth=32"]),
+                    pattern: .randread, strata: strata + [.compared(.io, "uring"), .depth(32)]),
             ]
         }
     }
 
     private static var appends: [DiskPair] {
-        let states = [
-            ("growing", "--fallocate=none"), ("preallocated", "--fallocate=posix"), ("recycled", "--overwrite=1"),
+        let states: [(DiskFileState, String)] = [
+            (.growing, "--fallocate=none"), (.preallocated, "--fallocate=posix"), (.recycled, "--overwrite=1"),
         ]
-        let engines = [(["--io=posix"], "posix", "psync"), (["--io=uring", "--ring-alone"], "uring", "io_uring")]
+        let engines: [([RunOption], String, String)] = [
+            ([.compared(.io, "posix")], "posix", "psync"),
+            ([.compared(.io, "uring"), .ringAlone], "uring", "io_uring"),
+        ]
         let buffered = states.flatMap { state, layout in
             engines.map { io, name, engine in
                 DiskPair(
                     name: "buffered append + fdatasync, \(state), \(name)",
                     fio: ["--rw=write", "--fdatasync=1", "--ioengine=\(engine)", layout],
-                    strata: ["append", "--file=\(state)"] + io)
+                    pattern: .append, strata: [.file(state)] + io)
             }
         }
         return buffered
@@ -47,34 +51,24 @@ struct DiskPair: Sendable {
                 DiskPair(
                     name: "direct append, durable writes, recycled, \(name)",
                     fio: ["--rw=write", "--sync=dsync", "--direct=1", "--overwrite=1", "--ioengine=\(engine)"],
-                    strata: ["append", "--file=recycled", "--direct", "--dsync"] + io)
+                    pattern: .append, strata: [.file(.recycled), .direct, .dsync] + io)
             }
     }
 
-    func work(_ size: MeasurementSize, fio program: String, loadgen: String) -> ComparedWork {
+    func measurement(_ size: MeasurementSize, fio program: String, loadgen: String) -> Measurement {
         let name = "io \(name)"
-        let rows: [(name: String, quantity: Quantity)] = [(name, .rate)]
-        return ComparedWork(name: name, sides: ["fio", "Strata"], rows: rows) {
+        let command = command(size, loadgen: loadgen)
+        return Measurement(name: name, sides: ["fio", "Strata"], rows: [(name, .rate)]) {
             side, folder, seed throws(LoadGenError) in
-            let rate: Double?
-            if side == 0 {
-                let line = fioArguments(size, folder: folder, seed: seed)
-                rate = Self.rate(fio: try ChildRun.run(program, line, log: folder + ".log"))
-            } else {
-                let line = arguments(size, folder: folder, seed: seed)
-                rate = try DiskSample.measure(by: loadgen, line, folder: folder).operationsPerSecond
-            }
-            let figures = [rate ?? 0]
-            try PeersStage.check(figures, rows)
-            return figures
+            guard side == 0 else { return [try command.runDisk(folder: folder, seed: seed).operationsPerSecond] }
+            let line = fioArguments(size, folder: folder, seed: seed)
+            return [Self.rate(fio: try ChildRun.run(program, line, log: folder + ".log")) ?? 0]
         }
     }
 
-    /// LoadGen's command line.
-    func arguments(_ size: MeasurementSize, folder: String, seed: UInt64) -> [String] {
-        ["disk"] + strata + [
-            "--file-size=\(size.fileBytes)", "--seconds=\(size.diskSeconds)", "--seed=\(seed)", "--folder=\(folder)",
-        ]
+    func command(_ size: MeasurementSize, loadgen: String) -> SampleCommand {
+        let side = ComparisonSide(name: "Strata", executable: loadgen)
+        return SampleCommand(side: side, subject: .disk(pattern), options: strata + size.diskOptions)
     }
 
     private func fioArguments(_ size: MeasurementSize, folder: String, seed: UInt64) -> [String] {

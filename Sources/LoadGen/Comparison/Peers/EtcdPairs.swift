@@ -54,17 +54,14 @@ struct EtcdPair: Sendable {
     /// - Parameters:
     ///   - program: the path of etcd.
     ///   - server: the path of Strata's server.
-    func work(program: String, server: String) -> ComparedWork {
+    func measurement(program: String, server: String) -> Measurement {
         let name = "\(Self.title) \(work.rawValue)"
         let rows: [Row] = rows.map { ("\(name): \($0.name)", $0.quantity) }
-        return ComparedWork(name: name, sides: ["etcd", "Strata"], rows: rows) {
+        return Measurement(name: name, sides: ["etcd", "Strata"], rows: rows) {
             (side: Int, folder: String, seed: UInt64) throws(LoadGenError) -> [Double] in
-            let figures =
-                side == 0
+            side == 0
                 ? try measureEtcd(program, folder: folder, seed: seed)
                 : try measureStrata(server, folder: folder, seed: seed)
-            try PeersStage.check(figures, rows)
-            return figures
         }
     }
 

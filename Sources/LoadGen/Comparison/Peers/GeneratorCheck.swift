@@ -23,12 +23,12 @@ struct GeneratorCheck: Sendable {
     ///   - seconds: the length of each load; wrk takes whole seconds only.
     ///   - program: the peer's path.
     ///   - generator: the path of `tool`.
-    func work(seconds: Int, program: String, generator: String) -> ComparedWork {
+    func measurement(seconds: Int, program: String, generator: String) -> Measurement {
         let name = "generator, \(pair.title)"
         let rows: [(name: String, quantity: Quantity)] = pair.operations.map { ("\(name): \($0)", .rate) }
         // wrk and h2load repeat one request, so LoadGen gets as few keys as it can work with.
         let load = PeerLoad(warmupSeconds: 0.1, windowSeconds: Double(seconds), keys: PeerLoad.clients)
-        return ComparedWork(name: name, sides: [tool.rawValue, "LoadGen"], rows: rows) {
+        return Measurement(name: name, sides: [tool.rawValue, "LoadGen"], rows: rows) {
             side, folder, seed throws(LoadGenError) in
             guard side == 0 else { return try pair.measurePeer(load, program, folder: folder, seed: seed).map(\.rate) }
             let servers: PeerServers = try pair.startPeer(program, folder: folder, seed: seed)
@@ -43,7 +43,6 @@ struct GeneratorCheck: Sendable {
                 }
                 rates.append(Self.rate(in: try ChildRun.run(generator, line, log: folder + ".log")) ?? 0)
             }
-            try PeersStage.check(rates, rows)
             return rates
         }
     }

@@ -77,7 +77,7 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
 
     /// The duration and size of each measurement.
     var size: MeasurementSize {
-        var size = options.quick ? MeasurementSize.quick : .full
+        var size = options.size
         size.serverSeconds = seconds ?? size.serverSeconds
         size.diskSeconds = seconds ?? size.diskSeconds
         return size
@@ -109,7 +109,7 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
             }
         }
         if let wanted = verbs.map({ TypedValue.list($0) }) {
-            chosen = chosen.filter { $0.counted.contains(where: wanted.contains) }
+            chosen = chosen.filter { $0.counted.map(\.rawValue).contains(where: wanted.contains) }
         }
         guard !chosen.isEmpty else { throw .usage("--groups and --verbs leave nothing to measure; leave one out") }
         return chosen

@@ -10,8 +10,8 @@ enum PeersStage {
     /// A peer's program and what is measured with it.
     private struct Pair {
         var program: PeerProgram
-        var work: ComparedWork
-        /// Another load generator that the work runs.
+        var measurement: Measurement
+        /// Another load generator that the measurement runs.
         var tool: PeerProgram?
         /// What the result says about this kind of pair.
         var note: String?
@@ -25,7 +25,7 @@ enum PeersStage {
         for program in PeerProgram.allCases { paths[program] = program.path }
         if let dbBench = command.dbBench { paths[.rocksdb] = dbBench }
         let all = try Self.pairs(command, paths, loadgen: loadgen)
-        let pairs = try command.options.choose(among: all) { $0.work.name }
+        let pairs = try command.options.choose(among: all) { $0.measurement.name }
         let programs = PeerProgram.allCases.filter { program in
             pairs.contains { [$0.program, $0.tool].contains(program) }
         }
@@ -37,7 +37,7 @@ enum PeersStage {
         var remarks = programs.flatMap { notes($0, paths[$0] ?? "") }
         for note in pairs.compactMap(\.note) where !remarks.contains(note) { remarks.append(note) }
         var result = try ComparisonStage.measure(
-            pairs.map(\.work), kind: .peers, options: command.options, arguments: arguments, notes: remarks)
+            pairs.map(\.measurement), kind: .peers, options: command.options, arguments: arguments, notes: remarks)
         let limits = ServerPair.markGeneratorLimits(
             in: &result.rows, threads: PeerLoad.threads, processors: ProcessInfo.processInfo.activeProcessorCount)
         result.notes += limits
@@ -56,7 +56,8 @@ enum PeersStage {
             let syncsNATS = paths[.nats].map { PeerServers.syncsNATS(version: PeerProgram.version($0)) } ?? false
             return pairs.filter { $0.peer != .nats || !$0.isDurable || syncsNATS }.map { pair in
                 Pair(
-                    program: pair.peer, work: pair.work(load, program: paths[pair.peer] ?? "", server: server),
+                    program: pair.peer,
+                    measurement: pair.measurement(load, program: paths[pair.peer] ?? "", server: server),
                     note: pair.work == .log ? logNote : nil)
             }
         }
@@ -66,28 +67,32 @@ enum PeersStage {
             EtcdPair.Work.allCases.map { work in
                 let pair = EtcdPair(work: work, seconds: command.etcdSeconds, isQuick: command.options.quick)
                 return Pair(
-                    program: .etcd, work: pair.work(program: paths[.etcd] ?? "", server: server), note: EtcdPair.note)
+                    program: .etcd, measurement: pair.measurement(program: paths[.etcd] ?? "", server: server),
+                    note: EtcdPair.note)
             }
         }
         let storage = {
             groups.map { group in
                 Pair(
                     program: .rocksdb,
-                    work: group.work(command.storageSize, dbBench: paths[.rocksdb] ?? "", loadgen: loadgen),
+                    measurement: group.measurement(
+                        command.storageSize, dbBench: paths[.rocksdb] ?? "", loadgen: loadgen),
                     note: group.note(command.storageSize))
             }
         }
         let disks = {
             DiskPair.all.map { pair in
-                Pair(program: .fio, work: pair.work(command.size, fio: paths[.fio] ?? "", loadgen: loadgen))
+                Pair(
+                    program: .fio, measurement: pair.measurement(command.size, fio: paths[.fio] ?? "", loadgen: loadgen)
+                )
             }
         }
         let generators: () -> [Pair] = {
             GeneratorCheck.all.map { check in
-                let work = check.work(
+                let measurement = check.measurement(
                     seconds: Int(command.keyValueSeconds.rounded(.up)), program: paths[check.pair.peer] ?? "",
                     generator: paths[check.tool] ?? "")
-                return Pair(program: check.pair.peer, work: work, tool: check.tool)
+                return Pair(program: check.pair.peer, measurement: measurement, tool: check.tool)
             }
         }
         return switch command.suite {
@@ -137,9 +142,4 @@ enum PeersStage {
         }
     }
 
-    /// Refuses a measurement that lacks a figure.
-    static func check(_ figures: [Double], _ rows: [(name: String, quantity: Quantity)]) throws(LoadGenError) {
-        let missing = zip(rows, figures).filter { $0.1 <= 0 || !$0.1.isFinite }.map(\.0.name)
-        guard missing.isEmpty else { throw .failed("no figure of " + missing.joined(separator: ", ")) }
-    }
 }

@@ -67,21 +67,19 @@ struct ServerPair: Sendable {
     /// - Parameters:
     ///   - program: the path of the peer's server.
     ///   - server: the path of Strata's server.
-    func work(_ load: PeerLoad, program: String, server: String) -> ComparedWork {
+    func measurement(_ load: PeerLoad, program: String, server: String) -> Measurement {
         let place = nodes == 1 ? "one node" : "three nodes"
         let safety = isDurable ? "fsync" : "page cache against fsync"
         let name = "\(title), \(place), \(safety)"
         let rows = operations.flatMap { LoadFigures.rows("\(name): \($0)") }
         let isValkey = program.hasSuffix("valkey-server")
         let sides = sides.map { isValkey ? $0.replacingOccurrences(of: "Redis", with: "Valkey") : $0 }
-        return ComparedWork(name: name, sides: sides, rows: rows) { side, folder, seed throws(LoadGenError) in
+        return Measurement(name: name, sides: sides, rows: rows) { side, folder, seed throws(LoadGenError) in
             let loads =
                 side == 0
                 ? try measurePeer(load, program, folder: folder, seed: seed)
                 : try measureStrata(load, server, folder: folder, seed: seed)
-            let figures = loads.flatMap(\.values)
-            try PeersStage.check(figures, rows)
-            return figures
+            return loads.flatMap(\.values)
         }
     }
 

@@ -4,11 +4,12 @@ import Foundation
 import LabCluster
 import LabKit
 import LoadCore
+import StorageLab
 
 struct StorageGroup: Sendable {
     let name: String
-    let verbs: [String]
-    let counted: [String]
+    let verbs: [StorageVerb]
+    let counted: [StorageVerb]
     var hasLog = false
     var isSynced = false
     var hasIndex = false
@@ -18,38 +19,38 @@ struct StorageGroup: Sendable {
     /// Its data is ten times its memory budget, from which all its sizes follow.
     var isLarge: Bool = false
 
-    static let all = [
+    static let all: [StorageGroup] = [
         // Large enough that nothing is written out with the default number of keys.
         StorageGroup(
-            name: "memtable", verbs: ["fillseq", "readrandom"], counted: ["fillseq", "readrandom"],
+            name: "memtable", verbs: [.fillseq, .readrandom], counted: [.fillseq, .readrandom],
             memtableBytes: 1 << 30),
         StorageGroup(
-            name: "memtable-random", verbs: ["fillrandom", "readrandom"], counted: ["fillrandom", "readrandom"],
+            name: "memtable-random", verbs: [.fillrandom, .readrandom], counted: [.fillrandom, .readrandom],
             memtableBytes: 1 << 30),
         // db_bench's own memtables with a hash index can't be walked in order, so it keeps its skip list.
         StorageGroup(
-            name: "memtable-hash", verbs: ["fillrandom", "readrandom"], counted: ["fillrandom", "readrandom"],
+            name: "memtable-hash", verbs: [.fillrandom, .readrandom], counted: [.fillrandom, .readrandom],
             hasIndex: true, memtableBytes: 1 << 30),
-        StorageGroup(name: "fillseq", verbs: ["fillseq"] + settled, counted: ["fillseq"]),
-        StorageGroup(name: "random", verbs: ["fillrandom"] + settled + reads, counted: ["fillrandom"] + reads),
-        StorageGroup(name: "overwrite", verbs: ["fillrandom", "overwrite"] + settled, counted: ["overwrite"]),
+        StorageGroup(name: "fillseq", verbs: [.fillseq] + settled, counted: [.fillseq]),
+        StorageGroup(name: "random", verbs: [.fillrandom] + settled + reads, counted: [.fillrandom] + reads),
+        StorageGroup(name: "overwrite", verbs: [.fillrandom, .overwrite] + settled, counted: [.overwrite]),
         // Several tables that overlap: a single one would only be moved.
         StorageGroup(
-            name: "compact", verbs: ["fillrandom"] + settled + ["overwrite", "flush", "compact"], counted: ["compact"],
+            name: "compact", verbs: [.fillrandom] + settled + [.overwrite, .flush, .compact], counted: [.compact],
             memtableBytes: 8 << 20),
-        StorageGroup(name: "log-fillseq", verbs: ["fillseq"], counted: ["fillseq"], hasLog: true),
+        StorageGroup(name: "log-fillseq", verbs: [.fillseq], counted: [.fillseq], hasLog: true),
         StorageGroup(
-            name: "log-random", verbs: ["fillrandom", "overwrite"], counted: ["fillrandom", "overwrite"], hasLog: true),
-        StorageGroup(name: "log-fillsync", verbs: ["fillsync"], counted: ["fillsync"], hasLog: true, isSynced: true),
+            name: "log-random", verbs: [.fillrandom, .overwrite], counted: [.fillrandom, .overwrite], hasLog: true),
+        StorageGroup(name: "log-fillsync", verbs: [.fillsync], counted: [.fillsync], hasLog: true, isSynced: true),
         // Long enough for several compactions; the longest single write is what counts.
-        StorageGroup(name: "log-sustained", verbs: ["overwrite"], counted: [], hasLog: true, times: 8),
+        StorageGroup(name: "log-sustained", verbs: [.overwrite], counted: [], hasLog: true, times: 8),
         StorageGroup(
-            name: "large", verbs: ["fillseq", "overwrite"] + settled + ["readrandom", "seekrandom"],
-            counted: ["fillseq", "overwrite", "readrandom", "seekrandom"], isLarge: true),
+            name: "large", verbs: [.fillseq, .overwrite] + settled + [.readrandom, .seekrandom],
+            counted: [.fillseq, .overwrite, .readrandom, .seekrandom], isLarge: true),
     ]
 
-    private static let settled = ["flush", "waitforcompaction"]
-    private static let reads = ["readrandom", "readmissing", "readseq", "seekrandom", "readwhilewriting"]
+    private static let settled: [StorageVerb] = [.flush, .waitforcompaction]
+    private static let reads: [StorageVerb] = [.readrandom, .readmissing, .readseq, .seekrandom, .readwhilewriting]
     private static let keyBytes = 16
     /// The large group has the values of RocksDB's own published benchmarks.
     private var valueBytes: Int { isLarge ? 400 : 100 }
@@ -86,12 +87,12 @@ struct StorageGroup: Sendable {
 
     /// The bytes of keys and values that are put; nil if unknown or if nothing goes to disk.
     private func putBytes(_ size: Size) -> Int? {
-        guard hasLog || verbs.contains("flush"), !verbs.contains("readwhilewriting") else { return nil }
-        let writes = verbs.count { ["fillseq", "fillrandom", "overwrite", "fillsync"].contains($0) }
+        guard hasLog || verbs.contains(.flush), !verbs.contains(.readwhilewriting) else { return nil }
+        let writes = verbs.count { [.fillseq, .fillrandom, .overwrite, .fillsync].contains($0) }
         return writes * (isSynced ? size.syncedWrites : keys(size) * times) * (Self.keyBytes + valueBytes)
     }
 
-    func work(_ size: Size, dbBench: String, loadgen: String) -> ComparedWork {
+    func measurement(_ size: Size, dbBench: String, loadgen: String) -> Measurement {
         let name = "storage \(name)"
         let putBytes = putBytes(size)
         var rows: [(name: String, quantity: Quantity)] = counted.map { ("\(name): \($0)", .rate) }
@@ -99,7 +100,7 @@ struct StorageGroup: Sendable {
         if isLarge { rows.append(("\(name): write p99.99", .latency)) }
         rows += [("\(name): memory", .memory), ("\(name): processor time", .processor)]
         if putBytes != nil { rows.append(("\(name): written", .written)) }
-        return ComparedWork(name: name, sides: ["RocksDB", "Strata"], rows: rows) {
+        return Measurement(name: name, sides: ["RocksDB", "Strata"], rows: rows) {
             side, folder, seed throws(LoadGenError) in
             var costs = ChildCosts()
             let output = try ChildRun.run(
@@ -109,7 +110,6 @@ struct StorageGroup: Sendable {
             var figures = side == 0 ? speeds(dbBench: output) : speeds(try StorageResult(below: folder))
             figures += [Double(costs.memoryBytes) / 1_048_576, costs.processorSeconds]
             if let putBytes { figures.append(Double(costs.writtenBytes) / Double(putBytes)) }
-            try PeersStage.check(figures, rows)
             return figures
         }
     }
@@ -117,11 +117,11 @@ struct StorageGroup: Sendable {
     /// The rates of the counted verbs, then the stalls of a timed group; 0 for what is missing.
     private func speeds(dbBench output: String) -> [Double] {
         let rates = Dictionary(DBBench.rates(in: output).map { ($0.name, $0.rate) }) { $1 }
-        return counted.map { rates[$0] ?? 0 } + stalls.map { DBBench.milliseconds($0.name, in: output) ?? 0 }
+        return counted.map { rates[$0.rawValue] ?? 0 } + stalls.map { DBBench.milliseconds($0.name, in: output) ?? 0 }
     }
 
     private func speeds(_ result: StorageResult) -> [Double] {
-        let latencies = result.row("overwrite")?.service?.histogram.flatMap { try? LatencyHistogram(encoded: $0) }
+        let latencies = result.row(.overwrite)?.service?.histogram.flatMap { try? LatencyHistogram(encoded: $0) }
         return counted.map { result.rate($0) ?? 0 }
             + stalls.map { Double(latencies?.value(at: $0.quantile) ?? 0) / 1e6 }
     }
@@ -149,6 +149,7 @@ struct StorageGroup: Sendable {
         if isLarge || !isStrata {
             common += ["--target_file_size_base=\(tableBytes)", "--max_bytes_for_level_base=\(4 * tableBytes)"]
         }
+        let verbs = verbs.map(\.rawValue)
         guard isStrata else {
             return [
                 "--benchmarks=" + verbs.joined(separator: ","), "--verify_checksum=1", "--max_background_jobs=2",

@@ -2,9 +2,9 @@
 import LabKit
 
 enum RunFigure: Equatable, Sendable {
-    // Of the run's first scenario. Processor time and memory are those of all servers together.
+    // These come from the run's first scenario. Processor time and memory are those of all servers together.
     case rate, p50, p99, p999, meanLatency, processor, residentMemory, anonymousMemory
-    // Of one operation, for all servers together.
+    // These are the costs of one operation, for all servers together.
     case userTime, kernelTime, contextSwitches, pageFaults, systemCalls, syncs, diskFlushes, diskBytes, networkBytes
     /// A quantile of the latencies of one kind of operation in a mix.
     case latency(of: String, quantile: Double)
@@ -14,7 +14,7 @@ enum RunFigure: Equatable, Sendable {
     case generatorProcessor
     /// The median time without an acknowledged write around a fault.
     case gap
-    // Of a memtable in the process of LoadGen.
+    // These measure a memtable in the process of LoadGen.
     case memtablePuts, memtableGets, memtableFree, memtableMemory
 
     var quantity: Quantity {

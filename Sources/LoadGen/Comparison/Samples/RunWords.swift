@@ -19,8 +19,8 @@ struct RunWords {
 
     /// The words that are neither an option nor its value.
     private(set) var operands: [String] = []
-    /// One word for each option, such as `--clients=8`. The servers' flags are inside of `--server-options`.
-    private(set) var options: [String] = []
+    /// The servers' flags come last, as one option.
+    private(set) var options: [RunOption] = []
 
     init(_ words: [String]) throws(LoadGenError) {
         let (optionNames, flagNames) = (Self.declared.optionNames, Self.declared.flagNames)
@@ -39,19 +39,15 @@ struct RunWords {
             }
             if optionNames.contains(name), lacksValue {
                 guard let value = rest.popFirst() else { throw .usage("--\(name) needs a value") }
-                options.append("--\(name)=\(value)")
+                options.append(.typed(name, value: value))
             } else if optionNames.contains(name) || flagNames.contains(name) {
-                options.append("--" + body)
+                options.append(.typed(name, value: lacksValue ? nil : String(body.dropFirst(name.count + 1))))
             } else {
                 serverWords.append(word)
                 if lacksValue, rest.first?.hasPrefix("-") == false { serverWords.append(rest.removeFirst()) }
             }
         }
-        if !serverWords.isEmpty { options.append("--server-options=" + ComparisonText.shellLine(serverWords)) }
+        if !serverWords.isEmpty { options.append(.serverFlags(serverWords)) }
     }
 
-    /// The value that an option has in words of the form of ``options``. The last one counts, as in `run`.
-    static func value(of name: String, in options: [String]) -> String? {
-        options.last { $0.hasPrefix("--\(name)=") }.map { String($0.dropFirst(name.count + 3)) }
-    }
 }

@@ -36,8 +36,8 @@ struct SampledPrograms {
         }
     }
 
-    var work: ComparedWork {
-        ComparedWork(name: rows[0].name, sides: sides.map(\.name), rows: rows, knowsServers: false) {
+    var measurement: Measurement {
+        Measurement(name: rows[0].name, sides: sides.map(\.name), rows: rows, knowsServers: false) {
             index, folder, _ throws(LoadGenError) in
             // env searches the PATH, and takes variables before the program.
             let output = try ChildRun.run(

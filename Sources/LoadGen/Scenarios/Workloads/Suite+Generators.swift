@@ -68,9 +68,8 @@ extension Suite {
 
     /// What a generator measured.
     private static func part(in results: String) throws(LoadGenError) -> RunReport {
-        let runs = (try? FileManager.default.contentsOfDirectory(atPath: results + "/runs")) ?? []
-        guard let run = runs.first else { throw .failed("a generator ended without a result") }
-        return try StoredRun.read("\(results)/runs/\(run)")
+        guard let run = try? StoredRun.only(in: results) else { throw .failed("a generator ended without a result") }
+        return try StoredRun.read(run)
     }
 
     /// Returns the run's time series. With several generators, their merged scenarios replace this process's own.

@@ -64,7 +64,7 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
 
     /// Whether a batch is done only when readers have it. Such a workload always runs at a given rate, because a closed
     /// loop would only measure queueing time.
-    var needsRate: Bool { self == .e2e || self == .deliver || self == .fanout }
+    package var needsRate: Bool { self == .e2e || self == .deliver || self == .fanout }
     /// Whether a topic is filled first and then read as fast as it comes.
     package var reads: Bool { self == .consume || self == .backlog }
     package var takesRate: Bool { !reads && self != .skiplist && self != .transact }

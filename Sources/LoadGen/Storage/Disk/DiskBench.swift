@@ -183,7 +183,7 @@ struct DiskBench {
         }
     }
 
-    /// Formats `randread : 12.3 micros/op 81234 ops/sec …; key=value …`, which `Measurement` parses.
+    /// Formats `randread : 12.3 micros/op 81234 ops/sec …; key=value …`, as db_bench does.
     private func line(_ tally: Tally, _ choice: IOBackend) -> String {
         let rate = tally.rate
         let name = command.pattern.rawValue + String(repeating: " ", count: 10 - command.pattern.rawValue.count)

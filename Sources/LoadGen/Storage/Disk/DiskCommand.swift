@@ -10,17 +10,17 @@ package import LoadCore
 import UserInput
 
 /// What is done to the file.
-enum DiskPattern: String, ExpressibleByArgument, CaseIterable {
+package enum DiskPattern: String, ExpressibleByArgument, CaseIterable, Sendable {
     /// Blocks at random places of a file that was written before.
     case randread
     /// Sequential blocks, each durable before the next.
     case append
 
-    init?(argument: String) { self.init(typed: argument) }
+    package init?(argument: String) { self.init(typed: argument) }
 }
 
 /// The initial state of the file for `append`.
-package enum DiskFileState: String, ExpressibleByArgument, CaseIterable {
+package enum DiskFileState: String, ExpressibleByArgument, CaseIterable, Sendable {
     /// Empty: each append makes the file longer.
     case growing
     /// As long as needed, its blocks reserved but never written.

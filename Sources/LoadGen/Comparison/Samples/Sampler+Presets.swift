@@ -1,0 +1,115 @@
+// The measurements of the presets of `LoadGen compare`. A preset lists only what its options can affect.
+import LabScenarios
+import StorageLab
+
+extension Sampler {
+    private static let headline: [Subject] = [.run(.ingest), .run(.keyWrite), .run(.keyRead), .failover]
+
+    func preset(_ kind: ComparisonKind) -> [Measurement] {
+        let skipList = [workload(.run(.skiplist))]
+        let allocation = [
+            ComparedRow("kv_write p99.9", of: .p999), ComparedRow("kv_write resident memory", of: .residentMemory),
+        ]
+        let noSkipList = [Measurement.untouched("skiplist", reason: "--io can't touch it: the skip list is in memory")]
+        return switch kind {
+        case .backends: noSkipList + workloads() + disks + stores() + servers()
+        case .allocators: skipList + workloads(ofWrites: allocation) + stores() + servers()
+        case .matrix: skipList + workloads(ofWrites: allocation) + disks + stores() + servers()
+        case .commits, .aa: skipList + workloads() + disks + stores() + servers()
+        case .engines: workloads() + stores(isOrdered: false) + servers()
+        // The presets above may run an older LoadGen, which does not know --headline-only.
+        case .transports: workloads() + servers([.headlineOnly])
+        case .security: workloads() + [suite("server,", Self.headline, [.headlineOnly])]
+        case .keys: keyFeatures
+        case .run, .programs, .runs, .peers, .kafka: []
+        }
+    }
+
+    /// The names of the measurements that `--quick` makes without `--rows`. Each further one would take blocks from
+    /// the others.
+    static func tour(of kind: ComparisonKind) -> Set<String> {
+        switch kind {
+        case .aa: ["kv_write"]
+        case .keys: ["expiry", "history"]
+        case .engines, .transports, .security: ["ingest", "kv_write", "kv_read", "failover"]
+        default: ["skiplist", "ingest", "kv_write", "failover"]
+        }
+    }
+
+    /// Replaces the workloads by one run of the quick suite, for a build whose `run` can't give samples.
+    func forOlderBuild(_ chosen: [Measurement]) -> [Measurement] {
+        var scenarios: [Subject] = []
+        let others = chosen.compactMap { measurement -> Measurement? in
+            guard let subject = measurement.commands.first?.subject, subject.isWorkload else { return measurement }
+            guard Self.headline.contains(subject), measurement.name == subject.name else {
+                return .untouched(measurement.name, reason: "a build is too old to measure it")
+            }
+            scenarios.append(subject)
+            return nil
+        }
+        return scenarios.isEmpty ? others : others + [suite("suite", scenarios)]
+    }
+
+    private func workloads(ofWrites rows: [ComparedRow] = []) -> [Measurement] {
+        Self.headline.map { workload($0, adding: $0 == .run(.keyWrite) ? rows : []) }
+    }
+
+    /// What the features of keys cost on one node. Each has sides of its own.
+    private var keyFeatures: [Measurement] {
+        func between(_ variants: KeyValuePairs<String, [RunOption]>) -> Sampler {
+            let loadgen = sides.first?.executable ?? ""
+            return Sampler(
+                sides: variants.map { ComparisonSide(name: $0, executable: loadgen, options: $1) }, size: size)
+        }
+        let node: [RunOption] = [.nodes(1), .valueBytes(100)]
+        return [
+            between(["SET": [], "SET with EX": [.expirySeconds(86_400)]])
+                .workload(.run(.keyWrite), node + [.keys(100_000)], name: "expiry"),
+            between(["SET": [], "SET with history": [.serverFlags(["--history", "on"])]])
+                .workload(.run(.keyWrite), node + [.keys(100_000)], name: "history"),
+            // Both stores are larger than a memtable.
+            between(["300,000 keys": [.keys(300_000)], "3,000,000 keys": [.keys(3_000_000)]])
+                .workload(.run(.keysE), node + [.onlyScans, .scanLength(100), .uniformKeys], name: "pages"),
+        ]
+    }
+
+    private var disks: [Measurement] {
+        [
+            disk("append, write + fdatasync", .append, [.file(.recycled)]),
+            disk("append, durable write", .append, [.file(.recycled), .dsync]),
+            disk("append, durable write, direct", .append, [.file(.recycled), .dsync, .direct]),
+            // Single writes normally bypass the ring. These rows show their cost through the ring.
+            disk("append, durable write through the ring", .append, [.file(.recycled), .dsync, .ringAlone]),
+            disk("append, write + fdatasync through the ring", .append, [.file(.recycled), .ringAlone]),
+            disk("random read QD1, buffered, cold at the start", .randread),
+            disk("cold random read QD1, direct", .randread, [.direct]),
+            disk("random read QD32, buffered, cold at the start", .randread, [.depth(32)]),
+            disk("cold random read QD32, direct", .randread, [.depth(32), .direct]),
+            disk("append to 6 logs in a turn, durable writes", .append, [.file(.recycled), .dsync, .logs(6)]),
+            disk("append to 64 logs in a turn, durable writes", .append, [.file(.recycled), .dsync, .logs(64)]),
+        ]
+    }
+
+    /// - Parameter isOrdered: whether every engine keeps keys in order and compacts.
+    private func stores(isOrdered: Bool = true) -> [Measurement] {
+        let small: [RunOption] = [.noLog, .memtableBytes(8 << 20), .cacheBytes(8 << 20)]
+        let filled: [StorageVerb] = [.fillrandom, .flush, .waitforcompaction]
+        let warm = storage(
+            "store", filled + [.readrandom] + (isOrdered ? [.multireadrandom, .overwrite, .flush, .compact] : []),
+            counted: [.fillrandom, .readrandom, .multireadrandom, .compact], keys: 400_000, small)
+        // No cache holds these blocks: 6400 keys are read in groups of 32, then all data is compacted.
+        let cold = storage(
+            "cold store",
+            filled + [.overwrite, .flush, .waitforcompaction, .dropcache, .multireadrandom, .dropcache, .compact],
+            counted: [.multireadrandom, .compact], keys: 400_000, small + [.valueBytes(1000), .reads(6400)])
+        let log = storage("log", [.fillsync], counted: [.fillsync], keys: 4000, [.threads(4)])
+        return isOrdered ? [warm, cold, log] : [warm, log]
+    }
+
+    private func servers(_ options: [RunOption] = []) -> [Measurement] {
+        [
+            suite("server, 6 partitions,", Self.headline.filter { $0 != .failover }, [.partitions(6)] + options),
+            suite("server, 64 partitions,", [.run(.ingest)], [.partitions(64)] + options),
+        ]
+    }
+}

@@ -1,0 +1,175 @@
+// Makes the measurements whose samples are runs of LoadGen. So a comparison can load whatever a run can, and has the
+// same checks. A sample fails if it did not use its side's options: a fallback to POSIX is never reported as io_uring.
+import LabKit
+import LabScenarios
+import LoadCore
+import StorageLab
+import UserInput
+
+/// The duration and size of each measurement.
+struct MeasurementSize: Hashable, Sendable {
+    var diskSeconds = 2.0
+    var serverSeconds = 3.0
+    var warmupSeconds = 1.0
+    var skipListSeconds = 1.0
+    /// The faults of one sample of failover.
+    var trials = 3
+    var fileBytes = 512 << 20
+    /// Scales the number of keys in each store.
+    var keyShare = 1.0
+    var isQuick = false
+
+    var diskOptions: [RunOption] { [.seconds(diskSeconds), .fileBytes(fileBytes)] }
+
+    static let full = MeasurementSize()
+    static let quick = MeasurementSize(
+        diskSeconds: 0.5, serverSeconds: 1, warmupSeconds: 0.3, skipListSeconds: 0.2, trials: 1, fileBytes: 128 << 20,
+        keyShare: 0.25, isQuick: true)
+}
+
+struct Sampler {
+    typealias Subject = SampleCommand.Subject
+
+    let sides: [ComparisonSide]
+    let size: MeasurementSize
+
+    /// Measures `LoadGen run` or `LoadGen failover`.
+    /// - Parameters:
+    ///   - name: begins the names of the rows, in place of the workload's name.
+    ///   - isPaced: the rate is given, so the latency tells the sides apart.
+    ///   - more: rows after the usual ones. A row that a run has no figure for is left out of the result.
+    func workload(
+        _ subject: Subject, _ options: [RunOption] = [], name: String? = nil, isPaced: Bool = false,
+        readsBack: Bool = false, adding more: [ComparedRow] = []
+    ) -> Measurement {
+        assert(subject.isWorkload, "only run and failover write a sample")
+        let name = name ?? subject.name
+        var figures: [(suffix: String, RunFigure)] = [("", .rate), (" p99", .p99), (" server CPU", .processor)]
+        var lengths: [RunOption] = [.duration(size.serverSeconds), .warmup(size.warmupSeconds)]
+        var compared = ComparedOption.allCases
+        if isPaced { figures.swapAt(0, 1) }
+        switch subject {
+        case .failover: (figures, lengths) = ([("", .gap)], [.trials(size.trials)])
+        case .run(.transact): figures += [(" p50", .p50), (" generator CPU", .generatorProcessor)]
+        case .run(.skiplist):
+            figures = [
+                (" put", .memtablePuts), (" get", .memtableGets), (" time to free", .memtableFree),
+                (" resident memory", .memtableMemory),
+            ]
+            (lengths, compared) = ([.duration(size.skipListSeconds)], [.allocator])
+        default: break
+        }
+        let rows = figures.enumerated().map { ComparedRow(name + $1.suffix, of: $1.1, isPrimary: $0 == 0) } + more
+        // A debug build must not rebuild itself here. Its check release_build voids the comparison.
+        let flags: [RunOption] = size.isQuick ? [.debugOk, .quick] : [.debugOk]
+        // Only reading back shows that transactions were atomic.
+        let readsBack = readsBack || subject == .run(.transact)
+        let commands = sides.map { side in
+            let given = options + side.values(of: compared.filter { side.changed[$0] != nil }) + side.options
+            let defaults = lengths.filter { given.value(of: $0.name) == nil }
+            return SampleCommand(side: side, subject: subject, options: defaults + given + flags, readsBack: readsBack)
+        }
+        return measurement(name, rows, commands) { side, folder, seed throws(LoadGenError) in
+            try commands[side].outcome(of: commands[side].runWorkload(folder: folder, seed: seed), rows: rows)
+        }
+    }
+
+    /// Measures what the user asks for with `compare run`.
+    func workload(typed words: [String]) throws(LoadGenError) -> Measurement {
+        let sorted = try RunWords(words)
+        guard sorted.operands.count == 1 else {
+            let found =
+                sorted.operands.isEmpty ? "" : ", not \(TypedValue.quoted(sorted.operands.joined(separator: " ")))"
+            throw .usage("compare run needs one workload, such as kv_write\(found); put each --side in quotes")
+        }
+        let (known, word) = (Workload(argument: sorted.operands[0]), TypedValue.word(sorted.operands[0]))
+        guard word != Subject.failover.name else { return workload(.failover, sorted.options) }
+        let subject = known.map(Subject.run) ?? .runUnknown(word)
+        let hasRate = sides.contains { (sorted.options + $0.options).value(of: "rate") != nil }
+        return workload(
+            subject, sorted.options, isPaced: hasRate || known?.needsRate == true,
+            adding: known == .skiplist ? [] : Self.details(of: known, name: subject.name))
+    }
+
+    /// The rows that explain a difference, and give no advice.
+    private static func details(of workload: Workload?, name: String) -> [ComparedRow] {
+        func row(_ suffix: String, _ figure: RunFigure, cause: String? = nil) -> ComparedRow {
+            ComparedRow("\(name) \(suffix)", of: figure, detail: RowDetail(cause: cause))
+        }
+        var rows = workload == .transact ? [] : [row("p50", .p50)]
+        for kind in workload?.mix == nil ? [] : KeyValueMix.kindNames {
+            rows += [("p50", 0.5), ("p99", 0.99)].map { row("\(kind) \($0)", .latency(of: kind, quantile: $1)) }
+        }
+        rows += WriteStages.names.map { stage, place in row("stage \(stage)", .stage(stage), cause: place) }
+        let costs: KeyValuePairs<String, RunFigure> = [
+            "user time": .userTime, "kernel time": .kernelTime, "context switches": .contextSwitches,
+            "page faults": .pageFaults, "system calls": .systemCalls, "syncs": .syncs, "disk flushes": .diskFlushes,
+            "disk bytes": .diskBytes, "network bytes": .networkBytes,
+        ]
+        // Most page faults of a young server don't depend on its load, so any slower side has more for an operation.
+        rows += costs.map { row($0, $1, cause: $1 == .pageFaults ? nil : $0) }
+        return rows + [row("resident memory", .residentMemory)]
+    }
+
+    /// Measures `LoadGen disk`.
+    func disk(_ name: String, _ pattern: DiskPattern, _ options: [RunOption] = []) -> Measurement {
+        let rows = ComparedRow.marked([(name, .rate)])
+        let commands = commands(.disk(pattern), options + size.diskOptions, setting: [.io])
+        return measurement(name, rows, commands) { side, folder, seed throws(LoadGenError) in
+            let sample = try commands[side].runDisk(folder: folder, seed: seed)
+            try sides[side].require([.io]) { _ in sample.backend }
+            return try SideOutcome(all: [sample.operationsPerSecond], of: rows)
+        }
+    }
+
+    /// Measures `LoadGen storage`: it runs `verbs` in their order, and each of `counted` is a row.
+    func storage(
+        _ name: String, _ verbs: [StorageVerb], counted: Set<StorageVerb>, keys: Int, _ options: [RunOption] = []
+    ) -> Measurement {
+        let (counted, compared) = (verbs.filter(counted.contains), [ComparedOption.io, .allocator, .engine])
+        let rows = ComparedRow.marked(counted.map { ("\(name) \($0)", .rate) } + [("\(name) peak memory", .memory)])
+        let options = options + [.storeKeys(Int(Double(keys) * size.keyShare))]
+        let commands = commands(.storage(verbs), options, setting: compared)
+        return measurement(name, rows, commands) { side, folder, seed throws(LoadGenError) in
+            try commands[side].run(folder: folder, seed: seed)
+            let result = try StorageResult(below: folder)
+            try sides[side].require(compared) { $0.value(in: result.report.identity) }
+            return try SideOutcome(all: counted.map(result.rate) + [result.mebibytes("peak")], of: rows)
+        }
+    }
+
+    /// Measures scenarios of `LoadGen suite quick`, which ends by reading its data back after kill -9.
+    func suite(_ name: String, _ scenarios: [Subject], _ options: [RunOption] = []) -> Measurement {
+        let rows = ComparedRow.marked(scenarios.map { ("\(name) \($0.name)", $0 == .failover ? .latency : .rate) })
+        // Older commits don't know --security.
+        let compared = ComparedOption.allCases.filter { $0 != .security || sides.first?.changed[$0] != nil }
+        let faults: RunOption = scenarios.contains(.failover) ? .trials(1) : .noFailover
+        let commands = commands(.quickSuite, [faults, .duration(size.serverSeconds)] + options, setting: compared)
+        return measurement(name, rows, commands) { side, folder, seed throws(LoadGenError) in
+            try commands[side].run(folder: folder, seed: seed)
+            let report = try StoredRun.read(StoredRun.only(in: folder))
+            try sides[side].require(ComparedOption.allCases) { $0.value(in: report.identity) }
+            let gap = report.failover?.trials.first { !$0.censored }.map { $0.gapSeconds * 1000 }
+            let figures = scenarios.map { wanted in
+                wanted == .failover ? gap : report.scenarios.first { $0.scenario == wanted.name }?.operationsPerSecond
+            }
+            var outcome = try SideOutcome(all: figures, of: rows)
+            outcome.checks = report.checks
+            outcome.settings = ComparisonReport.Side.settings(of: report, options: sides[side].options)
+            return outcome
+        }
+    }
+
+    private func commands(_ subject: Subject, _ options: [RunOption], setting: [ComparedOption]) -> [SampleCommand] {
+        sides.map { SampleCommand(side: $0, subject: subject, options: options + $0.values(of: setting)) }
+    }
+
+    private func measurement(
+        _ name: String, _ rows: [ComparedRow], _ commands: [SampleCommand],
+        measure: @escaping Measurement.Measure<SideOutcome>
+    ) -> Measurement {
+        Measurement(
+            name: name, sides: sides.map(\.name), rows: rows, commands: commands,
+            knowsServers: commands.allSatisfy { $0.options.value(of: "endpoints") == nil }, measure: measure)
+    }
+}
