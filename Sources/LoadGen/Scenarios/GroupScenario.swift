@@ -219,20 +219,19 @@ extension GroupPlan {
 extension Suite {
     /// Both rows of consumer groups.
     func consumerGroups() throws(LoadGenError) {
-        let live = LiveCounters()
         let plan = GroupPlan(
             endpoints: target.grpcEndpoints, name: "groups-\(codec.tagText)",
             warmupSeconds: self.plan.warmupSeconds, windowSeconds: self.plan.writeSeconds)
-        progress.begin(
+        let live = begin(
             "groups", "\(plan.members) members, \(plan.members) partitions",
-            seconds: plan.warmupSeconds + plan.windowSeconds + 3, live: live)
-        costs.begin(live)
+            seconds: plan.warmupSeconds + plan.windowSeconds + 3)
+        meter.begin(live)
         let (results, firstError) = try Blocking.run { try await GroupScenario.run(plan, live: live) }
         // Only commits were counted, and their row is the last one.
         for result in results.dropLast() {
-            report.scenarios.append(result)
-            checkOutcomes(result, firstError)
+            record.add(rows: [result])
+            record.checkOutcomes(result, firstError)
         }
-        if let commits = results.last { add(commits, firstError: firstError) }
+        if let commits = results.last { meter.add(commits, firstError: firstError) }
     }
 }

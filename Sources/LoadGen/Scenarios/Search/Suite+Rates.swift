@@ -5,25 +5,23 @@ import LabKit
 import LoadCore
 
 extension Suite {
-    /// The generator's lateness distorts a result if it exceeds both this fraction of the p99 and a millisecond.
-    private static let lagShareMax = 0.1
-    private static let lagSecondsMax = 0.001
     /// Rates between the last that was sustained and the first that was not.
     private static let stepsAroundKnee = 3
 
     /// Loads the cluster at the rates of a plan and judges each.
     func measureRates(_ rates: RatePlan, of workload: WorkloadPlan) throws(LoadGenError) {
         let name = workload.workload.row
-        report.curve = RateCurve(workload: name, objective: rates.objective.description)
+        record.attach(RateCurve(workload: name, objective: rates.objective.description), as: \.curve)
         let seconds = rates.expectedTrials * (plan.warmupSeconds + plan.writeSeconds)
         var unpaced = workload
         unpaced.rate = nil
         var load = try prepare(unpaced, seconds: 2 * seconds)
-        let live = LiveCounters()
-        progress.begin(
+        let eviction = try evictPages(for: workload)
+        defer { eviction?.stop() }
+        let live = begin(
             rates.isSearch ? "search" : "sweep", "\(name) under \(rates.objective), Poisson arrivals", seconds: seconds,
-            live: live, loop: .open)
-        costs.begin(live)
+            loop: .open)
+        meter.begin(live)
         // The last trial of each rate, as rows.
         var rows: [Double: [ScenarioResult]] = [:]
         var firstError: String?
@@ -35,7 +33,7 @@ extension Suite {
             let row = "\(name)_\(rates.isSearch ? "sustained" : "knee")"
             rows[rate] = load.rows(result, named: row, of: workload, rate: rate)
             if result.unconnected > 0, !report.checks.contains(where: { $0.check == "\(name)_connections" }) {
-                checkConnections(name, result)
+                record.checkConnections(name, result)
             }
             return RateTrial(offeredPerSecond: rate, result.all)
         }
@@ -44,7 +42,7 @@ extension Suite {
         let last = Dictionary((report.curve?.points ?? []).map { ($0.offeredPerSecond, $0.isSustained) }) { $1 }
         if let rate = last.filter({ !$0.value }).keys.min(), var check = clientChecks[rate] {
             check.detail = "at \(NumberText.rate(rate))/s, \(check.detail)"
-            report.checks.append(check)
+            record.add(check)
         }
         conclude(rates, of: workload, rows: rows)
         finish(load, of: workload)
@@ -77,9 +75,9 @@ extension Suite {
             case .confirm(let rate):
                 let debt = self.plan.workload?.workload.mix != nil ? target.compactionDebt() : nil
                 let point = try measure(rate, self.plan.writeSeconds * RatePlan.confirmationFactor, plan, offer)
-                if point.isSustained { report.curve?.sustained = point }
+                if point.isSustained { record.note(sustained: point) }
                 if point.isSustained, let debt, let after = target.compactionDebt() {
-                    report.checks.append(CompactionDebt.check(before: debt, after: after))
+                    record.add(CompactionDebt.check(before: debt, after: after))
                 }
                 search.record(isSustained: point.isSustained)
             case .done: return
@@ -92,8 +90,8 @@ extension Suite {
     ) throws(LoadGenError) -> RatePoint {
         try target.cluster?.checkAlive()
         var point = try offer(rate, seconds).point(plan.objective)
-        point.cost = costs.lap()
-        report.curve?.points.append(point)
+        point.cost = meter.lap()
+        record.add(point: point)
         let p99 = point.response.value(at: 0.99) ?? point.response.maximum
         progress.say(
             "\(NumberText.rate(rate))/s  \(point.isSustained ? "ok" : "FAILS")  p99 \(NumberText.milliseconds(p99)) ms"
@@ -105,24 +103,13 @@ extension Suite {
     private func conclude(_ rates: RatePlan, of workload: WorkloadPlan, rows: [Double: [ScenarioResult]]) {
         guard let answer = rates.isSearch ? report.curve?.sustained : report.curve?.knee,
             var rows = rows[answer.offeredPerSecond]
-        else { return addThresholdCheck(misses: ["no rate keeps \(rates.objective)"]) }
+        else { return record.addThresholdCheck(misses: ["no rate keeps \(rates.objective)"]) }
         rows[0].title += "; \(rates.isSearch ? "highest rate that keeps" : "knee, under") \(rates.objective)"
         rows[0].cost = answer.cost
         // A released search of writes names its operation so.
         if workload.mix == KeyValueMix(update: 100) { rows[0].operation = "put" }
-        checkThresholds(workload.thresholds, of: rows)
-        report.scenarios += rows
-        checkLateness(of: answer)
-    }
-
-    /// Whether the generator itself was in time.
-    func checkLateness(of point: RatePoint) {
-        let p99 = point.response.value(at: 0.99) ?? point.response.maximum
-        report.checks.append(
-            Check(
-                "generator_on_time",
-                passed: point.latenessP99Seconds <= max(Self.lagSecondsMax, Self.lagShareMax * p99),
-                detail: "operations began p99 \(NumberText.milliseconds(point.latenessP99Seconds)) ms late, which is "
-                    + "part of their response time: the true rate may be higher", voidsRun: false))
+        record.checkThresholds(workload.thresholds, of: rows)
+        record.add(rows: rows)
+        record.checkLateness(of: answer)
     }
 }

@@ -45,10 +45,8 @@ struct CostMeter {
 
 extension Target {
     /// The counters of every server, from its process if that is known, and from its `/metrics` if it has them.
-    /// - Parameter processes: those of servers that LoadGen did not start.
     func counters(processes: [Int32]) -> [ServerCounters] {
         let metrics = scrape()
-        let processes = cluster?.processes.map(\.pid) ?? processes
         guard !processes.isEmpty else { return metrics.map { ServerCounters(metrics: $0, deviceBytes: nil) } }
         // Only sums are used, so it does not matter which answer goes with which process.
         return processes.enumerated().map { index, pid in

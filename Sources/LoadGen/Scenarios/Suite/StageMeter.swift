@@ -5,17 +5,21 @@ import LabCluster
 import LabKit
 import LoadCore
 
+/// What a load writes. The servers label the stages of writes with the raw value.
+enum WrittenKind: String {
+    case keys, records
+}
+
 struct StageMeter: ~Copyable {
     /// The first reading comes this long before the window, so that the servers' work for it stays in the warm-up.
     private static let leadSeconds: Double = 0.05
 
-    private let kind: String
+    private let kind: WrittenKind
     private let probes: [NodeProbe]
     private let first: LoopThread<StageReading>
 
     /// Call it just before the load begins.
-    /// - Parameter kind: `keys` or `records`.
-    init(kind: String, probes: [NodeProbe], warmupSeconds: Double) {
+    init(kind: WrittenKind, probes: [NodeProbe], warmupSeconds: Double) {
         (self.kind, self.probes) = (kind, probes)
         let (control, delay) = (LoopControl(), warmupSeconds - Self.leadSeconds)
         let early = delay > 0 ? nil : try? Self.read(kind, probes)
@@ -36,20 +40,10 @@ struct StageMeter: ~Copyable {
         return WriteStages(from: before, to: after, clientSeconds: clientSeconds)
     }
 
-    private static func read(_ kind: String, _ probes: [NodeProbe]) throws(LoadGenError) -> StageReading {
+    private static func read(_ kind: WrittenKind, _ probes: [NodeProbe]) throws(LoadGenError) -> StageReading {
         let metrics = NodeProbe.scrape(probes, seconds: 5)
         guard !metrics.isEmpty else { throw .cluster("a server has no metrics") }
-        return StageReading(metrics: metrics, kind: kind)
-    }
-}
-
-extension Suite {
-    /// Starts the meters of a load that writes; `add` ends them.
-    /// - Parameter kind: `keys` or `records`.
-    func beginWrites(of kind: String, _ live: LiveCounters, warmupSeconds: Double) {
-        costs.begin(live)
-        guard target.foreign == nil else { return }
-        stages = StageMeter(kind: kind, probes: target.probes, warmupSeconds: warmupSeconds)
+        return StageReading(metrics: metrics, kind: kind.rawValue)
     }
 }
 

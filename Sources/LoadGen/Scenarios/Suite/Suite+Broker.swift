@@ -20,11 +20,11 @@ extension Suite {
 
     /// The broker's rows after ingest. Reading needs the topic that ingest wrote.
     func measureBroker() throws(LoadGenError) {
-        guard let ingest, let written = report.scenarios.last else { return }
-        try ingestAtTargetRate(capacity: written.operationsPerSecond)
+        guard let ingest = written.topics, let row = report.scenarios.last else { return }
+        try ingestAtTargetRate(capacity: row.operationsPerSecond)
         try read(.records, of: ingest.plan)
         try read(.batches, of: ingest.plan)
-        try deliver(atMost: written.operationsPerSecond / 2)
+        try deliver(atMost: row.operationsPerSecond / 2)
         for inFlight in Self.recordsInFlight { try produceRecords(inFlight) }
         for inFlight in Self.recordsInFlight { try produceRequests(inFlight) }
         try ingestUnreplicated()
@@ -40,21 +40,16 @@ extension Suite {
 
     private var partitions: UInt32 { UInt32(min(plan.partitions, Self.partitionsMax)) }
 
-    private func topic(_ row: String) -> String { "\(row)-\(codec.tagText)" }
-
     private func rowPlan(_ row: String) -> IngestPlan {
-        IngestPlan(
-            endpoints: target.grpcEndpoints, topic: topic(row), partitions: partitions,
-            warmupSeconds: plan.rowWarmupSeconds, windowSeconds: plan.rowSeconds, seed: codec.seed,
-            timestamp: started.milliseconds)
+        topicPlan(row, partitions: Int(partitions), warmupSeconds: plan.rowWarmupSeconds, seconds: plan.rowSeconds)
     }
 
     /// Measures one row on a new topic.
     private func produce(_ row: String, _ note: String, _ plan: IngestPlan, rate: Double? = nil) throws(LoadGenError) {
         var load = try TopicLoad(plan)
-        let result = try load.run(rate: rate, live: begin(row, note, loop: rate == nil ? .closed : .open))
+        let result = try load.run(rate: rate, live: beginRow(row, note, loop: rate == nil ? .closed : .open))
         let seconds = plan.readers == 0 ? result.writeSeconds() : nil
-        add(load.row(result.all, scenario: row, rate: rate), result, writeSeconds: seconds)
+        meter.add(load.row(result.all, scenario: row, rate: rate), result, writeSeconds: seconds)
     }
 
     private func ingestAtTargetRate(capacity: Double) throws(LoadGenError) {
@@ -67,20 +62,19 @@ extension Suite {
         try produce("ingest_100k", "100 000 records/s in batches of 100", plan, rate: Self.pacedRate)
     }
 
-    private func begin(
+    private func beginRow(
         _ row: String, _ note: String, loop: ScenarioResult.Loop = .closed, writes: Bool = true
     ) -> LiveCounters {
-        let live = LiveCounters()
-        progress.begin(row, note, seconds: plan.rowWarmupSeconds + plan.rowSeconds, live: live, loop: loop)
-        if writes { beginWrites(of: "records", live, warmupSeconds: plan.rowWarmupSeconds) } else { costs.begin(live) }
+        let live = begin(row, note, seconds: plan.rowWarmupSeconds + plan.rowSeconds, loop: loop)
+        meter.begin(live, writing: writes ? .records : nil, warmupSeconds: plan.rowWarmupSeconds)
         return live
     }
 
     private func read(_ form: ReadScenarioPlan.Form, of ingest: IngestPlan) throws(LoadGenError) {
-        let live = begin("consume_\(form.rawValue)", "what ingest wrote, from its beginning", writes: false)
+        let live = beginRow("consume_\(form.rawValue)", "what ingest wrote, from its beginning", writes: false)
         let plan = ReadScenarioPlan(ingest: ingest, form: form, secondsMax: plan.rowSeconds)
         let result = try Blocking.run { try await ReadScenario.run(plan, live: live) }
-        add(result, nil)
+        meter.add(result)
     }
 
     /// Measures delivery latency. `rate` is half of ingest's, because saturation would only show queueing time.
@@ -93,12 +87,12 @@ extension Suite {
 
     private func produceRecords(_ inFlight: Int) throws(LoadGenError) {
         let records = RecordScenario(
-            endpoints: target.grpcEndpoints, topic: topic("records-\(inFlight)"), partitions: partitions,
+            endpoints: target.grpcEndpoints, topic: "records-\(inFlight)-\(codec.tagText)", partitions: partitions,
             loop: LoopPlan(clients: inFlight, warmupSeconds: plan.rowWarmupSeconds, windowSeconds: plan.rowSeconds))
         try records.createTopic()
         let result = try records.run(
-            live: begin("produce_record_\(inFlight)", "\(inFlight) senders, each waits for its record"))
-        add(records.row(result), result)
+            live: beginRow("produce_record_\(inFlight)", "\(inFlight) senders, each waits for its record"))
+        meter.add(records.row(result), result)
     }
 
     /// Measures without batching: each record has its own message, batch and log entry.

@@ -2,13 +2,13 @@
 // checks that all nodes have the same state, that the histories are consistent, and that nothing was lost.
 import Base
 import Foundation
-package import LabCluster
+import LabCluster
 import LabKit
-package import LoadCore
+import LoadCore
 
 extension Suite {
     fileprivate static let chaosWritesPerSecond = 300.0
-    private static let chaosPartitions: UInt32 = 2
+    private static let chaosPartitions: Int = 2
     private static let chaosRecordsPerBatch = 20
     fileprivate static let chaosRecordsPerSecond: Double = 1000
     /// Keys are reserved for this much extra time, because the last fault may outlast the planned duration.
@@ -17,10 +17,8 @@ extension Suite {
     private static let chaosCleaningSeconds: Double = 30
 
     /// Disturbs a running cluster under load. What was recorded is judged even when the cluster did not come back.
-    package func chaos(_ cluster: EmbeddedCluster) throws(LoadGenError) {
-        let live = LiveCounters()
-        progress.begin(
-            "chaos", "faults of seed \(plan.seed) under load", seconds: plan.chaosSeconds, live: live, loop: .open)
+    func chaos(_ cluster: EmbeddedCluster) throws(LoadGenError) {
+        let live = begin("chaos", "faults of seed \(plan.seed) under load", seconds: plan.chaosSeconds, loop: .open)
         let faults = Nemesis.possible(plan.chaosFaults, on: cluster)
         try explain(plan.chaosFaults.subtracting(faults), remaining: faults)
         let load = ChaosLoad(self, cluster: cluster, live: live)
@@ -41,8 +39,8 @@ extension Suite {
             let fault = "\(span.fault.rawValue) of \(span.nodes.joined(separator: "+"))"
             progress.recorder.note(fault: fault, from: span.from, until: span.until)
         }
-        report.chaos = result
-        report.checks += result.checks
+        record.attach(result, as: \.chaos)
+        record.add(checks: result.checks)
         if failure != nil { cluster.keepData() }
         load.keyspace.stop(settling: failure == nil)
         load.locks?.stop(settling: failure == nil)
@@ -52,18 +50,18 @@ extension Suite {
             failure = failure ?? error
         }
         watchNodes()
-        judge(load.registers.history)
+        record.judge(load.registers.history)
         save(load.registers.history, in: cluster)
         judge(load.keyspace.history, faults: nemesis.spans, in: cluster)
         if let locks = load.locks { judge(locks, in: cluster) }
         if let failure {
             // The cluster failed, so the records can't be read back.
-            judge(load.records.verdictSoFar)
-            if let chain = load.chain { judge(chain) }
+            record.judge(load.records.verdictSoFar)
+            if let chain = load.chain { record.judge(chain.verdict) }
             throw failure
         }
-        recordLog = load.records
-        transactions = load.chain
+        written.add(load.records)
+        if let chain = load.chain { written.add(chain) }
         try converge(cluster)
     }
 
@@ -83,10 +81,7 @@ extension Suite {
     }
 
     var chaosRecords: IngestPlan {
-        var plan = IngestPlan(
-            endpoints: target.grpcEndpoints, topic: "chaos-\(codec.tagText)",
-            partitions: Suite.chaosPartitions, warmupSeconds: 0, windowSeconds: self.plan.chaosSeconds,
-            seed: codec.seed, timestamp: started.milliseconds)
+        var plan = topicPlan("chaos", partitions: Self.chaosPartitions, warmupSeconds: 0, seconds: plan.chaosSeconds)
         (plan.shape.records, plan.batchesInFlight) = (Suite.chaosRecordsPerBatch, IngestPlan.batchesInFlightPaced)
         return plan
     }
@@ -106,9 +101,7 @@ extension Suite {
         var history = recorded
         history.clockFaults = faults.filter(\.fault.needsFalseClock).map { $0.from...max($0.from, $0.recovered) }
         let verdict = KeyspaceChecker.check(history)
-        progress.say(verdict.line)
-        for example in verdict.examples { progress.say("  \(example)") }
-        report.checks.append(verdict.check)
+        record.judge(verdict)
         guard !verdict.isClean else { return }
         cluster.keepData()
         try? Data(history.table.utf8).write(to: URL(fileURLWithPath: cluster.folder + "/keyspace.tsv"))
@@ -117,10 +110,8 @@ extension Suite {
     /// Adds the lock checker's verdict to the report. Holdings with an anomaly are kept beside the servers' logs.
     private func judge(_ locks: LockWorkload, in cluster: EmbeddedCluster) {
         let verdict = locks.verdict
-        progress.say(verdict.line)
-        for example in verdict.examples { progress.say("  \(example)") }
+        record.judge(verdict)
         if !verdict.isConclusive, let failure = locks.lastFailure { progress.say("  the last error: \(failure)") }
-        report.checks.append(verdict.check)
         guard !verdict.isClean else { return }
         cluster.keepData()
         try? Data(locks.table.utf8).write(to: URL(fileURLWithPath: cluster.folder + "/locks.txt"))
@@ -139,10 +130,9 @@ extension Suite {
             if found.agree { break }
             MonotonicClock.sleep(seconds: 0.1)
         }
-        report.chaos?.hashes = found.byNode
+        record.note(found)
         progress.say("state hashes: \(found.summary)")
-        report.checks.append(
-            Check("states_converged", passed: found.agree, detail: found.summary, isAboutData: found.isKnown))
+        record.check("states_converged", passed: found.agree, detail: found.summary, isAboutData: found.isKnown)
         if !found.agree { cluster.keepData() }
     }
 }
@@ -156,41 +146,31 @@ final class ChaosLoad {
     let locks: LockWorkload?
     /// Nil without `--transactions`.
     let chain: TransactionChain?
-    private let chaining: Task<Void, any Error>
-    private let locking: Task<Void, any Error>
-    private let transacting: Task<Void, any Error>
-    private let clients: Task<Void, any Error>
-    private let writing: Task<Void, any Error>
+    /// The clients of the workloads above.
+    private let tasks: [Task<Void, any Error>]
     private let writes: OfferedWrites
     private var writesThread: LoopThread<OfferedWrites.Outcome>?
     private var ingestThread: LoopThread<(TopicLoad, LoopResult)>?
 
     init(_ suite: Suite, cluster: EmbeddedCluster, live: LiveCounters) {
-        let registers = HistoryRecorder(prefix: "register-\(suite.codec.tagText)")
-        let (endpoints, seed) = (suite.target.grpcEndpoints, suite.plan.seed)
-        self.registers = registers
-        clients = Task { try await registers.run(endpoints: endpoints, seed: seed) }
-        let records = suite.recordLogWorkload(seconds: suite.plan.chaosSeconds)
-        self.records = records
-        writing = Task { try await records.run(endpoints: endpoints) }
-        let chain =
-            suite.plan.hasTransactions
-            ? TransactionChain(endpoints, tag: suite.codec.tagText, seed: seed, seconds: suite.plan.chaosSeconds) : nil
-        self.chain = chain
-        chaining = Task { try await chain?.run() }
+        let (endpoints, probes, tag) = (suite.target.grpcEndpoints, cluster.nodes.map(\.probe), suite.codec.tagText)
+        let (seed, seconds) = (suite.plan.seed, suite.plan.chaosSeconds)
         let hasOrder = suite.report.identity.engine != "hashlog"
-        let obstacle = LockWorkload.obstacle(on: cluster.nodes.map(\.probe), hasOrder: hasOrder)
+        let obstacle = LockWorkload.obstacle(on: probes, hasOrder: hasOrder)
         if let obstacle { suite.progress.say("chaos without locks: \(obstacle)") }
-        let locks =
-            obstacle == nil
-            ? LockWorkload(prefix: "locks-\(suite.codec.tagText)/", seconds: suite.plan.chaosSeconds) : nil
-        self.locks = locks
-        locking = Task { if let locks { try await locks.run(endpoints: endpoints) } }
-        let keyspace = KeyspaceWorkload(
-            nodes: cluster.nodes.map(\.probe), prefix: "keyspace-\(suite.codec.tagText)/", seed: seed,
-            seconds: suite.plan.chaosSeconds, hasOrder: hasOrder)
-        self.keyspace = keyspace
-        transacting = Task { try await keyspace.run() }
+        registers = HistoryRecorder(prefix: "register-\(tag)")
+        records = suite.recordLogWorkload(seconds: seconds)
+        chain = suite.plan.hasTransactions ? TransactionChain(endpoints, tag: tag, seed: seed, seconds: seconds) : nil
+        locks = obstacle == nil ? LockWorkload(prefix: "locks-\(tag)/", seconds: seconds) : nil
+        keyspace = KeyspaceWorkload(
+            nodes: probes, prefix: "keyspace-\(tag)/", seed: seed, seconds: seconds, hasOrder: hasOrder)
+        tasks = [
+            Task { [registers] in try await registers.run(endpoints: endpoints, seed: seed) },
+            Task { [records] in try await records.run(endpoints: endpoints) },
+            Task { [keyspace] in try await keyspace.run() },
+            Task { [locks] in try await locks?.run(endpoints: endpoints) },
+            Task { [chain] in try await chain?.run() },
+        ]
         writes = suite.chaosWrites(cluster.respEndpoints)
         let (plan, control) = (suite.chaosRecords, LoopControl())
         ingestThread = LoopThread(control) {
@@ -209,7 +189,6 @@ final class ChaosLoad {
         registers.stop()
         records.stop()
         chain?.stop()
-        let (clients, writing) = (clients, writing)
         guard let puts = writesThread.take(), let batches = ingestThread.take() else { return }
         writes.control.stop()
         let seconds = MonotonicClock.seconds(from: started, to: MonotonicClock.now())
@@ -217,16 +196,12 @@ final class ChaosLoad {
         let ingested: Result<(TopicLoad, LoopResult), LoadGenError>
         do throws(LoadGenError) { ingested = .success(try batches.finish()) } catch { ingested = .failure(error) }
         let written = try puts.finish()
-        suite.ledgers.append(written.ledger)
-        try Blocking.run { try await clients.value }
-        try Blocking.run { try await writing.value }
-        try Blocking.run { [transacting] in try await transacting.value }
-        try Blocking.run { [locking] in try await locking.value }
-        try Blocking.run { [chaining] in try await chaining.value }
+        suite.written.add([written.ledger])
+        for task in tasks { try Blocking.run { try await task.value } }
         let title = "SET over RESP to all nodes under faults; latency from the intended start, retries included"
-        suite.report.scenarios.append(writes.row(written, scenario: "chaos", title: title, seconds: seconds))
+        suite.record.add(rows: [writes.row(written, scenario: "chaos", title: title, seconds: seconds)])
         let (load, result) = try ingested.get()
-        suite.ingest = (load.plan, load.ledgers)
-        suite.report.scenarios.append(load.row(result.all, scenario: "chaos_ingest", rate: Suite.chaosRecordsPerSecond))
+        suite.written.add(load)
+        suite.record.add(rows: [load.row(result.all, scenario: "chaos_ingest", rate: Suite.chaosRecordsPerSecond)])
     }
 }

@@ -1,11 +1,13 @@
 // Runs the failover trials and checks what clients saw. An external cluster only gets leadership transfers.
-package import LabCluster
+import LabCluster
 import LabKit
-package import LoadCore
+import LoadCore
 
 extension Suite {
+    private static let latenessSecondsMax: Double = 0.005
+
     /// Disturbs nodes again and again, and checks what clients saw meanwhile.
-    package func failover(_ cluster: EmbeddedCluster) throws(LoadGenError) {
+    func failover(_ cluster: EmbeddedCluster) throws(LoadGenError) {
         var scenario = failoverScenario(cluster)
         // A comparison needs only the gaps.
         if plan.isSample { return try conclude(try scenario.run(progress: progress), of: scenario) }
@@ -27,22 +29,22 @@ extension Suite {
         records.stop()
         try Blocking.run { try await clients.value }
         try Blocking.run { try await writing.value }
-        recordLog = records
+        written.add(records)
         let verdict = try Blocking.run {
             try await counting.value
             return try await sessions.verdict(endpoints: endpoints)
         }
         progress.say(verdict.line)
-        report.checks += verdict.checks
-        judge(recorder.history)
+        record.add(checks: verdict.checks)
+        record.judge(recorder.history)
         watchNodes()
         try conclude(outcome, of: scenario)
     }
 
     /// Repeatedly transfers key-value leadership in an external cluster.
-    package func failover(_ cluster: RunningCluster) throws(LoadGenError) {
+    func failover(_ cluster: RunningCluster) throws(LoadGenError) {
         let keys = failoverPlan.keys
-        try footprint?.cover { $0.offeredEnd = keys.upperBound }
+        try written.cover { $0.offeredEnd = keys.upperBound }
         let members = try TransferringCluster(cluster)
         let leader = members.leader()?.index
         defer {
@@ -52,7 +54,7 @@ extension Suite {
         }
         var scenario = failoverScenario(members)
         var outcome = try scenario.run(progress: progress)
-        outcome.result.cost = costs.lap()
+        outcome.result.cost = meter.lap()
         try conclude(outcome, of: scenario)
     }
 
@@ -68,49 +70,43 @@ extension Suite {
     }
 
     private func failoverScenario(_ cluster: any DisturbableCluster) -> FailoverScenario {
-        let live = LiveCounters()
-        progress.begin(
+        let live = begin(
             "failover",
             "\(plan.fault.rawValue) of \(plan.fault.victim) ×\(plan.trials) under "
                 + "\(NumberText.rate(failoverPlan.writesPerSecond)) writes/s",
-            seconds: Double(plan.trials) * (plan.settleSeconds + 2), live: live, loop: .open)
+            seconds: Double(plan.trials) * (plan.settleSeconds + 2), loop: .open)
         // In an embedded cluster nodes restart and the checkers add load, so the cost of a write stays unknown.
-        if target.running != nil { costs.begin(live) }
+        if target.running != nil { meter.begin(live) }
         return FailoverScenario(failoverPlan, cluster: cluster, codec: codec, live: live)
     }
 
     private func conclude(_ outcome: FailoverOutcome, of scenario: FailoverScenario) throws(LoadGenError) {
-        ledgers.append(outcome.ledger)
+        written.add([outcome.ledger])
         guard !outcome.failover.trials.isEmpty else {
             guard plan.kind != .failover else { throw scenario.tooSlow }
-            return report.checks.append(Check("failover_rate", passed: false, detail: "\(scenario.tooSlow)"))
+            return record.check("failover_rate", passed: false, detail: "\(scenario.tooSlow)")
         }
-        report.scenarios.append(outcome.result)
-        report.failover = outcome.failover
+        record.add(rows: [outcome.result])
+        record.attach(outcome.failover, as: \.failover)
         if let rate = outcome.result.offeredPerSecond, rate < FailoverPlan.writesPerSecondUsual {
             let detail = "the machine is too busy or too slow for 1 000 writes/s, so it got \(NumberText.rate(rate))"
-            report.checks.append(Check("failover_rate", passed: false, detail: detail, voidsRun: false))
+            record.warn("failover_rate", detail: detail)
         }
-        report.checks.append(
-            Check(
-                "failover_gap_measured", passed: !outcome.failover.isCensored,
-                detail: "a gap that outlasts its trial is only a lower bound"))
+        record.check(
+            "failover_gap_measured", passed: !outcome.failover.isCensored,
+            detail: "a gap that outlasts its trial is only a lower bound")
         if plan.fault.leavesNodeTalking {
             let trials = outcome.failover.trials
             let unmoved = trials.count { $0.replacedSeconds == nil }
-            report.checks.append(
-                Check(
-                    "leader_replaced", passed: unmoved == 0,
-                    detail: "\(unmoved) of \(trials.count) disturbed leaders stayed in office", voidsRun: false))
+            record.warn(
+                "leader_replaced", unless: unmoved == 0,
+                detail: "\(unmoved) of \(trials.count) disturbed leaders stayed in office")
         }
-        report.checks.append(
-            Check(
-                "failover_errors", passed: outcome.result.counts.error == 0,
-                detail: outcome.firstError ?? "no write was refused for good", voidsRun: false))
-        report.checks.append(
-            Check(
-                "generator_on_time", passed: outcome.latenessSeconds <= Suite.latenessSecondsMax,
-                detail: "open-loop writes began p99 \(NumberText.milliseconds(outcome.latenessSeconds)) ms late",
-                voidsRun: false))
+        record.warn(
+            "failover_errors", unless: outcome.result.counts.error == 0,
+            detail: outcome.firstError ?? "no write was refused for good")
+        record.warn(
+            "generator_on_time", unless: outcome.latenessSeconds <= Suite.latenessSecondsMax,
+            detail: "open-loop writes began p99 \(NumberText.milliseconds(outcome.latenessSeconds)) ms late")
     }
 }

@@ -22,7 +22,7 @@ extension Suite {
         let found = try scenario.run(progress: progress)
         watchNodes()
         func aim(_ name: String, _ value: Double, _ limit: Double, _ detail: String) {
-            report.checks.append(Check(name, passed: value < limit, detail: detail, voidsRun: false))
+            record.warn(name, unless: value < limit, detail: detail)
         }
         aim(
             "partitions_start", found.startSeconds, Self.startSecondsMax,

@@ -1,7 +1,7 @@
 // The verdict on a long steady load: after the warm-up nothing that a node holds may keep growing.
-package import LabCluster
+import LabCluster
 import LabKit
-package import LoadCore
+import LoadCore
 
 extension Suite {
     /// The initial fraction of samples that is ignored, while caches fill and retention begins.
@@ -10,7 +10,7 @@ extension Suite {
     private static let openFilesMax = 16.0
     private static let growthShareMax = 0.1
 
-    package func soak(_ cluster: EmbeddedCluster) throws(LoadGenError) {
+    func soak(_ cluster: EmbeddedCluster) throws(LoadGenError) {
         let soak = SoakPlan(
             endpoints: target.grpcEndpoints, topic: "soak-\(codec.tagText)", seconds: plan.chaosSeconds)
         progress.begin(
@@ -18,14 +18,12 @@ extension Suite {
             live: nil)
         let outcome = try SoakScenario.run(soak, on: cluster, progress: progress)
         let expected = Double(soak.bytesPerSecond / soak.recordBytes) * soak.seconds
-        report.checks.append(
-            Check(
-                "soak_load", passed: Double(outcome.records) > expected / 2,
-                detail: "\(outcome.records) records written and read"))
-        report.checks.append(
-            Check(
-                "soak_retention", passed: !outcome.starts.isEmpty && outcome.starts.allSatisfy { $0 > 0 },
-                detail: "the partitions begin at offsets \(outcome.starts)"))
+        record.check(
+            "soak_load", passed: Double(outcome.records) > expected / 2,
+            detail: "\(outcome.records) records written and read")
+        record.check(
+            "soak_retention", passed: !outcome.starts.isEmpty && outcome.starts.allSatisfy { $0 > 0 },
+            detail: "the partitions begin at offsets \(outcome.starts)")
         let capacity = Double(soak.spaceBytes) * Double(soak.partitions)
         check("memory", outcome, in: "MiB", of: 1024 * 1024, amount: Self.memoryBytesMax) { Double($0.memoryBytes) }
         check("open_files", outcome, in: "files", of: 1, amount: Self.openFilesMax) { Double($0.openFiles) }
@@ -48,10 +46,9 @@ extension Suite {
             }
                 ?? "too few samples"
         }
-        report.checks.append(
-            Check(
-                "soak_\(name)_flat",
-                passed: drifts.allSatisfy { $0?.isFlat(share: Self.growthShareMax, amount: amount) == true },
-                detail: words.joined(separator: "; ")))
+        record.check(
+            "soak_\(name)_flat",
+            passed: drifts.allSatisfy { $0?.isFlat(share: Self.growthShareMax, amount: amount) == true },
+            detail: words.joined(separator: "; "))
     }
 }

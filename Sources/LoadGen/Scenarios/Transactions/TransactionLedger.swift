@@ -151,9 +151,11 @@ protocol TransactionalWorkload: Sendable {
     func readBack(_ client: StrataClient, live: LiveCounters) async throws -> String?
 }
 
-extension Suite {
+extension TransactionalWorkload {
+    var verdict: TransactionVerdict { ledger.checker.withLock { $0.verdict() } }
+
     /// Reads a workload's topics back, and adds the checks of its transactions.
-    func verify(_ workload: any TransactionalWorkload, live: LiveCounters, into result: inout VerificationResult)
+    func verify(on target: Target, _ record: RunRecord, live: LiveCounters, into result: inout VerificationResult)
         throws(LoadGenError)
     {
         let endpoints = target.grpcEndpoints
@@ -163,17 +165,17 @@ extension Suite {
                 var options = ClientOptions()
                 options.requestTimeout = .seconds(30)
                 return try await withStrataClient(endpoints, options: options) {
-                    try await workload.readBack($0, live: live)
+                    try await readBack($0, live: live)
                 }
             }
         } catch {
-            judge(workload)
+            record.judge(verdict)
             throw error
         }
-        report.checks.append(
-            Check("transactions_ended", passed: open == nil, detail: open ?? "no transaction is left open"))
+        record.check("transactions_ended", passed: open == nil, detail: open ?? "no transaction is left open")
         if open != nil { target.cluster?.keepData() }
-        let verdict = judge(workload)
+        let verdict = verdict
+        record.judge(verdict)
         result.recordsChecked += verdict.reads
         // Each anomaly is about one record at least.
         for (anomaly, count) in verdict.anomalies {
@@ -183,15 +185,5 @@ extension Suite {
             case .abortedRead, .earlyRead, .disorder, .unexplained: result.recordsCorrupt += count
             }
         }
-    }
-
-    /// Prints the checker's verdict and adds it to the report.
-    @discardableResult
-    func judge(_ workload: any TransactionalWorkload) -> TransactionVerdict {
-        let verdict = workload.ledger.checker.withLock { $0.verdict() }
-        progress.say(verdict.line)
-        for example in verdict.examples { progress.say("  \(example)") }
-        report.checks.append(verdict.check)
-        return verdict
     }
 }

@@ -45,7 +45,7 @@ extension Suite {
         keys.route.connections = workload.connections
         var clients = try clients(of: workload, keys, seconds: plan.warmupSeconds + plan.writeSeconds)
         try load(&clients, of: workload, keys)
-        if let missing = report.checks.first(where: { $0.check == Self.preparedCheck }) {
+        if let missing = report.checks.first(where: { $0.check == RunRecord.preparedCheck }) {
             throw .cluster(missing.detail)
         }
         try awaitQuietStores()

@@ -5,28 +5,24 @@ import Foundation
 import Glibc
 import LabCluster
 import LabKit
-package import LoadCore
+import LoadCore
 
 extension Suite {
     /// Time allowed outside the measured window, for preloading and verification.
     private static let generatorSecondsMax = 900.0
 
-    /// Checks of the machine and the build. This process runs them itself and drops the generators' copies.
-    private static let ownChecks: Set<String> = [
-        "release_build", "no_other_load", "no_steal", "no_memory_pressure", "steady_processor",
-    ]
-
     /// Waits for the other generators, if there are any.
     func meetOthers() throws(LoadGenError) {
         guard let point = plan.workload?.meeting else { return }
         progress.say("waiting for the other generators (\(point.name))")
-        report.meeting = try point.meet(target.grpcEndpoints) { () throws(LoadGenError) in
-            try footprint?.cover { $0.meeting = point.name }
+        let meeting = try point.meet(target.grpcEndpoints) { () throws(LoadGenError) in
+            try written.cover { $0.meeting = point.name }
         }
+        record.attach(meeting, as: \.meeting)
     }
 
     /// Starts the generators and adds what they measured to the report.
-    package func measure(_ workload: WorkloadPlan, by generators: Int) throws(LoadGenError) {
+    func measure(_ workload: WorkloadPlan, by generators: Int) throws(LoadGenError) {
         let folder = "\(FileManager.default.currentDirectoryPath)/.bench-data/generators-\(getpid())"
         let claim = try DataClaim(folder)
         defer {
@@ -59,11 +55,8 @@ extension Suite {
             }
             throw .failed("a generator failed: \(failures.first ?? words)")
         }
-        var parts: [RunReport] = []
-        for results in results { parts.append(try Self.part(in: results)) }
-        try LoadGenError.wrapping(RunMerge.add(parts, to: &report))
-        report.checks.removeAll { Self.ownChecks.contains($0.check) }
-        checkThresholds(workload.thresholds, of: report.scenarios)
+        try record.merge(results.map(Self.part))
+        record.checkThresholds(workload.thresholds, of: report.scenarios)
     }
 
     /// What a generator measured.

@@ -12,8 +12,7 @@ extension Suite {
             progress.say("this run writes keys that begin with \(shape.prefix), and deletes them at its end")
         }
         defer { if target.cluster == nil { removeKeys(of: load) } }
-        let loading = LiveCounters()
-        progress.begin("load", "\(NumberText.grouped(UInt64(shape.keys))) objects", seconds: 2, live: loading)
+        let loading = begin("load", "\(NumberText.grouped(UInt64(shape.keys))) objects", seconds: 2)
         try load.createKeys(live: loading)
         try load.watch()
         try update(load, workload)
@@ -22,12 +21,11 @@ extension Suite {
     }
 
     private func update(_ load: EtcdLoad, _ workload: KubernetesPlan) throws(LoadGenError) {
-        let live = LiveCounters()
-        progress.begin(
+        let live = begin(
             "kubernetes_update",
             "\(NumberText.counted(plan.clients, "client")), \(NumberText.counted(workload.watchers, "watcher"))",
-            seconds: plan.warmupSeconds + plan.writeSeconds, live: live, loop: workload.rate == nil ? .closed : .open)
-        beginWrites(of: "keys", live, warmupSeconds: plan.warmupSeconds)
+            seconds: plan.warmupSeconds + plan.writeSeconds, loop: workload.rate == nil ? .closed : .open)
+        meter.begin(live, writing: .keys, warmupSeconds: plan.warmupSeconds)
         // Also if the load fails: a wrong answer may be why.
         defer {
             check("kubernetes_answers", load.wrongAnswers, "every answer agreed with the acknowledged writes")
@@ -37,11 +35,11 @@ extension Suite {
             workload.phase(warmupSeconds: plan.warmupSeconds, windowSeconds: plan.writeSeconds, seed: plan.seed),
             live: live)
         let rows = Self.rows(of: outcome, load.shape, rate: workload.rate)
-        add(rows[0], firstError: outcome.firstError)
-        report.scenarios += rows.dropFirst()
-        for row in rows.dropFirst() where row.counts.error > 0 { checkOutcomes(row, outcome.firstError) }
+        meter.add(rows[0], firstError: outcome.firstError)
+        record.add(rows: rows.dropFirst())
+        for row in rows.dropFirst() where row.counts.error > 0 { record.checkOutcomes(row, outcome.firstError) }
         guard !Interruption.isRequested else { return }
-        checkThresholds(workload.thresholds, of: rows)
+        record.checkThresholds(workload.thresholds, of: rows)
     }
 
     /// The rows of updates, lists and, if there are watchers, events.
@@ -76,8 +74,7 @@ extension Suite {
     }
 
     private func readBack(_ load: EtcdLoad) throws(LoadGenError) {
-        let live = LiveCounters()
-        progress.begin("verify", "reading back every object", seconds: 2, live: live)
+        let live = begin("verify", "reading back every object", seconds: 2)
         try restartNodes()
         let (begun, before): (UInt64, Int) = (MonotonicClock.now(), load.wrongAnswers.count)
         try load.readBack(live: live)
@@ -86,13 +83,12 @@ extension Suite {
         result.keysLost = UInt64(load.wrongAnswers.count - before)
         if before == 0, let example = load.wrongAnswers.first { result.note(example) }
         result.seconds = MonotonicClock.seconds(from: begun, to: MonotonicClock.now())
-        report.verification = result
-        checkVerification(result)
+        record.add(result)
     }
 
     private func check(_ name: String, _ findings: EtcdFindings, _ success: String) {
         let detail = findings.first.map { "\(findings.count) wrong; first: \($0)" } ?? success
-        report.checks.append(Check(name, passed: findings.count == 0, detail: detail, isAboutData: true))
+        record.check(name, passed: findings.count == 0, detail: detail, isAboutData: true)
     }
 
     private func removeKeys(of load: EtcdLoad) {

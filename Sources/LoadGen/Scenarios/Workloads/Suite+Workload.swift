@@ -3,7 +3,7 @@
 import Base
 import LabCluster
 import LabKit
-package import LoadCore
+import LoadCore
 import Synchronization
 
 /// A workload whose keys are written, or whose topics exist. Each trial goes on with the same ones.
@@ -56,18 +56,19 @@ enum PreparedLoad {
 extension Suite {
     /// Time limit for preloading keys or reading a topic to its end.
     private static let preparationSecondsMax = 600.0
-    static let preparedCheck: String = "data_prepared"
     /// The rate assumed when reserving insert keys for a closed loop. Each key takes 8 bytes in the ledger.
     private static let operationsPerSecondMax = 100_000.0
     /// Extra keys per thread, because random arrivals may exceed the average.
     private static let spareKeys = (share: 0.1, count: 1000.0)
 
     /// Measures the workload of a plan.
-    package func measure(_ workload: WorkloadPlan) throws(LoadGenError) {
+    func measure(_ workload: WorkloadPlan) throws(LoadGenError) {
         if workload.generators > 1 { return try measure(workload, by: workload.generators) }
         if workload.workload.reads { return try readTopic(workload) }
         if let transactions = workload.transactions { return try transact(transactions, of: workload) }
         var load = try prepare(workload, seconds: plan.warmupSeconds + plan.writeSeconds)
+        let eviction = try evictPages(for: workload)
+        defer { eviction?.stop() }
         try meetOthers()
         let note = workload.rate.map { "\(NumberText.rate($0))/s" } ?? "closed loop"
         let live = begin(workload, note, loop: workload.rate == nil ? .closed : .open)
@@ -75,34 +76,29 @@ extension Suite {
             rate: workload.rate, seconds: plan.writeSeconds, onInterruption: .endWindow, live: live)
         let rows = load.rows(result, named: workload.workload.row, of: workload, rate: workload.rate)
         let mix = workload.workload.mix == nil ? nil : workload.mix
-        add(rows[0], result, writeSeconds: workload.readers == 0 ? result.writeSeconds(of: mix) : nil)
-        report.scenarios += rows.dropFirst()
+        meter.add(rows[0], result, writeSeconds: workload.readers == 0 ? result.writeSeconds(of: mix) : nil)
+        record.add(rows: rows.dropFirst())
         guard !Interruption.isRequested else { return finish(load, of: workload) }
         if let rate = workload.rate {
             let point = RateTrial(offeredPerSecond: rate, result.all).point()
-            report.checks.append(
-                Check(
-                    "rate_reached", passed: point.misses.isEmpty,
-                    detail: point.misses.isEmpty
-                        ? "what was due was done, and no queue grew" : point.misses.joined(separator: "; "),
-                    voidsRun: false))
-            checkLateness(of: point)
+            record.warn(
+                "rate_reached", unless: point.misses.isEmpty,
+                detail: point.misses.isEmpty
+                    ? "what was due was done, and no queue grew" : point.misses.joined(separator: "; "))
+            record.checkLateness(of: point)
         }
-        checkThresholds(workload.thresholds, of: rows)
+        record.checkThresholds(workload.thresholds, of: rows)
         finish(load, of: workload)
     }
 
     private func begin(_ workload: WorkloadPlan, _ note: String, loop: ScenarioResult.Loop = .closed) -> LiveCounters {
         // Reading a topic has no warm-up.
-        if workload.isProfiled { startProfile(afterSeconds: workload.workload.reads ? 0 : plan.warmupSeconds) }
-        let live = LiveCounters()
-        progress.begin(
-            workload.workload.row, note, seconds: plan.warmupSeconds + plan.writeSeconds, live: live, loop: loop)
-        if let kind = workload.writtenKind {
-            beginWrites(of: kind, live, warmupSeconds: plan.warmupSeconds)
-        } else {
-            costs.begin(live)
+        if workload.isProfiled {
+            meter.profile(
+                afterSeconds: workload.workload.reads ? 0 : plan.warmupSeconds, windowSeconds: plan.writeSeconds)
         }
+        let live = begin(workload.workload.row, note, seconds: plan.warmupSeconds + plan.writeSeconds, loop: loop)
+        meter.begin(live, writing: workload.writtenKind, warmupSeconds: plan.warmupSeconds)
         return live
     }
 
@@ -119,12 +115,15 @@ extension Suite {
             try load(&clients, of: workload, keys)
         }
         for index in clients.indices { try clients[index].start(workload.mix, workload.distribution) }
-        if workload.pageCache == .cold {
-            try awaitQuietStores()
-            eviction = PageEviction(tablesBelow: target.cluster?.nodes.map(\.dataFolder) ?? [])
-        }
         keys.giveUpSeconds = workload.giveUpSeconds
         return .keys(keys, clients, title: title(of: workload, keys))
+    }
+
+    /// With `--page-cache cold`, keeps the prepared keys out of the page cache until the caller stops it.
+    func evictPages(for workload: WorkloadPlan) throws(LoadGenError) -> PageEviction? {
+        guard workload.workload.mix != nil, workload.pageCache == .cold else { return nil }
+        try awaitQuietStores()
+        return PageEviction(tablesBelow: target.cluster?.nodes.map(\.dataFolder) ?? [])
     }
 
     /// Waits until the compactions that the preparation has caused no longer change the stores, or for a minute.
@@ -140,74 +139,35 @@ extension Suite {
 
     /// Adds the checks of what the clients read, and keeps what they wrote for the verification.
     func finish(_ load: PreparedLoad, of workload: WorkloadPlan) {
-        eviction.take()?.stop()
         switch load {
         case .topics(let load):
             // Only acks=quorum promises that records survive a restart of all nodes.
-            if load.plan.acks == .quorum { ingest = (load.plan, load.ledgers) }
+            if load.plan.acks == .quorum { written.add(load) }
         case .keys(_, let clients, _):
-            ledgers += clients.map(\.ledger)
+            written.add(clients.map(\.ledger))
             if workload.mix.insert > 0 {
                 let ranOut = clients.contains(where: \.ranOut)
-                report.checks.append(
-                    Check(
-                        "enough_new_keys", passed: !ranOut,
-                        detail: ranOut
-                            ? "the keys for inserts were used up and old ones overwritten; use a shorter --duration"
-                            : "every insert wrote a new key"))
+                record.check(
+                    "enough_new_keys", passed: !ranOut,
+                    detail: ranOut
+                        ? "the keys for inserts were used up and old ones overwritten; use a shorter --duration"
+                        : "every insert wrote a new key")
             }
-            checkValues(workload.workload.row, clients.map(\.findings))
+            record.checkValues(workload.workload.row, clients.map(\.findings))
         }
-    }
-
-    /// Adds a check that the rows of a workload meet the user's thresholds, if there are any.
-    /// - Parameter rows: first that of all operations.
-    func checkThresholds(_ thresholds: [WorkloadPlan.Threshold], of rows: [ScenarioResult]) {
-        guard !thresholds.isEmpty else { return }
-        addThresholdCheck(
-            misses: thresholds.flatMap { threshold -> [String] in
-                let row = threshold.kind.map { kind in rows.first { $0.operation == "\(kind)" } } ?? rows.first
-                let allowsErrors = thresholds.contains {
-                    $0.objective.limitsErrors && ($0.kind == nil || $0.kind == threshold.kind)
-                }
-                let misses =
-                    row.map { threshold.objective.misses(of: RatePoint($0), allowingErrors: allowsErrors) }
-                    ?? ["nothing was measured"]
-                return misses.map { miss in threshold.kind.map { "\($0):\(miss)" } ?? miss }
-            })
-    }
-
-    /// No threshold is kept on data that is not what the workload describes.
-    func addThresholdCheck(misses: [String]) {
-        let misses = misses + report.checks.filter { $0.check == Self.preparedCheck && !$0.passed }.map(\.detail)
-        report.checks.append(
-            Check(
-                Check.threshold, passed: misses.isEmpty,
-                detail: misses.isEmpty ? "all thresholds are kept" : misses.joined(separator: "; "), voidsRun: false))
-    }
-
-    /// Voids the run if not all was written that the workload goes on to read.
-    private func checkPreparation(_ result: LoopResult, of things: String) {
-        let failed = result.all.counts.error + result.all.counts.unknown
-        guard failed > 0 else { return }
-        let detail = "\(NumberText.grouped(failed)) \(things) were not acknowledged before the measurement"
-        report.checks.append(
-            Check(Self.preparedCheck, passed: false, detail: detail + (result.firstError.map { ": \($0)" } ?? "")))
     }
 
     // MARK: topics
 
     private func createTopics(_ workload: WorkloadPlan) throws(LoadGenError) -> TopicLoad {
         let ingest = ingestPlan(workload)
-        if target.foreign != nil { foreignData = .topics(ingest) }
+        written.cover(ifForeign: .topics(ingest))
         return try TopicLoad(ingest)
     }
 
     private func ingestPlan(_ workload: WorkloadPlan) -> IngestPlan {
-        var ingest = IngestPlan(
-            endpoints: target.topicEndpoints, topic: "run-\(codec.tagText)", partitions: UInt32(plan.partitions),
-            warmupSeconds: plan.warmupSeconds, windowSeconds: plan.writeSeconds, seed: codec.seed,
-            timestamp: started.milliseconds)
+        var ingest = topicPlan(
+            "run", partitions: plan.partitions, warmupSeconds: plan.warmupSeconds, seconds: plan.writeSeconds)
         ingest.client = target.foreign == .kafka ? .foreignKafka : workload.wireProtocol == .kafka ? .kafka : .grpc
         (ingest.topicCount, ingest.shape, ingest.acks) = (workload.topics, workload.shape, workload.acks)
         (ingest.replicas, ingest.settings) = (workload.replicas.map(UInt32.init), workload.settings)
@@ -225,18 +185,16 @@ extension Suite {
         try Blocking.run { try await ingest.createTopics() }
         let load = TransactLoad(transact, ingest: ingest, producers: producers)
         let (result, rows) = try load.run(live: begin(workload, "closed loop"))
-        transactions = load
-        add(rows[0], firstError: result.firstError)
-        report.scenarios += rows.dropFirst()
-        if !Interruption.isRequested { checkThresholds(workload.thresholds, of: rows) }
+        written.add(load)
+        meter.add(rows[0], firstError: result.firstError)
+        record.add(rows: rows.dropFirst())
+        if !Interruption.isRequested { record.checkThresholds(workload.thresholds, of: rows) }
     }
 
     private func readTopic(_ workload: WorkloadPlan) throws(LoadGenError) {
         var load = try createTopics(workload)
-        let filling = LiveCounters()
-        progress.begin(
-            "fill", "the topic that is read then", seconds: plan.warmupSeconds + plan.writeSeconds, live: filling)
-        checkPreparation(try load.run(live: filling), of: "records")
+        let filling = begin("fill", "the topic that is read then", seconds: plan.warmupSeconds + plan.writeSeconds)
+        record.checkPreparation(try load.run(live: filling), of: "records")
         finish(.topics(load), of: workload)
         try meetOthers()
         if workload.pageCache == .cold {
@@ -249,8 +207,8 @@ extension Suite {
         let live = begin(workload, "what was written, from its beginning")
         var result = try Blocking.run { try await ReadScenario.run(reads, live: live) }
         result.scenario = workload.workload.row
-        add(result, nil)
-        checkThresholds(workload.thresholds, of: [result])
+        meter.add(result)
+        record.checkThresholds(workload.thresholds, of: [result])
     }
 
     // MARK: keys
@@ -285,8 +243,8 @@ extension Suite {
         let capacity = Self.insertCapacity(workload, seconds: seconds, threads: shares.count)
         let keys = workload.keys / UInt32(shares.count)
         let count = (keys + capacity) * UInt32(shares.count)
-        try footprint?.cover { ($0.written, $0.keyBytes) = (count, codec.keyBytes) }
-        if self.target.foreign != nil { foreignData = .keys(count: count) }
+        try written.cover { ($0.written, $0.keyBytes) = (count, codec.keyBytes) }
+        written.cover(ifForeign: .keys(count: count))
         return shares.enumerated().map { index, clients in
             let first = (keys + capacity) * UInt32(index)
             var mixed = MixedClients(
@@ -301,8 +259,7 @@ extension Suite {
         var loading = target
         (loading.warmupSeconds, loading.windowSeconds) = (0, Self.preparationSecondsMax)
         loading.silenceSeconds = 2 * loading.giveUpSeconds
-        let live = LiveCounters()
-        progress.begin("load", "\(NumberText.grouped(UInt64(workload.keys))) keys", seconds: 5, live: live)
+        let live = begin("load", "\(NumberText.grouped(UInt64(workload.keys))) keys", seconds: 5)
         let result = try loading.run(&clients, live: live)
         if let error = result.firstError, result.all.completed == 0 {
             throw .cluster("no key could be written: \(error)")
@@ -313,7 +270,7 @@ extension Suite {
                     + "\(NumberText.grouped(UInt64(workload.keys))) keys that the workload reads: "
                     + (result.firstError ?? "no reason is known"))
         }
-        checkPreparation(result, of: "keys")
+        record.checkPreparation(result, of: "keys")
         guard clients.allSatisfy(\.isExhausted) else {
             throw .cluster("the keys could not be written in \(NumberText.fixed(loading.windowSeconds, 0)) s")
         }

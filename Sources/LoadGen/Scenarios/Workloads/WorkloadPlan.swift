@@ -78,11 +78,11 @@ package struct WorkloadPlan: Hashable, Sendable {
     /// Whether a step comes before the measured one, which writes keys or fills topics.
     var prepares: Bool { workload.reads || isPreloaded }
 
-    /// `keys` or `records`, as the servers name the stages of writes; nil if the measured step only reads.
-    var writtenKind: String? {
-        guard workload.mix != nil else { return workload.reads ? nil : "records" }
+    /// Nil if the measured step only reads.
+    var writtenKind: WrittenKind? {
+        guard workload.mix != nil else { return workload.reads ? nil : .records }
         return mix.modify > 0 || mix.shares.contains { $0.percent > 0 && OperationKind.writes.contains($0.kind) }
-            ? "keys" : nil
+            ? .keys : nil
     }
 
     /// Refuses initial keys that can't fit a disk that all nodes share. Their values don't compress.

@@ -1,0 +1,137 @@
+// The checks that several scenarios add to their run. Docs/Honesty.md lists them.
+import LabKit
+import LoadCore
+
+extension RunRecord {
+    static let preparedCheck: String = "data_prepared"
+    /// Time limit of the linearizability check.
+    private static let judgeSeconds = 30.0
+    /// The generator's lateness distorts a result if it exceeds both this fraction of the p99 and a millisecond.
+    private static let lagShareMax = 0.1
+    private static let lagSecondsMax = 0.001
+
+    /// Adds a check whose failure voids the run.
+    func check(_ name: String, passed: Bool, detail: String, isAboutData: Bool = false) {
+        add(Check(name, passed: passed, detail: detail, isAboutData: isAboutData))
+    }
+
+    /// Adds a check whose failure leaves the run valid.
+    func warn(_ name: String, unless passed: Bool = false, detail: String) {
+        add(Check(name, passed: passed, detail: detail, voidsRun: false))
+    }
+
+    /// Prints a checker's verdict and adds its check.
+    func judge(_ verdict: some CheckerVerdict) {
+        progress.say(verdict.line)
+        for example in verdict.examples { progress.say("  \(example)") }
+        add(verdict.check)
+    }
+
+    /// Checks that the history is linearizable and adds the verdict to the report.
+    func judge(_ history: [KeyOperation]) {
+        var checker = LinearizabilityChecker()
+        checker.secondsMax = Self.judgeSeconds
+        let size = "\(NumberText.grouped(UInt64(history.count))) operations on contended keys"
+        let verdict = checker.check(history)
+        switch verdict {
+        case .linearizable: progress.say("linearizable: yes (\(size))")
+        case .violated(let key, _):
+            progress.say("linearizable: NO, see \(key) (\(size))")
+            for position in checker.witness(of: key, in: history) {
+                let operation = history[position]
+                let end = operation.end.map(String.init) ?? "unknown"
+                progress.say("  \(operation.action) from \(operation.start) to \(end)")
+            }
+        case .unknown(let key): progress.say("linearizable: unknown, \(key) takes too long to judge (\(size))")
+        }
+        if case .unknown = verdict {
+            warn("history_judged", detail: size)
+        } else {
+            let passed = verdict == .linearizable && !history.isEmpty
+            check("history_linearizable", passed: passed, detail: size, isAboutData: true)
+        }
+    }
+
+    /// Without a fault every operation has to succeed.
+    func checkOutcomes(_ result: ScenarioResult, _ firstError: String?) {
+        let failed = result.counts.error + result.counts.unknown
+        check(
+            "\(result.scenario)_outcomes", passed: failed == 0 && result.counts.ok > 0,
+            detail: "\(result.counts.ok) ok, \(result.counts.error) not done, \(result.counts.unknown) unknown"
+                + (firstError.map { "; first: \($0)" } ?? ""))
+    }
+
+    func checkConnections(_ scenario: String, _ loop: LoopResult) {
+        guard loop.unconnected > 0 else { return }
+        let detail =
+            "\(NumberText.counted(loop.unconnected, "connection")) never opened"
+            + (loop.firstError.map { ": \($0)" } ?? "")
+        check("\(scenario)_connections", passed: false, detail: detail)
+    }
+
+    /// Adds a check that every read of a scenario returned a correct value.
+    func checkValues(_ scenario: String, _ findings: [ReadFindings]) {
+        let wrong = findings.reduce(0) { $0 + $1.lost + $1.corrupt }
+        let example = findings.lazy.compactMap(\.examples.first).first
+        check(
+            "\(scenario)_values", passed: wrong == 0,
+            detail: example ?? "every value read was the newest acknowledged one", isAboutData: true)
+    }
+
+    /// Adds a check that the rows of a workload meet the user's thresholds, if there are any.
+    /// - Parameter rows: first that of all operations.
+    func checkThresholds(_ thresholds: [WorkloadPlan.Threshold], of rows: [ScenarioResult]) {
+        guard !thresholds.isEmpty else { return }
+        addThresholdCheck(
+            misses: thresholds.flatMap { threshold -> [String] in
+                let row = threshold.kind.map { kind in rows.first { $0.operation == "\(kind)" } } ?? rows.first
+                let allowsErrors = thresholds.contains {
+                    $0.objective.limitsErrors && ($0.kind == nil || $0.kind == threshold.kind)
+                }
+                let misses =
+                    row.map { threshold.objective.misses(of: RatePoint($0), allowingErrors: allowsErrors) }
+                    ?? ["nothing was measured"]
+                return misses.map { miss in threshold.kind.map { "\($0):\(miss)" } ?? miss }
+            })
+    }
+
+    /// No threshold is kept on data that is not what the workload describes.
+    func addThresholdCheck(misses: [String]) {
+        let misses = misses + report.checks.filter { $0.check == Self.preparedCheck && !$0.passed }.map(\.detail)
+        warn(
+            Check.threshold, unless: misses.isEmpty,
+            detail: misses.isEmpty ? "all thresholds are kept" : misses.joined(separator: "; "))
+    }
+
+    /// Voids the run if not all was written that the workload goes on to read.
+    func checkPreparation(_ result: LoopResult, of things: String) {
+        let failed = result.all.counts.error + result.all.counts.unknown
+        guard failed > 0 else { return }
+        let detail = "\(NumberText.grouped(failed)) \(things) were not acknowledged before the measurement"
+        check(Self.preparedCheck, passed: false, detail: detail + (result.firstError.map { ": \($0)" } ?? ""))
+    }
+
+    /// Whether the generator itself was in time.
+    func checkLateness(of point: RatePoint) {
+        let p99 = point.response.value(at: 0.99) ?? point.response.maximum
+        warn(
+            "generator_on_time",
+            unless: point.latenessP99Seconds <= max(Self.lagSecondsMax, Self.lagShareMax * p99),
+            detail: "operations began p99 \(NumberText.milliseconds(point.latenessP99Seconds)) ms late, which is "
+                + "part of their response time: the true rate may be higher")
+    }
+
+    /// Adds what was read back, with its checks.
+    /// - Parameter note: names what was not read back.
+    func add(_ result: VerificationResult, note: String? = nil) {
+        attach(result, as: \.verification)
+        check(
+            "acknowledged_writes_present", passed: result.lost == 0 && result.corrupt == 0,
+            detail: "\(result.lost) lost, \(result.corrupt) corrupt of "
+                + "\(result.keysChecked) keys and \(result.recordsChecked) records"
+                + (note.map { "; \($0)" } ?? ""), isAboutData: true)
+        check(
+            "no_duplicate_records", passed: result.recordsDuplicated == 0,
+            detail: "\(result.recordsDuplicated) records appear twice")
+    }
+}

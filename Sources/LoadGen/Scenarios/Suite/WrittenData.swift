@@ -1,0 +1,107 @@
+// What a run has written. At its end the run reads that back, and removes it from servers that outlive the run.
+import Base
+import LabCluster
+import LabKit
+import LoadCore
+
+final class WrittenData {
+    private let target: Target
+    private let codec: KeyValueCodec
+    private let record: RunRecord
+    private(set) var keys: [KeyValueLedger] = []
+    private(set) var topics: (plan: IngestPlan, ledgers: [IngestLedger])?
+    private var recordLog: RecordLogWorkload?
+    private var transactions: (any TransactionalWorkload)?
+    /// Nil unless the target is a running cluster of Strata.
+    private var footprint: Footprint?
+    /// Nil unless the target is another system.
+    private var foreignData: ForeignData?
+
+    /// Reading back may take this long before it counts as failed.
+    private static let verifySeconds = 120.0
+
+    init(on target: Target, codec: KeyValueCodec, record: RunRecord) {
+        (self.target, self.codec, self.record) = (target, codec, record)
+    }
+
+    /// Registers the run in a running cluster, so that the next run can clean up if this one is killed.
+    func register(in cluster: RunningCluster) throws(LoadGenError) {
+        footprint = try Footprint(in: cluster, tag: codec.tagText) { record.progress.say($0) }
+    }
+
+    /// Registers keys before they are written.
+    func cover(_ change: (inout Footprint.Keys) -> Void) throws(LoadGenError) {
+        assert((footprint == nil) == (target.running == nil), "a run registers before it writes")
+        try footprint?.cover(change)
+    }
+
+    func cover(ifForeign data: ForeignData) { if target.foreign != nil { foreignData = data } }
+
+    func add(_ ledgers: [KeyValueLedger]) { keys += ledgers }
+
+    func add(_ load: TopicLoad) {
+        assert(topics == nil, "the earlier topics would not be read back")
+        topics = (load.plan, load.ledgers)
+    }
+
+    func add(_ workload: RecordLogWorkload) {
+        assert(recordLog == nil, "the earlier record log would not be judged")
+        recordLog = workload
+    }
+
+    func add(_ workload: any TransactionalWorkload) {
+        assert(transactions == nil, "the earlier transactions would not be judged")
+        transactions = workload
+    }
+
+    /// Reads everything back, and adds the checkers' verdicts to the record.
+    /// - Parameter reads: makes the plan that reads keys by a route.
+    func readBack(live: LiveCounters, reads: (Route) -> KeyValuePlan) throws(LoadGenError) -> VerificationResult {
+        var result = VerificationResult(afterRestart: target.cluster != nil)
+        let begun = MonotonicClock.now()
+        let keys = keys.filter { !$0.touched.isEmpty }
+        if !keys.isEmpty {
+            let findings = try KeyValueScenario.verify(
+                reads(try target.keyRoute()), codec: codec, ledgers: keys, seconds: Self.verifySeconds, live: live)
+            for finding in findings {
+                result.keysChecked += finding.checked
+                result.keysLost += finding.lost
+                result.keysCorrupt += finding.corrupt
+                result.unknownFound += finding.unknownApplied
+                for example in finding.examples { result.note(example) }
+            }
+        }
+        if let topics, topics.plan.isCompacted {
+            let check = try IngestVerification.runCompacted(
+                topics.plan, ledgers: topics.ledgers, live: live, into: &result)
+            record.progress.say("verify: \(check.detail)")
+            record.add(check)
+        } else if let topics {
+            try IngestVerification.run(topics.plan, ledgers: topics.ledgers, live: live, into: &result)
+        }
+        if let recordLog {
+            let endpoints = target.grpcEndpoints
+            record.judge(try Blocking.run { try await recordLog.verdict(endpoints: endpoints) })
+        }
+        if let transactions { try transactions.verify(on: target, record, live: live, into: &result) }
+        result.seconds = MonotonicClock.seconds(from: begun, to: MonotonicClock.now())
+        return result
+    }
+
+    func remove() {
+        let progress = record.progress
+        do throws(LoadGenError) {
+            try foreignData?.remove(from: target, codec: codec)
+        } catch {
+            progress.say("remove the keys that begin, or the topics that end, with \(codec.tagText) by hand: \(error)")
+        }
+        guard let footprint else { return }
+        progress.say("removing the topics and keys of this run (\(footprint.tag))")
+        do throws(LoadGenError) {
+            // Only a run that reached its end knows every key that it wrote.
+            try footprint.remove(only: record.report.verification == nil ? nil : keys.flatMap(\.touched))
+        } catch {
+            progress.say("they are not all gone, the next run goes on with that: \(error)")
+        }
+    }
+}
