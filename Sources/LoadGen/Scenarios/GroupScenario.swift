@@ -104,16 +104,10 @@ enum GroupScenario {
     static func run(
         _ plan: GroupPlan, live: LiveCounters
     ) async throws -> (results: [ScenarioResult], firstError: String?) {
-        let client = try ClusterAccess.current.client(endpoints: plan.endpoints)
-        do {
+        try await withStrataClient(plan.endpoints) { client in
             try await client.createTopic(plan.name, partitions: plan.members)
             try await fill(plan, client)
-            let results = try await load(plan, client, live)
-            await client.close()
-            return results
-        } catch {
-            await client.close()
-            throw error
+            return try await load(plan, client, live)
         }
     }
 

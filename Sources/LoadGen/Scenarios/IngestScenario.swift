@@ -18,7 +18,7 @@ struct IngestPlan: Sendable {
     var endpoints: [String]
     /// The first topic's name. Further ones have a number before it.
     var topic: String
-    /// Of each topic.
+    /// Each topic has this many.
     var partitions: UInt32 = 6
     var warmupSeconds: Double
     var windowSeconds: Double
@@ -33,7 +33,7 @@ struct IngestPlan: Sendable {
     var settings: [String: String] = [:]
     var shape: BatchShape = BatchShape(records: 1000)
     var acks: ProducerAcks = .quorum
-    /// For each partition.
+    /// Each partition has this many.
     var batchesInFlight: Int = 6
     /// The batches in flight to all partitions together, in place of `batchesInFlight`.
     var batchesInFlightInAll: Int?
@@ -41,7 +41,7 @@ struct IngestPlan: Sendable {
     var readers: Int = 0
     var giveUpSeconds: Double = LoopPlan.giveUpSecondsUsual
 
-    /// For each partition of an open loop.
+    /// In an open loop, each partition may have this many.
     static let batchesInFlightPaced: Int = 16
 
     /// Each has one batch in flight.

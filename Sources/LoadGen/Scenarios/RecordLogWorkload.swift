@@ -121,14 +121,7 @@ final class RecordLogWorkload: Sendable {
     ) async throws {
         var options = ClientOptions()
         options.requestTimeout = requestTimeout
-        let client = try ClusterAccess.current.client(endpoints: endpoints, options: options)
-        do {
-            try await body(client)
-        } catch {
-            await client.close()
-            throw error
-        }
-        await client.close()
+        try await withStrataClient(endpoints, options: options, body)
     }
 }
 

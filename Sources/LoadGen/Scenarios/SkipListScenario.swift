@@ -27,7 +27,7 @@ package struct SkipListScenario {
         var puts = Timing()
         var gets = Timing()
         var frees = LatencyHistogram()
-        /// Of the first list only: the allocator gives later ones the same pages again.
+        /// Only the first list counts, because the allocator gives later ones the same pages again.
         var residentBytes: UInt64?
     }
 

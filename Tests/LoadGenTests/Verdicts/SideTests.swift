@@ -133,6 +133,13 @@ private func report() -> RunReport {
         #expect(found.filter { expected.keys.contains($0.key) } == expected)
     }
 
+    @Test func typedOptionsAreSpelledAsReportsHaveThem() throws {
+        let commands = try CompareCommand.parse(["keys"]).measurements().flatMap(\.commands)
+        let words = ["--ttl=86400", "--server-options=--history on", "--keys=300000", "--keys=3000000"]
+        #expect(commands.flatMap(\.side.options).map(\.word) == words)
+        #expect([RunOption.duration(1), .typed("duration", value: "2m")].value(of: "duration") == "2m")
+    }
+
     @Test func unequalSidesAreNamed() throws {
         func result(policy: String, aof: Int = 1, nodes: Int) -> ComparisonReport {
             let information = "redis_version:7.2.4\r\nvalkey_version:8.1.1\r\naof_enabled:\(aof)\r\n"

@@ -11,7 +11,7 @@ extension CostLab {
     private static let valueBytes = 400
     /// The allowed ratio of memory to budget. The excess covers the program, its libraries and untracked memory.
     private static let excessMax = 1.1
-    /// For opening the store and closing it.
+    /// The time that a process gets to open its store and to close it.
     private static let extraSeconds = 300.0
 
     func memory() throws(LoadGenError) -> [CostRow] {

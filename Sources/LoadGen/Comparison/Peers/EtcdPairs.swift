@@ -16,7 +16,7 @@ struct EtcdPair: Sendable {
     private typealias Row = (name: String, quantity: Quantity)
 
     let work: Work
-    /// Of each window.
+    /// The length of each window.
     let seconds: Double
     let isQuick: Bool
 

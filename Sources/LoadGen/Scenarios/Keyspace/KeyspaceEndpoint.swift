@@ -54,7 +54,7 @@ struct KeyspaceEndpoint: Sendable {
 
     let client: HTTPClient
     let node: NodeProbe
-    /// Of all keys. It needs no escaping in a URL.
+    /// All keys begin with this. It needs no escaping in a URL.
     let prefix: String
 
     private static let answerBytesMax: Int = 1 << 20

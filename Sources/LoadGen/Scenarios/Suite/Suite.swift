@@ -146,9 +146,7 @@ package final class Suite {
             detail: "\(elections) elections in \(groups) groups without a fault")
     }
 
-    func watchNodes() {
-        progress.watch(target.cluster?.nodes.compactMap { node in node.process.map { (node.name, $0.pid) } } ?? [])
-    }
+    func watchNodes() { progress.watch(target.cluster?.processes ?? []) }
 
     func skipList() throws(LoadGenError) {
         let isAlone = plan.workload?.workload == .skiplist

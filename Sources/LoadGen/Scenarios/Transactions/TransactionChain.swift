@@ -40,7 +40,7 @@ final class TransactionChain: TransactionalWorkload {
     private static let requestTimeouts: [Duration] = [.seconds(10), .seconds(1)]
     private static let timeoutSeconds: Double = 10
     private static let recordsMax: Int = 8
-    /// Of each producer. It bounds the checker's memory.
+    /// The limit for each producer. It bounds the checker's memory.
     private static let transactionsMax: Double = 50_000
     private static let retryPause: Duration = .milliseconds(100)
     /// At the end, the chain may be without progress for this long.

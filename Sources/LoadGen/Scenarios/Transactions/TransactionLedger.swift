@@ -52,7 +52,7 @@ final class TransactionLedger: Sendable {
 
     let checker: Mutex<TransactionChecker> = Mutex(TransactionChecker())
     let topics: [String]
-    /// Of each topic.
+    /// Each topic has this many.
     let partitions: UInt32
     /// The offset after the last record that a reader got.
     private let positions: Mutex<[Place: UInt64]> = Mutex([:])

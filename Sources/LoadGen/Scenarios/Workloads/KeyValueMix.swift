@@ -109,7 +109,8 @@ struct MixedClients: LoopWorkload, Sendable {
         /// The version being written is the key's absence.
         var deletes: Bool = false
         var due: UInt64 = 0
-        /// Of a read: the key's expiry when it began. Of a write: its own, or the earliest of a concurrent one.
+        /// A read keeps the expiry that the key had when it began. A write keeps its own, or the earliest of a
+        /// concurrent write.
         var expiry: UInt64 = .max
     }
 
