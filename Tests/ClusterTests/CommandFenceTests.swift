@@ -58,7 +58,7 @@ import Testing
         let node = try LoneHost()
         try node.add(Self.group, ScriptedMachine())
         node.run(turns: 100)
-        let answer = node.propose([UInt8](repeating: 1, count: Group.commandBytesMax + 1), to: Self.group)
+        let answer = node.propose([UInt8](repeating: 1, count: Proposer.commandBytesMax + 1), to: Self.group)
         node.run()
         guard case .invalid(.valueTooLong, _)? = answer.error else {
             Issue.record("\(String(describing: answer.result))")

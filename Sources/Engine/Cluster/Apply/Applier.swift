@@ -1,51 +1,218 @@
-// Tracks how far a group has applied its committed entries, and caches entries read back from disk. Each entry is
-// applied once, in log order.
+// Applies committed entries in log order, from memory or (after a restart) from disk. The host's thread applies quick
+// in-memory commands. A worker applies all others, so that a store never delays ticks and messages
+// (Docs/Decisions/0012-apply-beside-the-host.md).
 import Raft
 import SegmentedLog
 
-struct Applier {
+final class Applier {
+    /// Bytes applied in one turn; the rest waits for the next, so that ticks and messages come first.
+    static let bytesPerTurn = 4 * 1024 * 1024
+    /// Bytes that one task of a worker applies at most; a single larger entry is a task of its own.
+    static let bytesPerTask = 1024 * 1024
+
     /// The newest entry that the state machine has.
     private(set) var applied: LogIndex
     /// The newest entry that is committed, as far as this node knows.
     private(set) var committed: LogIndex
-    /// Everything that is known to be committed is applied.
-    var isCurrent: Bool { applied == committed }
+    /// Whether a worker has the state machine. The host must not apply anything meanwhile; see ``ApplyTask``.
+    private(set) var isWorking: Bool = false
+    private var isFetching: Bool = false
+    private var waiters: ApplyWaiters = ApplyWaiters()
     /// Entries read back from disk, after a restart or on a follower that is far behind.
     private var fetched = FrameBatch()
-    private(set) var isFetching = false
-    /// A worker has the state machine; see ``ApplyTask``.
-    private(set) var isWorking = false
+    private let log: LogPipeline
+    private let machine: any StateMachine
+    private let context: HostContext
 
-    init(applied: LogIndex, committed: LogIndex) {
-        self.applied = applied
-        self.committed = committed
+    init(committed: LogIndex, log: LogPipeline, machine: any StateMachine, context: HostContext) {
+        (applied, self.committed) = (machine.appliedAtStart, committed)
+        (self.log, self.machine, self.context) = (log, machine, context)
     }
 
-    mutating func commit(through index: LogIndex) { committed = max(committed, index) }
+    /// Whether everything that is known to be committed is applied.
+    var isCurrent: Bool { applied == committed }
 
-    /// Records that an entry was applied, or skipped because the machine needs only the last one.
-    mutating func advance(to index: LogIndex) { applied = index }
+    func commit(through index: LogIndex) { committed = max(committed, index) }
 
-    mutating func beginWorking() { isWorking = true }
-    mutating func endWorking() { isWorking = false }
+    /// Applies what is committed. Returns true when there is more to do at once.
+    func applyCommitted(in group: Group) throws(StateMachineFailure) -> Bool {
+        // Apply only locally durable entries. The store may persist its applied index, and after a crash the log must
+        // not end before that index.
+        let target = min(committed, group.core.durableIndex)
+        let before = applied
+        guard before < target, !isWorking, group.snapshots?.expectsInstall != true else { return false }
+        var bytes = 0
+        var rest: CommittedEntry?
+        while applied < target, bytes < Self.bytesPerTurn {
+            guard let entry = committedEntry(at: applied + 1) else {
+                fetchCommitted(from: applied + 1, through: target, in: group)
+                break
+            }
+            guard entry.header.kind != machine.frameKind || machine.appliesInMemory(entry, after: bytes) else {
+                rest = entry
+                break
+            }
+            bytes += entry.payload.count + FrameHeader.byteCount
+            try apply(entry, in: group)
+        }
+        if applied > before {
+            machine.didApply(through: applied)
+            report(to: group, writeDelay: machine.takeWriteDelay())
+        }
+        if let rest {
+            submitEntries(from: rest, through: target, in: group)
+            return false
+        }
+        return before < applied && applied < target && !isFetching
+    }
 
-    /// Drops the entries read from the old log when a snapshot replaces the state.
-    mutating func discardFetched() { fetched = FrameBatch() }
-
-    /// A committed entry that was read back.
-    func fetchedEntry(at index: LogIndex) -> CommittedEntry? {
+    private func committedEntry(at index: LogIndex) -> CommittedEntry? {
+        if let entry = log.entry(at: index) { return entry }
         guard !fetched.isEmpty, index >= fetched.firstIndex, index <= fetched.lastIndex else { return nil }
         let position = Int(index - fetched.firstIndex)
         return CommittedEntry(header: fetched.headers[position], payload: fetched.payload(position))
     }
 
-    mutating func beginFetching() {
-        isFetching = true
-        fetched = FrameBatch()
+    private func apply(_ entry: CommittedEntry, in group: Group) throws(StateMachineFailure) {
+        guard entry.header.kind == machine.frameKind else {
+            machine.observe(entry)
+            advance(to: entry.index)
+            if entry.header.kind == .membership { try group.applyMembership(entry.payload, at: entry.index) }
+            group.proposer.answer(AppliedEntry(index: entry.index, term: entry.term, result: .success(0), answers: []))
+            return wakeWaiters()
+        }
+        let result = try machine.apply(entry)
+        advance(to: entry.index)
+        group.proposer.answer(AppliedEntry(entry, result: result, of: machine))
+        wakeWaiters()
     }
 
-    mutating func endFetching(_ frames: FrameBatch) {
-        isFetching = false
-        fetched = frames
+    private func advance(to index: LogIndex) {
+        applied = index
+    }
+
+    /// Tells the core how far the log is applied. A leader also slows its writers down by the store's `writeDelay`.
+    private func report(to group: Group, writeDelay: UInt64) {
+        if writeDelay > 0, group.core.role == .leader { group.proposer.throttle(by: writeDelay) }
+        group.step(.applied(applied))
+        group.evict()
+    }
+
+    // MARK: applying on a worker
+
+    /// Hands `first` and the following entries of the same kind to a worker.
+    private func submitEntries(from first: CommittedEntry, through target: LogIndex, in group: Group) {
+        // Stop at the next awaited entry: its waiter must see the state as of that entry.
+        let last = min(target, waiters.nextIndex ?? .max)
+        var entries = [first]
+        var bytes = first.payload.count
+        var index = first.index + 1
+        while index <= last, let next = committedEntry(at: index), next.header.kind == machine.frameKind,
+            bytes + next.payload.count <= Self.bytesPerTask
+        {
+            bytes += next.payload.count
+            entries.append(next)
+            index += 1
+        }
+        isWorking = true
+        context.environment.submit(ApplyTask(group: group.id, machine: machine, entries: entries))
+    }
+
+    /// Takes the state machine back from the worker, and answers the commands that it has applied.
+    func finish(_ outcome: ApplyOutcome, in group: Group) throws(StateMachineFailure) {
+        isWorking = false
+        for entry in outcome.applied {
+            advance(to: entry.index)
+            group.proposer.answer(entry)
+        }
+        if let failure = outcome.failure { throw failure }
+        wakeWaiters()
+        report(to: group, writeDelay: outcome.writeDelay)
+        group.snapshots?.resumeInstalling(in: group)
+    }
+
+    /// Ends the task of a group that has closed, and whose requests have therefore failed already.
+    func abandonTask() { isWorking = false }
+
+    // MARK: entries that are not in memory
+
+    /// Reads entries back from disk. A machine whose log is its data needs the last committed frame only.
+    private func fetchCommitted(from index: LogIndex, through target: LogIndex, in group: Group) {
+        guard !isFetching else { return }
+        (isFetching, fetched) = (true, FrameBatch())
+        // Entries in memory are applied from there, so that their proposers get answers.
+        var end = log.firstInMemory.map { min(target, $0 - 1) } ?? target
+        // Changes of the members have to be visited one by one.
+        if machine.replay == .lastEntry, let change = group.core.configurationEntries.first { end = min(end, change) }
+        let start = machine.replay == .lastEntry ? end : index
+        context.environment.fetch(
+            LogFetch(
+                group: group.id, purpose: .apply, log: log.file, from: start, through: end,
+                maxBytes: Self.bytesPerTurn))
+    }
+
+    func finish(_ result: LogFetchResult, in group: Group) throws(StateMachineFailure) {
+        // A snapshot may have come in between, and taken the entries away.
+        let isVoid = group.snapshots.map { $0.isInstalling || result.fetch.from <= applied } ?? false
+        let isWhole = machine.replay == .everyEntry
+        (isFetching, fetched) = (false, isVoid || !isWhole ? FrameBatch() : result.frames)
+        if isVoid { return }
+        if let failure = result.failure { throw StateMachineFailure(failure, scope: result.scope) }
+        if !isWhole { try skip(to: result.frames, in: group) }
+    }
+
+    /// Skips to the last of `frames`, for a machine whose log is its data.
+    private func skip(to frames: FrameBatch, in group: Group) throws(StateMachineFailure) {
+        guard let header = frames.headers.last, header.index > applied, header.index <= committed else {
+            return
+        }
+        machine.advance(to: header)
+        if header.kind == .membership {
+            try group.applyMembership(frames.payload(frames.headers.count - 1), at: header.index)
+        }
+        applied = header.index
+        machine.didApply(through: header.index)
+        group.step(.applied(header.index))
+        wakeWaiters()
+    }
+
+    /// Drops the entries read from the old log when a snapshot replaces the state.
+    func discardFetched() { fetched = FrameBatch() }
+
+    /// Skips the entries that an installed snapshot covers.
+    func adoptSnapshot(through index: LogIndex) {
+        applied = index
+        wakeWaiters()
+        machine.didInstallSnapshot(through: index)
+    }
+
+    // MARK: waiters
+
+    var hasWaiters: Bool { !waiters.isEmpty }
+
+    /// Calls `body` with the applied index once `index` is applied. The state machine must not change while `body`
+    /// runs, so the call waits for a running worker.
+    func whenApplied(
+        _ index: LogIndex, in group: Group, deadline: UInt64,
+        _ body: @escaping @Sendable (Result<LogIndex, RequestError>) -> Void
+    ) {
+        if index <= applied, !isWorking { return body(.success(applied)) }
+        if waiters.isFull {
+            return body(.failure(.unavailable("too many requests wait for this group to apply entries; try again")))
+        }
+        waiters.append(ApplyWaiter(index: index, deadline: deadline, body: body))
+        context.schedule.touch(group)
+    }
+
+    private func wakeWaiters() {
+        guard !waiters.isEmpty, !isWorking else { return }
+        for waiter in waiters.drain(applied: applied) { waiter.body(.success(applied)) }
+    }
+
+    func expireWaiters(now: UInt64) {
+        for waiter in waiters.drainExpired(now: now) {
+            let why = "entry \(waiter.index) was not applied here in time; entry \(applied) is"
+            waiter.body(.failure(.unavailable(why)))
+        }
     }
 }

@@ -1,6 +1,5 @@
 // Proposes and applies a group's membership changes.
 import Raft
-import SegmentedLog
 
 extension Group {
     /// Applies a committed membership change.
@@ -73,26 +72,9 @@ extension Group {
     func yieldToPreferredLeader(after delay: UInt64, isAlive: (NodeID) -> Bool) -> Bool {
         guard core.role == .leader, !isTransferring, let preferred = members.assigned?.preferredLeader,
             preferred != core.id, context.now >= ledSince + delay, core.voters.contains(preferred), isAlive(preferred),
-            core.successor(where: { $0 == preferred }) != nil,
-            GroupMembers.isCaughtUp(match: core.matchIndex(of: preferred), lastIndex: core.lastIndex)
+            core.successor(where: { $0 == preferred }) != nil
         else { return false }
-        noteLeading()
-        step(.transferLeadership(to: preferred))
-        return true
-    }
-
-    /// Appends a change; the core may refuse it for the moment.
-    private func propose(_ change: ConfigurationChange, version: UInt64) {
-        let payload = ConfigurationCodec.encode(VersionedChange(change, version: version))
-        let byteCount = UInt32(FrameHeader.byteCount + payload.count)
-        catchUpTicks()
-        guard let index = try? core.propose(change, byteCount: byteCount, log: log, into: &ready) else { return }
-        var frames = FrameBatch()
-        frames.append(
-            kind: .membership, index: index, term: core.term, baseOffset: log.nextOffset, recordCount: 0,
-            payload: payload)
-        context.schedule.touch(self)
-        absorb(frames: frames)
+        return self.yield(to: preferred)
     }
 
     /// The best successor among the voters that stay in the group.
@@ -105,9 +87,9 @@ extension Group {
     /// Whether a leadership transfer is in progress. Proposals wait for its outcome.
     var isTransferring: Bool { core.transferTarget != nil }
 
-    /// Nobody needs this node for the group any more. A sole voter has nobody to hand over to.
+    /// Whether the group can do without this node. A sole voter has nobody to hand over to.
     func isHandedOver(mustKnowLeader: Bool) -> Bool {
-        if core.role == .leader { return core.voters == [core.id] && writes.isEmpty }
-        return writes.isEmpty && (core.leader != nil || !mustKnowLeader)
+        if core.role == .leader { return core.voters == [core.id] && proposer.writes.isEmpty }
+        return proposer.writes.isEmpty && (core.leader != nil || !mustKnowLeader)
     }
 }

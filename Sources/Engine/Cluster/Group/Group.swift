@@ -1,86 +1,70 @@
-// One Raft group on this node: its core and the parts that carry out the core's output. Each part owns its state; the
-// group passes effects between them. After each step, `absorb` turns the output into log writes, messages and answers,
-// in the order that the core's contract demands. Runs on the host's thread and does no I/O.
+// One Raft group on this node. The group owns the Raft core, and is the only one to give it input. After each input,
+// `absorb` turns the core's output into log writes, messages and answers, in the order that the core demands.
+//
+// The rest belongs to the group's parts, each of which owns its state. A write passes through `proposer`, `log` and
+// `applier`. A part keeps no reference to its group, and gets it as an argument when it needs the core or another part.
+// Everything here runs on the host's thread and does no I/O.
 import Raft
 import SegmentedLog
 
 final class Group {
     let id: GroupID
-    let machine: any StateMachine
-    /// The same machine, if it stamps a command without a copy.
-    let frameStamper: (any FrameStamper)?
-    /// The machine, if its commands can reserve the log.
-    let reserving: (any ReservingMachine)?
     let context: HostContext
-    var slot = GroupSchedule.Slot()
+    /// The schedule's state for this group. It is stored here so that a tick needs no lookup.
+    var slot: GroupSchedule.Slot = GroupSchedule.Slot()
 
-    var core: RaftCore
+    /// Nil for a state machine without files of its own.
+    let snapshots: GroupSnapshots?
+    let proposer: Proposer
     let log: LogPipeline
-    var applier: Applier
-    var members: GroupMembers
-    var proposals = ProposalQueue()
-    var writes = PendingWrites()
-    var reads: ReadQueue
-    var waiters = ApplyWaiters()
-    var contact = LeaderContact()
-    var seals = SealTimer()
-    /// Nil for a machine without files of its own.
-    var snapshots: GroupSnapshots?
-    /// Before this time on the host's clock a tick finds nothing to do for ``snapshots``.
-    var snapshotsDue: UInt64 = 0
+    let applier: Applier
+    let reads: GroupReads
+    let members: GroupMembers
+    let machine: any StateMachine
 
-    var ready = Ready()
+    private(set) var core: RaftCore
+    /// The core's output, until `absorb` has carried it out.
+    private var ready: Ready = Ready()
+    private(set) var seals: SealTimer = SealTimer()
     /// When this node last began to lead the group, or to hand it over, on the host's clock.
     private(set) var ledSince: UInt64 = 0
     /// The log is damaged, and the host periodically checks whether the replica can be rebuilt.
     private var isDamageWatched = false
     /// The status last sent to the host's observer.
     private var publishedStatus: GroupStatus?
-    private var hasNewLeadership = true
+    /// Whether the role or the leader has changed since the last ``publish(_:)``.
+    private(set) var hasNewLeader: Bool = true
     /// The leader last reported to the operator.
     private var announcedLeader: NodeID?
-    /// See ``HostInbox/holdsKeysAlone``.
-    private(set) var isReadUnconfirmed = false
-    /// The newest write that was answered before this node had applied it, and how long reads may wait for it.
-    var earlyAnswer: (index: LogIndex, deadline: UInt64)?
 
+    /// Restores a group from its opened files.
+    /// - Parameter seed: seeds election timeouts, and the numbers of reads and transfers. It differs between starts.
     init(
-        id: GroupID, log: LogPipeline, history: MembershipHistory, machine: any StateMachine, core: RaftCore,
-        context: HostContext, contextSeed: UInt64
+        log: LogPipeline, hardState: HardState, history: MembershipHistory, machine: any StateMachine,
+        context: HostContext, seed: UInt64
     ) {
-        self.id = id
-        self.log = log
-        self.machine = machine
-        frameStamper = machine as? any FrameStamper
-        reserving = machine as? any ReservingMachine
-        self.core = core
-        self.context = context
+        (id, self.log, self.machine, self.context) = (log.group, log, machine, context)
+        let (recovery, applied) = (log.file.recovery, machine.appliedAtStart)
+        let restored = RaftCore.Restored(
+            hardState: hardState, snapshot: SnapshotPoint(index: recovery.firstIndex - 1, term: recovery.previousTerm),
+            lastIndex: log.file.lastIndex,
+            termStarts: recovery.termStarts.map { TermStart(index: $0.index, term: $0.term) }, commit: applied,
+            applied: applied, configurationEntries: history.changes.map(\.index).filter { $0 > applied })
+        var settings = context.settings.raft
+        settings.announcesCommits = machine.isReadOnFollowers
+        core = RaftCore(
+            id: context.member.id, configuration: history.membership(asOf: applied).configuration, restored: restored,
+            settings: settings, seed: seed ^ id.rawValue)
         members = GroupMembers(history: history)
+        proposer = Proposer(log: log, machine: machine, context: context)
         // The log may prove a commit index above the applied one. The node must apply up to it before it can lead.
-        applier = Applier(applied: machine.appliedAtStart, committed: core.commitIndex)
-        reads = ReadQueue(contextSeed: contextSeed)
-        snapshots = machine.snapshotStore.map { store in
-            var settings = context.settings.snapshots
-            settings.logRetainedBytes = min(settings.logRetainedBytes, store.logRetainedBytesMax)
-            return GroupSnapshots(
-                source: SnapshotSource(
-                    group: id, store: store, settings: settings, counters: context.snapshotCounters),
-                seed: contextSeed)
-        }
+        applier = Applier(committed: core.commitIndex, log: log, machine: machine, context: context)
+        let base = (seed >> 32) << 32
+        reads = GroupReads(group: id, context: context, seed: base)
+        snapshots = machine.snapshotStore.map { GroupSnapshots(store: $0, log: log, context: context, seed: base) }
     }
 
-    /// - Returns: false if the damage is already watched. Many reads may hit the same damage.
-    func beginWatchingDamage() -> Bool {
-        defer { isDamageWatched = true }
-        return !isDamageWatched
-    }
-
-    func endWatchingDamage() { isDamageWatched = false }
-
-    func setReadUnconfirmed(_ isAllowed: Bool) {
-        isReadUnconfirmed = isAllowed
-        context.setHoldsKeysAlone(isAllowed)
-    }
+    // MARK: the core's input
 
     /// Feeds one input to the core and carries out its output.
     /// - Parameter frames: the frames of a received append's entries.
@@ -91,7 +75,7 @@ final class Group {
         absorb(frames: frames)
     }
 
-    /// Feeds the core an input that mostly has no output, such as a tick. The turn then passes a partition over.
+    /// Feeds the core an input that mostly has no output, such as a tick. An idle partition then needs no turn.
     func stepRoutinely(_ input: Input) {
         catchUpTicks()
         core.step(input, log: log, into: &ready)
@@ -100,26 +84,69 @@ final class Group {
         absorb(frames: nil)
     }
 
-    /// By address, because reading the property would copy all its arrays.
+    /// Appends entries as the leader.
+    /// - Parameter frame: makes their frames, once the core has chosen the first index.
+    func propose(_ entries: [ProposedEntry], frame: (LogIndex) -> FrameBatch) throws(ProposalDropped) {
+        catchUpTicks()
+        let first = try core.propose(entries, log: log, into: &ready)
+        context.schedule.touch(self)
+        absorb(frames: frame(first))
+    }
+
+    /// Appends a change of the members, unless the core refuses it for the moment.
+    func propose(_ change: ConfigurationChange, version: UInt64) {
+        let payload = ConfigurationCodec.encode(VersionedChange(change, version: version))
+        let byteCount = UInt32(FrameHeader.byteCount + payload.count)
+        catchUpTicks()
+        guard let index = try? core.propose(change, byteCount: byteCount, log: log, into: &ready) else { return }
+        var frames = FrameBatch()
+        frames.append(
+            kind: .membership, index: index, term: core.term, baseOffset: log.nextOffset, recordCount: 0,
+            payload: payload)
+        context.schedule.touch(self)
+        absorb(frames: frames)
+    }
+
+    /// Tells the core that the log has lost its entries up to `index`.
+    func compact(through index: LogIndex) { core.compact(through: min(index, core.commitIndex)) }
+
+    /// Takes the output by address, because reading the property would copy all its arrays.
     private static func isEmpty(_ ready: inout Ready) -> Bool { ready.isEmpty }
 
     /// Asks the core by address, for the same reason.
     private func ask<Answer>(_ question: (inout RaftCore) -> Answer) -> Answer { question(&core) }
 
-    private var isIdlePartition: Bool {
-        id >= .firstPartition && proposals.isEmpty && reads.isEmpty && waiters.isEmpty
-            && applier.applied >= applier.committed && !log.hasPendingRead
+    // MARK: time
+
+    /// Advances the core's timers, retries what has failed, and gives up on requests whose time is over.
+    func tick() {
+        let now = context.now
+        stepRoutinely(.tick)
+        if core.leader != nil { reads.retryDropped() }
+        if log.resumesReading(now: now) { step(.entriesAvailable) }
+        proposer.expire(now: now, isLeader: core.role == .leader)
+        reads.expire(now: now)
+        applier.expireWaiters(now: now)
     }
 
-    /// Lets the next ticks pass a partition over that has nothing to do at them. With hundreds of partitions, each
+    private var hasNoQueuedRequests: Bool { proposer.queue.isEmpty && reads.queue.isEmpty && !applier.hasWaiters }
+
+    /// Whether the group sleeps, needs no turn, and has no request that could time out.
+    var needsNoTicks: Bool { core.isAsleep && !slot.isDirty && hasNoQueuedRequests && proposer.writes.isEmpty }
+
+    private var isIdlePartition: Bool {
+        id >= .firstPartition && hasNoQueuedRequests && applier.applied >= applier.committed && !log.hasPendingRead
+    }
+
+    /// Lets the next ticks skip a partition if they would only advance its timers. With hundreds of partitions, each
     /// visit misses the processor's caches.
     func planTicks() {
-        let isQuiet = isIdlePartition && writes.isEmpty && !log.isReadingPaused
+        let isQuiet = isIdlePartition && proposer.writes.isEmpty && !log.isReadingPaused
         slot.noteQuiet(ticks: isQuiet ? ask { $0.quietTicks } : 0)
     }
 
-    /// Gives the core the ticks that passed the group over. Call it before any other input.
-    func catchUpTicks() {
+    /// Gives the core the ticks that have skipped the group. Call it before any other input.
+    private func catchUpTicks() {
         for _ in 0..<slot.drainOwedTicks() { core.step(.tick, log: log, into: &ready) }
     }
 
@@ -129,27 +156,45 @@ final class Group {
         core.step(.paused, log: EmptyLogView(), into: &ready)
     }
 
-    /// Carries out what the core asked for. Order: entries reach the log in memory before messages that carry them are
+    func setPace(_ pace: RaftCore.Pace) {
+        catchUpTicks()
+        core.setPace(pace)
+    }
+
+    func seekElection(after ticks: Int) { core.seekElection(after: ticks) }
+
+    func postponeElection(by ticks: Int) { core.postponeElection(by: ticks) }
+
+    // MARK: the core's output
+
+    /// Carries out what the core has asked for. Entries reach the log in memory before the messages that carry them are
     /// encoded, and messages that reveal durable state wait until it is durable.
-    func absorb(frames: FrameBatch?) {
-        reviewUnconfirmedReads()
+    private func absorb(frames: FrameBatch?) {
+        // This comes before any message leaves, because another member may show an entry before this node applies it.
+        reads.forbidUnconfirmed(unless: leadsAlone)
         if ready.needsStorage { store(frames: frames) }
         if !ready.afterDurable.isEmpty {
             for message in log.hold(ready.afterDurable) { send(message) }
         }
         for message in ready.messages { send(message) }
         if let commit = ready.commit { applier.commit(through: commit) }
-        for read in ready.reads { reads.confirm(read) }
-        let lost = ready.droppedReads.isEmpty ? [] : ready.droppedReads.flatMap { reads.drop(context: $0) }
+        for read in ready.reads { reads.noteConfirmed(read) }
+        let lost = ready.droppedReads.isEmpty ? [] : reads.drop(ready.droppedReads)
         if let softState = ready.softState { note(softState) }
         let needed = ready.snapshotsNeeded
         ready.removeAll()
         for request in lost { request.completion(.failure(.unavailable("the leader was lost"))) }
-        if !needed.isEmpty { sendSnapshots(to: needed) }
+        guard !needed.isEmpty else { return }
+        if let snapshots { return snapshots.send(to: needed) }
+        // The log of a group without snapshots is never trimmed, so no member can need one.
+        for peer in needed { step(.snapshotFinished(peer, index: 0)) }
     }
 
     private func store(frames: FrameBatch?) {
-        if let point = ready.snapshot { beginInstalling(point) }
+        if let point = ready.snapshot {
+            guard let snapshots else { preconditionFailure("only a group with a store can receive a snapshot") }
+            snapshots.beginInstalling(point, in: self)
+        }
         if let from = ready.truncateFrom { truncate(from: from, for: frames) }
         if let hardState = ready.hardState { log.store(hardState) }
         guard let first = ready.entries.first, let last = ready.entries.last else { return }
@@ -162,7 +207,7 @@ final class Group {
         }
     }
 
-    /// Entries that the core makes itself.
+    /// Frames the entries that the core has made itself, which have no payload.
     private func framesOfCore() -> FrameBatch {
         var batch = FrameBatch()
         for entry in ready.entries {
@@ -186,6 +231,11 @@ final class Group {
         members.truncate(from: index)
     }
 
+    // MARK: the log
+
+    /// The bytes of commands that the log may take now. The controller never waits, as its commands delete topics.
+    var grantedBytes: Int { id == .controller ? .max : context.diskBudget.remainingBytes }
+
     /// Reports a storage receipt to the core and releases the messages and answers that waited for it.
     /// - Returns: whether the receipt covered entries or a hard state.
     func stored(_ receipt: StorageReceipt) -> Bool {
@@ -194,11 +244,11 @@ final class Group {
         for release in releases {
             if let hardState = release.hardState { step(.hardStateDurable(hardState)) }
             if let last = release.last {
-                writes.noteDurable(through: last.index, at: written)
+                proposer.noteDurable(through: last.index, at: written)
                 step(.appendDurable(index: last.index, term: last.term))
                 noteCommits(at: written)
             }
-            if let point = release.installed { finishInstalling(point) }
+            if let point = release.installed { snapshots?.finishInstalling(point, in: self) }
             for message in release.messages { send(message) }
             for (proposal, base, proposed) in release.answers {
                 if let timer = context.timer {
@@ -212,9 +262,19 @@ final class Group {
         return releases.contains { $0.last != nil || $0.hardState != nil }
     }
 
-    /// Dates the commits that the last input has caused, for the stages of their writes.
-    func noteCommits(at time: UInt64) { writes.noteCommitted(through: applier.committed, at: time) }
+    /// Records the time of the commits that the last input has caused, for the metrics of a write's stages.
+    func noteCommits(at time: UInt64) { proposer.noteCommitted(through: applier.committed, at: time) }
 
+    /// Decides, at the end of a turn, whether storage receipts must wake the host. A commit that still waits for
+    /// followers needs no wake-up, because their answers wake the host.
+    func expectReceipts() {
+        guard log.isWriting else { return }
+        log.expectReceipts(
+            isAwaited: !proposer.queue.isEmpty || applier.committed > core.durableIndex
+                || ask { $0.awaitsOwnDisk || !$0.configurationEntries.isEmpty || $0.hardState.isRecovering })
+    }
+
+    /// Frees the memory of entries that neither the state machine nor a follower is likely to need.
     func evict() {
         guard log.memoryBytes > LogTail.spareBytes else { return }
         log.evict(applied: applier.applied, replicated: ask { $0.replicatedIndex }, keeping: context.schedule.tailBytes)
@@ -225,31 +285,81 @@ final class Group {
         log.evict(applied: applier.committed, replicated: 0, keeping: bytesMax)
     }
 
-    // MARK: what others see
+    /// Asks for old entries that some follower needs.
+    func fetchForFollowers() {
+        if let fetch = log.nextRead(through: core.lastIndex) { context.environment.fetch(fetch) }
+    }
+
+    /// Handles entries that were read back from disk, for a follower or for the state machine.
+    func fetched(_ result: LogFetchResult) throws(StateMachineFailure) {
+        if let failure = result.failure {
+            let purpose = result.fetch.purpose == .apply ? "committed entries" : "entries for a follower"
+            context.diagnostics.report(.logReadFailed, "\(id): \(purpose) can't be read: \(failure)")
+        }
+        guard result.fetch.purpose == .replication else { return try applier.finish(result, in: self) }
+        guard result.failure == nil else { return log.pauseReading(now: context.now) }
+        // A truncation or a snapshot may have made these frames obsolete.
+        let isCurrent = result.frames.headers.last.map { core.term(at: $0.index) == $0.term } ?? false
+        log.finishRead(result.frames, isCurrent: isCurrent)
+        step(.entriesAvailable)
+    }
+
+    func noteUnsealed() { seals.noteWrite(now: context.now) }
+
+    /// Requests the seal that is due, if the log is idle, and returns it.
+    func sealIfDue(allowsBusy: Bool) -> StorageRequest.Seal? {
+        let now = context.now
+        guard seals.isDue(now: now, allowsBusy: allowsBusy), log.isIdle, let seal = seals.due(now: now) else {
+            return nil
+        }
+        log.seal(seal)
+        context.schedule.touch(self)
+        return seal
+    }
+
+    /// Returns false if the damage is already watched. Many reads may hit the same damage.
+    func beginWatchingDamage() -> Bool { !exchange(&isDamageWatched, with: true) }
+
+    func endWatchingDamage() { isDamageWatched = false }
+
+    // MARK: leadership
 
     private func note(_ softState: SoftState) {
-        hasNewLeadership = true
+        hasNewLeader = true
         if softState.role == .candidate { HostCounters.add(to: context.counters.candidacies) }
         guard softState.role == .leader else { return }
         HostCounters.add(to: context.counters.leaderships)
-        noteLeading()
+        ledSince = context.now
     }
 
-    /// Restarts the timer that measures how long this node has led.
-    func noteLeading() { ledSince = context.now }
+    /// Transfers the leadership if `successor` has nearly caught up, and returns whether it did. ``ledSince`` starts
+    /// again, so that a transfer that fails is not repeated at once.
+    func yield(to successor: NodeID) -> Bool {
+        guard GroupMembers.isCaughtUp(match: core.matchIndex(of: successor), lastIndex: core.lastIndex) else {
+            return false
+        }
+        ledSince = context.now
+        step(.transferLeadership(to: successor))
+        return true
+    }
 
-    /// Role or leader have changed since the last ``publish(_:)``.
-    var hasNewLeader: Bool { hasNewLeadership }
+    /// Whether this node leads the group without any other member, learners included, and no change is under way.
+    var leadsAlone: Bool {
+        core.progress.count == 1 && core.role == .leader && core.configurationEntries.isEmpty
+    }
 
     /// Tells `observer` the visible state when it has changed.
     /// - Returns: true when role or leader have changed since the last time.
     func publish(_ observer: (GroupID, GroupStatus) -> Void) -> Bool {
-        let status = status
+        let status = GroupStatus(
+            role: core.role, term: core.term, leader: core.leader, commitIndex: applier.committed,
+            appliedIndex: applier.applied, lastIndex: core.lastIndex, firstIndex: log.file.firstIndex,
+            tailBytes: log.memoryBytes)
         guard status != publishedStatus else { return false }
         publishedStatus = status
         observer(id, status)
-        defer { hasNewLeadership = false }
-        return hasNewLeadership
+        defer { hasNewLeader = false }
+        return hasNewLeader
     }
 
     /// Whether a leader change should be reported to the operator. True once per change.
@@ -258,27 +368,24 @@ final class Group {
         return core.leader != announcedLeader
     }
 
-    /// Decides, at the end of a turn, whether storage receipts must wake the host. A commit that still waits for
-    /// followers needs no wake-up, because their answers wake the host.
-    func expectReceipts() {
-        guard log.isWriting else { return }
-        log.expectReceipts(
-            isAwaited: !proposals.isEmpty || applier.committed > core.durableIndex
-                || ask { $0.awaitsOwnDisk || !$0.configurationEntries.isEmpty || $0.hardState.isRecovering })
+    // MARK: closing
+
+    /// Fails all waiting requests because the group closes on this node.
+    /// - Parameters:
+    ///   - refusal: the error for commands that were not proposed.
+    ///   - unknown: the reason given for proposed commands, whose outcome is unknown.
+    func failRequests(_ refusal: RequestError, unknown: String) {
+        reads.forbidUnconfirmed()
+        proposer.close(refusal, unknown: unknown)
+        reads.expire(now: .max)
+        applier.expireWaiters(now: .max)
     }
 
     /// Whether a log write, an apply task or a snapshot task is running. Log reads don't count.
     var isInUse: Bool { log.isWriting || applier.isWorking || snapshots?.hasTasks == true }
 
-    /// True while the group sleeps, is not dirty, and has no queued proposal, pending write, read or apply waiter.
-    var needsNoTicks: Bool {
-        core.isAsleep && !slot.isDirty && proposals.isEmpty && writes.isEmpty && reads.isEmpty && waiters.isEmpty
-    }
-}
+    // MARK: messages to and from peers
 
-// MARK: - Messages to and from peers
-
-extension Group {
     /// Hands a message to the outbox, with its frames when it carries entries.
     private func send(_ message: Message) {
         guard let first = message.entries.first, let last = message.entries.last else {

@@ -1,6 +1,5 @@
 // The visible state of a group, copied out of the host's thread whenever it changes.
 public import Raft
-import SegmentedLog
 
 /// The state of one group's replica on this node.
 public struct GroupStatus: Hashable, Sendable {
@@ -34,14 +33,5 @@ public struct GroupStatus: Hashable, Sendable {
         self.lastIndex = lastIndex
         self.firstIndex = firstIndex
         self.tailBytes = tailBytes
-    }
-}
-
-extension Group {
-    var status: GroupStatus {
-        GroupStatus(
-            role: core.role, term: core.term, leader: core.leader, commitIndex: applier.committed,
-            appliedIndex: applier.applied,
-            lastIndex: core.lastIndex, firstIndex: log.file.firstIndex, tailBytes: log.memoryBytes)
     }
 }

@@ -37,7 +37,7 @@ extension ClusterHost {
             if groups.count > Self.quickGroupsMax {
                 leaveElection(of: group, to: order.first, for: settings.raft.retryTicks.upperBound)
             } else {
-                group.core.seekElection(after: 1 + rank * Self.turnTicks)
+                group.seekElection(after: 1 + rank * Self.turnTicks)
             }
         }
     }
@@ -60,6 +60,6 @@ extension ClusterHost {
     /// Delays this node's campaign by `ticks` if `candidate` is another live node.
     func leaveElection(of group: Group, to candidate: NodeID?, for ticks: Int) {
         guard let candidate, candidate != member.id, peers.lastContact(of: candidate) != nil else { return }
-        group.core.postponeElection(by: ticks)
+        group.postponeElection(by: ticks)
     }
 }

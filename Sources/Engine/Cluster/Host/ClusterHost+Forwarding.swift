@@ -51,7 +51,7 @@ extension ClusterHost {
         if refuseIfUnsupported(proposal) { return }
         let proposal = orOlderForm(proposal)
         if isFenced(proposal) || mustWaitBehindParked(proposal, of: id) { return park(proposal, for: id) }
-        group.proposals.append(proposal)
+        group.proposer.enqueue(proposal)
         schedule.touch(group)
     }
 
@@ -181,7 +181,7 @@ extension ClusterHost {
         let due = forwarded.drainHeld { held in
             guard let group = group(held.group) else { return true }
             return held.applied <= group.applier.applied || held.deadline <= now || lacksEntries(group)
-                || handover != nil || membership.isDeparting || group.answersEarly(held)
+                || handover != nil || membership.isDeparting || group.reads.answersEarly(held)
         }
         for answer in due { answer.deliver(timedBy: context.timer) }
     }
@@ -238,8 +238,7 @@ extension ClusterHost {
             for proposal in again { enqueue(proposal, for: id) }
             return
         }
-        // The proposals in the group's queue are newer.
-        group.proposals.putInFront(again)
+        group.proposer.requeue(again)
         schedule.touch(group)
     }
 
@@ -265,7 +264,7 @@ extension ClusterHost {
         guard let group, hasLeader, mayRelease(&waiting) else { return parked.putInFront(waiting, for: id) }
         let released = passFence(waiting, of: id)
         guard !released.isEmpty else { return }
-        group.proposals.append(contentsOf: released)
+        for proposal in released { group.proposer.enqueue(proposal) }
         schedule.touch(group)
     }
 

@@ -126,10 +126,7 @@ extension ClusterHost {
         let alive = peers.alive
         for peer in others where alive.contains(peer) { sendEcho(to: peer) }
         guard roundTrips.updatePace(alive: alive, settings: settings) else { return }
-        for group in groups {
-            group.catchUpTicks()
-            group.core.setPace(roundTrips.pace)
-        }
+        for group in groups { group.setPace(roundTrips.pace) }
         publishPace()
     }
 

@@ -93,12 +93,9 @@ extension ClusterHost {
     /// Hands a group to a voter that has the controller's leader, if this node lacks it. Returns whether it did.
     private func yieldForController(_ group: Group) -> Bool {
         guard lacksController, !group.isTransferring, now >= group.ledSince + Self.controllerLossTime,
-            let successor = successor(of: group), canLead(successor),
-            GroupMembers.isCaughtUp(match: group.core.matchIndex(of: successor), lastIndex: group.core.lastIndex)
+            let successor = successor(of: group), canLead(successor)
         else { return false }
-        group.noteLeading()
-        group.step(.transferLeadership(to: successor))
-        return true
+        return group.yield(to: successor)
     }
 
     /// Tells the controller which groups no longer need their old replicas.

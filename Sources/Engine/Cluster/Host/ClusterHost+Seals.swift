@@ -13,7 +13,7 @@ extension ClusterHost {
     /// The end of a group's log is not sealed: something became durable, or a crash left it so.
     func noteUnsealed(_ group: Group) {
         if !group.seals.isUnsealed { unsealed.append(group) }
-        group.seals.noteWrite(now: now)
+        group.noteUnsealed()
     }
 
     /// Sets how durable a group's new entries must be before this node acknowledges them. Call it on the host's thread.
@@ -27,13 +27,9 @@ extension ClusterHost {
         // A topic's logs become busy together, and their appends wait behind their seals. So those are spread out.
         var busyLeft = 1 + unsealed.count / Self.busySealTicks
         unsealed.removeAll { group in
-            guard left > 0, group.seals.isDue(now: now, allowsBusy: busyLeft > 0), group.log.isIdle,
-                let seal = group.seals.due(now: now)
-            else { return false }
+            guard left > 0, let seal = group.sealIfDue(allowsBusy: busyLeft > 0) else { return false }
             if seal == .floor { busyLeft -= 1 }
             left -= 1
-            group.log.seal(seal)
-            schedule.touch(group)
             return !group.seals.isUnsealed
         }
     }

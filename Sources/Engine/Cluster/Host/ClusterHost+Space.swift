@@ -59,7 +59,7 @@ extension ClusterHost {
             return false
         }
         refusedAppends[group.id] = RefusedAppend(term: append.term, byteCount: byteCount, entryBytes: entryBytes)
-        group.contact.noteRefusal()
+        group.reads.noteRefusedEntries()
         return true
     }
 
@@ -131,12 +131,9 @@ extension ClusterHost {
     func yieldForDiskSpace(_ group: Group) -> Bool {
         guard context.isDiskLow, !group.isTransferring, now >= group.ledSince + lossTime else { return false }
         let able = group.core.voters.filter { $0 != member.id && canLead($0) }
-        guard able.count > group.core.voters.count / 2, let successor = successor(of: group), able.contains(successor),
-            GroupMembers.isCaughtUp(match: group.core.matchIndex(of: successor), lastIndex: group.core.lastIndex)
+        guard able.count > group.core.voters.count / 2, let successor = successor(of: group), able.contains(successor)
         else { return false }
-        group.noteLeading()
-        group.step(.transferLeadership(to: successor))
-        return true
+        return group.yield(to: successor)
     }
 
     /// Whether a peer is alive, has disk space for new data, and can confirm users and topics.
@@ -147,14 +144,13 @@ extension ClusterHost {
     /// Refuses queued commands that store data if no majority of live voters is left without the peers whose disks are
     /// nearly full. Called right before proposing, when the leader is certain.
     func refuseForPeers(in group: Group) {
-        guard !peers.lackingRoom.isEmpty, group.core.role == .leader, !group.proposals.isEmpty else { return }
+        guard !peers.lackingRoom.isEmpty, group.core.role == .leader, !group.proposer.queue.isEmpty else { return }
         let full = [group.core.configuration.voters, group.core.configuration.outgoing].lazy.compactMap {
             self.neededWithoutSpace(of: $0)
         }.first
         guard let full else { return }
         let names = full.map { member($0)?.name ?? "\($0)" }.joined(separator: ", ")
-        let machine = group.machine
-        group.proposals.drain { $0.frameKind == nil && machine.grows(by: $0.payload) }.fail(
+        group.proposer.refuseGrowing(
             .unavailable(
                 "no majority can do without the nearly full disk of \(names); reads and deletions go on, and writes "
                     + "once there is room"))

@@ -46,10 +46,10 @@ extension ClusterHost {
         for group in turn where group.hasNewLeader { retryParked(of: group.id) }
         for group in turn {
             refuseForPeers(in: group)
-            if !group.proposals.isEmpty, !forwarded.mustKeepOrder(group.id, leader: group.core.leader) {
-                route(group.proposeWaiting(), to: group)
+            if !group.proposer.queue.isEmpty, !forwarded.mustKeepOrder(group.id, leader: group.core.leader) {
+                route(group.proposer.proposeWaiting(in: group), to: group)
             }
-            group.confirmReads()
+            group.reads.confirmWaiting(in: group)
         }
     }
 
@@ -69,12 +69,13 @@ extension ClusterHost {
         var unfinished: [Group] = []
         for group in turn where failure == nil && isRunning(group) {
             do throws(StateMachineFailure) {
-                if try group.applyCommitted() || group.hasLingered { unfinished.append(group) }
+                let hasMore = try group.applier.applyCommitted(in: group)
+                if hasMore || group.proposer.hasLingered && !group.isTransferring { unfinished.append(group) }
             } catch {
                 fail(group.id, error.description, error.scope)
                 continue
             }
-            group.serveReads()
+            group.reads.serve(in: group)
             group.fetchForFollowers()
         }
         return unfinished
@@ -134,10 +135,10 @@ extension ClusterHost {
             }
         case .applied(let outcome):
             leaving.applied(outcome)
-            with(outcome.group) { (group) throws(StateMachineFailure) in try group.applied(outcome) }
+            with(outcome.group) { (group) throws(StateMachineFailure) in try group.applier.finish(outcome, in: group) }
         case .snapshot(let id, let outcome):
             leaving.finishedSnapshotTask(of: id)
-            group(id)?.finished(outcome)
+            if let group = group(id) { group.snapshots?.finish(outcome, in: group) }
         case .answer(let peer, let request, let result):
             outbox.add(ForwardedResult(request: request, result: result), to: peer)
         case .run(let body), .request(_, let body): body(self)
@@ -187,7 +188,8 @@ extension ClusterHost {
         case .forwardResult(let result): finish(result)
         case .heartbeat: break
         case .echo(let echo): receive(echo, from: peer)
-        case .snapshot(let message): group(message.group)?.receive(message, from: peer)
+        case .snapshot(let message):
+            if let group = group(message.group) { group.snapshots?.receive(message, from: peer, in: group) }
         case .transfer(let request): accept(request)
         case .leads(let led): receive(led, from: peer)
         }
@@ -217,9 +219,7 @@ extension ClusterHost {
         }
         guard message.from == group.core.leader else { return }
         if message.kind == .heartbeat { discardRemoved(by: message, in: group) }
-        group.contact.note(
-            message, commit: group.core.commitIndex, lastIndex: group.core.lastIndex, isAsleep: group.core.isAsleep,
-            applied: group.applier.applied, now: now)
+        group.reads.noteContact(message, in: group)
     }
 
     /// Calls `observer` with each peer that is lost from now on.
@@ -233,7 +233,7 @@ extension ClusterHost {
         lossObserver(peer)
         seekLeaders(in: groups.filter { $0.core.leader == peer })
         for group in groups where group.core.role == .leader { group.step(.unreachable(peer)) }
-        for group in groupsWithSnapshots { group.abandonSnapshots(with: peer) }
+        for group in groupsWithSnapshots { group.snapshots?.abandonTransfers(with: peer, in: group) }
     }
 
     // MARK: time
@@ -255,13 +255,8 @@ extension ClusterHost {
         watchStorage()
         watchDisks()
         schedule.dropSleeping()
-        for group in schedule.awake where !group.slot.skipsTick() {
-            group.stepRoutinely(.tick)
-            if group.core.leader != nil { group.reads.retry() }
-            group.resumeReading()
-            group.expireRequests()
-        }
-        for group in groupsWithSnapshots { group.tickSnapshots() }
+        for group in schedule.awake where !group.slot.skipsTick() { group.tick() }
+        for group in groupsWithSnapshots { group.snapshots?.tick(in: group) }
         expireForwarded()
         retryParked()
         reconcileMembership()
@@ -277,6 +272,6 @@ extension ClusterHost {
         _ index: LogIndex?, of id: GroupID, _ body: @escaping @Sendable (Result<LogIndex, RequestError>) -> Void
     ) {
         guard let group = group(id) else { return body(.failure(.unavailable("the group is not on this node"))) }
-        group.whenApplied(index ?? 0, deadline: now + settings.requestTimeout, body)
+        group.applier.whenApplied(index ?? 0, in: group, deadline: now + settings.requestTimeout, body)
     }
 }

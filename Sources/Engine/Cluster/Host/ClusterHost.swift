@@ -124,7 +124,7 @@ public final class ClusterHost {
         self.seed = seed
         self.inbox = inbox
         self.observer = observer
-        context = HostContext(settings: settings, environment: environment, inbox: inbox)
+        context = HostContext(member: member, settings: settings, environment: environment, inbox: inbox)
         membership = MembershipReconciler(founders: founders)
         roundTrips = RoundTrips(settings.raft)
         forwarded = ForwardedProposals(seed: seed &* 0x9e37_79b9_7f4a_7c15)
@@ -170,21 +170,10 @@ public final class ClusterHost {
     ) {
         guard groupByID[id] == nil else { return }
         seed = seed &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
-        let restored = RaftCore.Restored(
-            hardState: hardState, snapshot: log.beginning, lastIndex: log.lastIndex,
-            termStarts: log.recovery.termStarts.map { TermStart(index: $0.index, term: $0.term) },
-            commit: machine.appliedAtStart, applied: machine.appliedAtStart,
-            configurationEntries: history.changes.map(\.index).filter { $0 > machine.appliedAtStart })
-        var raft = settings.raft
-        raft.announcesCommits = machine.isReadOnFollowers
-        var core = RaftCore(
-            id: member.id, configuration: history.membership(asOf: machine.appliedAtStart).configuration,
-            restored: restored, settings: raft, seed: seed ^ id.rawValue)
-        core.setPace(roundTrips.pace)
         let group = Group(
-            id: id,
             log: LogPipeline(group: id, file: log, hardStateFile: hardStateFile, durability: durability),
-            history: history, machine: machine, core: core, context: context, contextSeed: (seed >> 32) << 32)
+            hardState: hardState, history: history, machine: machine, context: context, seed: seed)
+        group.setPace(roundTrips.pace)
         schedule.touch(group)
         groups.append(group)
         groups.sort { $0.id < $1.id }
@@ -215,7 +204,7 @@ public final class ClusterHost {
     func group(_ id: GroupID) -> Group? { groupByID[id] }
 
     /// Tells the trimmer that a log's newest segment was closed and may now be deleted. Call it on the host's thread.
-    public func noteSegmentClosed(of id: GroupID) { group(id)?.resumeTrimming() }
+    public func noteSegmentClosed(of id: GroupID) { group(id)?.snapshots?.wake() }
 
     /// The log of a group on this node.
     public func log(of id: GroupID) -> SegmentedLog? { group(id)?.log.file }
@@ -248,12 +237,5 @@ public final class ClusterHost {
         guard failure == nil else { return }
         failure = reason
         close()
-    }
-}
-
-extension SegmentedLog {
-    /// The entry before the first one.
-    fileprivate var beginning: SnapshotPoint {
-        SnapshotPoint(index: recovery.firstIndex - 1, term: recovery.previousTerm)
     }
 }

@@ -80,12 +80,12 @@ final class GroupSchedule {
     }
 
     /// When the first of the delayed groups may go on.
-    var nextRelease: UInt64 { delayed.lazy.map(\.proposals.releaseTime).min() ?? .max }
+    var nextRelease: UInt64 { delayed.lazy.map(\.proposer.queue.releaseTime).min() ?? .max }
 
     func releaseDelayed(now: UInt64) {
         guard !delayed.isEmpty else { return }
-        for group in delayed where group.proposals.releaseTime <= now { touch(group) }
-        delayed.removeAll { $0.proposals.releaseTime <= now }
+        for group in delayed where group.proposer.queue.releaseTime <= now { touch(group) }
+        delayed.removeAll { $0.proposer.queue.releaseTime <= now }
     }
 
     func removeAll() {

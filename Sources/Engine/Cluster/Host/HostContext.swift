@@ -3,6 +3,7 @@ import Raft
 import Synchronization
 
 final class HostContext {
+    let member: Member
     let settings: ClusterHost.Settings
     let environment: any HostEnvironment
     let outbox: Outbox
@@ -18,7 +19,8 @@ final class HostContext {
     /// The time of the current turn on the host's clock, in nanoseconds.
     private(set) var now: UInt64 = 0
 
-    init(settings: ClusterHost.Settings, environment: any HostEnvironment, inbox: HostInbox) {
+    init(member: Member, settings: ClusterHost.Settings, environment: any HostEnvironment, inbox: HostInbox) {
+        self.member = member
         self.settings = settings
         self.environment = environment
         outbox = Outbox(environment: environment)

@@ -61,7 +61,8 @@ extension ClusterHost {
         var waiting = parked.commandCount + forwarded.commandCount
         var bytes = 0
         for group in schedule.awake {
-            waiting += group.proposals.commandCount + group.writes.count + group.reads.confirmingCount
+            waiting +=
+                group.proposer.queue.commandCount + group.proposer.writes.count + group.reads.queue.confirmingCount
             if group.core.role == .leader { bytes += group.core.bytesInFlight }
         }
         inbox.counters.waitingRequests.store(UInt64(waiting), ordering: .relaxed)

@@ -46,7 +46,7 @@ struct LeavingGroups {
 
     /// Handles the end of an apply task of a removed group.
     mutating func applied(_ outcome: ApplyOutcome) {
-        for group in groups where group.id == outcome.group { group.applier.endWorking() }
+        for group in groups where group.id == outcome.group { group.applier.abandonTask() }
         groups.removeAll { !$0.isInUse }
     }
 }

@@ -8,6 +8,13 @@ import Synchronization
 
 /// A class, because each call on a struct in a group would copy all its arrays first.
 final class LogPipeline: LogReader {
+    /// The state of the reads for followers, which run one at a time.
+    private enum Reading {
+        case idle, running
+        /// A read has failed, and the next one waits until this time on the host's clock.
+        case paused(until: UInt64)
+    }
+
     let group: GroupID
     let file: SegmentedLog
     private let hardStateFile: HardStateFile
@@ -18,9 +25,7 @@ final class LogPipeline: LogReader {
     private var catchUp = CatchUpCache()
     /// The first entry that the core needed and that was not in memory.
     private var pendingRead: LogIndex?
-    private var isReadingForFollowers = false
-    /// A read failed: the next one comes after this time on the host's clock.
-    private var readingPausedUntil: UInt64?
+    private var reading: Reading = .idle
     /// Nanoseconds between a failed read for followers and the next one.
     static let readRetryInterval: UInt64 = 1_000_000_000
     /// Offset that the next record gets.
@@ -78,9 +83,9 @@ final class LogPipeline: LogReader {
 
     /// A read of old entries that some follower needs, when one is due.
     func nextRead(through last: LogIndex) -> LogFetch? {
-        guard let from = pendingRead, !isReadingForFollowers, readingPausedUntil == nil else { return nil }
+        guard let from = pendingRead, case .idle = reading else { return nil }
         pendingRead = nil
-        isReadingForFollowers = true
+        reading = .running
         return LogFetch(
             group: group, purpose: .replication, log: file, from: from, through: last,
             maxBytes: CatchUpCache.fetchBytes)
@@ -88,18 +93,19 @@ final class LogPipeline: LogReader {
 
     /// Ends a read for followers. Caches the frames if the log still holds them (`isCurrent`).
     func finishRead(_ frames: FrameBatch, isCurrent: Bool) {
-        isReadingForFollowers = false
+        if case .running = reading { reading = .idle }
         if isCurrent { catchUp.insert(frames) }
     }
 
-    var isReadingPaused: Bool { readingPausedUntil != nil }
+    var isReadingPaused: Bool { if case .paused = reading { true } else { false } }
 
-    func pauseReading(now: UInt64) { readingPausedUntil = now + Self.readRetryInterval }
+    /// Ends a read for followers that has failed.
+    func pauseReading(now: UInt64) { reading = .paused(until: now + Self.readRetryInterval) }
 
     /// Whether a pause after a failed read has just ended.
     func resumesReading(now: UInt64) -> Bool {
-        guard let end = readingPausedUntil, now >= end else { return false }
-        readingPausedUntil = nil
+        guard case .paused(let end) = reading, now >= end else { return false }
+        reading = .idle
         return true
     }
 

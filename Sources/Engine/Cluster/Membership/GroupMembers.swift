@@ -11,7 +11,7 @@ enum MembershipStep: Equatable {
     case stepAside
 }
 
-struct GroupMembers {
+final class GroupMembers {
     /// The most entries that a learner may lack when it is promoted.
     static let promotionEntriesMax: UInt64 = 256
 
@@ -27,7 +27,7 @@ struct GroupMembers {
     init(history: MembershipHistory) { self.history = history }
 
     /// The controller gives the group to other nodes.
-    mutating func assign(_ target: GroupTarget?) {
+    func assign(_ target: GroupTarget?) {
         assigned = target
         observedVersion = nil
     }
@@ -39,17 +39,17 @@ struct GroupMembers {
     func hasReached(_ target: GroupTarget) -> Bool { observedVersion == target.version }
 
     /// A committed change was applied.
-    mutating func apply(_ change: VersionedChange, at index: LogIndex) {
+    func apply(_ change: VersionedChange, at index: LogIndex) {
         if index > history.base.index { history.add(change, at: index) }
         observedVersion = nil
     }
 
-    mutating func truncate(from index: LogIndex) { history.truncate(from: index) }
+    func truncate(from index: LogIndex) { history.truncate(from: index) }
 
-    mutating func fold(through index: LogIndex) { history.fold(through: index) }
+    func fold(through index: LogIndex) { history.fold(through: index) }
 
     /// A snapshot took the place of the log.
-    mutating func replace(by membership: GroupMembership, asOf index: LogIndex) {
+    func replace(by membership: GroupMembership, asOf index: LogIndex) {
         history = MembershipHistory(base: (index, membership))
         observedVersion = nil
     }
@@ -62,7 +62,7 @@ struct GroupMembers {
     ///   - mayAdd: whether another replica may start to catch up.
     ///   - isGone: tells whether a node has left the cluster. Its removal need not wait for a replacement.
     ///   - isAlive: tells whether a node is this one or in contact with it.
-    mutating func nextStep(
+    func nextStep(
         towards target: GroupTarget, core: RaftCore, applied: LogIndex, mayRemove: Bool, mayAdd: Bool, now: UInt64,
         isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool
     ) -> MembershipStep {

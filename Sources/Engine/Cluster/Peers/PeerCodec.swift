@@ -376,7 +376,7 @@ enum PeerCodecLimits {
     static let positionMax: UInt64 = 1 << 62
     /// Messages in one batch. A turn sends a few for each group and peer.
     static let messagesMax = 1 << 18
-    /// The largest forwarded payload; equal to `Group.commandBytesMax`.
+    /// The largest forwarded payload; equal to `Proposer.commandBytesMax`.
     static let proposalBytesMax = 32 * 1024 * 1024
     /// The answers to one forwarded proposal.
     static let answersMax: Int = 1 << 16

@@ -27,8 +27,6 @@ struct ProposalQueue {
 
     mutating func append(_ proposal: Proposal) { waiting.append(proposal) }
 
-    mutating func append(contentsOf proposals: [Proposal]) { waiting.append(contentsOf: proposals) }
-
     /// Adds proposals that are older than all that wait.
     mutating func putInFront(_ proposals: [Proposal]) { waiting.insert(contentsOf: proposals, at: 0) }
 

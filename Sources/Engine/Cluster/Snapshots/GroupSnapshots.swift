@@ -1,36 +1,250 @@
-// The snapshot sender, snapshot receiver and log trimmer of a group that has a snapshot store.
+// The snapshot sender, snapshot receiver and log trimmer of a group that has a snapshot store. This type passes
+// messages, ticks and task outcomes to them, and carries out their effects. It also keeps them out of each other's way:
+// no trim begins while a checkpoint is made or a snapshot arrives, and no snapshot replaces a state that a worker has.
+import Base
 import Raft
+import SegmentedLog
 
-struct GroupSnapshots {
+final class GroupSnapshots {
+    private let context: HostContext
+    /// Before this time on the host's clock, a tick finds nothing to do.
+    private var nextTick: UInt64 = 0
+    private let log: LogPipeline
     let source: SnapshotSource
-    var sender: SnapshotSender
-    var receiver: SnapshotReceiver
-    var trimmer: LogTrimmer
+    private(set) var sender: SnapshotSender
+    private(set) var receiver: SnapshotReceiver
+    private var trimmer: LogTrimmer
     /// A received snapshot was checked, and waits until no worker has the state machine.
-    var postponed: SnapshotOutcome?
+    private var postponed: SnapshotOutcome?
     /// The applied index at which there was nothing to trim. Ticks skip a sleeping group that is still at this index.
-    var idleAt: LogIndex?
+    private var idleAt: LogIndex?
     /// Submitted tasks whose outcome has not arrived.
     private var taskCount = 0
 
     /// - Parameter seed: differs between starts of a node.
-    init(source: SnapshotSource, seed: UInt64) {
-        self.source = source
+    init(store: any SnapshotStore, log: LogPipeline, context: HostContext, seed: UInt64) {
+        (self.log, self.context) = (log, context)
+        var settings = context.settings.snapshots
+        settings.logRetainedBytes = min(settings.logRetainedBytes, store.logRetainedBytesMax)
+        source = SnapshotSource(group: log.group, store: store, settings: settings, counters: context.snapshotCounters)
         sender = SnapshotSender(source: source, seed: seed)
         receiver = SnapshotReceiver(source: source)
         trimmer = LogTrimmer(source: source)
     }
 
-    /// When the next tick is needed, on the host's clock: at once unless idle, otherwise at the trimmer's next check.
-    var nextTick: UInt64 { isIdle ? trimmer.nextLook : 0 }
-
-    /// No transfer is under way, and no files wait to be removed.
-    var isIdle: Bool { sender.isIdle && receiver.isIdle && !trimmer.isTrimming && postponed == nil }
-
+    /// Whether no transfer or trim is under way, and no files wait to be removed.
+    private var isIdle: Bool { sender.isIdle && receiver.isIdle && !trimmer.isTrimming && postponed == nil }
     /// Whether a task is queued or running. A task can outlast its transfer.
     var hasTasks: Bool { taskCount > 0 }
+    /// Whether a received snapshot is replacing the log and the state. Nothing may be applied meanwhile.
+    var isInstalling: Bool { receiver.isInstalling }
+    /// Whether a snapshot is being installed or waits to be.
+    var expectsInstall: Bool { isInstalling || postponed != nil }
 
-    mutating func beginTask() { taskCount += 1 }
+    private func leadership(of group: Group) -> SnapshotSender.Leadership? {
+        guard group.core.role == .leader else { return nil }
+        return SnapshotSender.Leadership(
+            term: group.core.term, logStart: log.file.firstIndex, snapshotIndex: group.core.snapshot.index,
+            isTrimming: trimmer.isTrimming)
+    }
 
-    mutating func endTask() { if hasTasks { taskCount -= 1 } }
+    /// Queues snapshots for members that need entries the log no longer has.
+    func send(to peers: [NodeID]) {
+        wake()
+        sender.need(peers)
+    }
+
+    /// Makes the next tick look for work, even if nothing was applied since the last one.
+    func wake() { (idleAt, nextTick) = (nil, 0) }
+
+    /// Drives the transfers' timers and the trimmer.
+    func tick(in group: Group) {
+        // There may be thousands of groups, and few of them send or receive a snapshot.
+        guard context.now >= nextTick else { return }
+        defer { nextTick = isIdle ? trimmer.nextLook : 0 }
+        if group.core.isAsleep, idleAt == group.applier.applied, !needsDiskSpace {
+            trimmer.postpone(now: context.now)
+            return
+        }
+        var effects = SnapshotEffects()
+        sender.tick(now: context.now, leadership: leadership(of: group), into: &effects)
+        receiver.tick(now: context.now, into: &effects)
+        if trimmer.isDue(now: context.now) { trimLog(of: group, into: &effects) }
+        carryOut(effects, in: group)
+    }
+
+    /// Passes a peer's message to the receiver or to the sender.
+    func receive(_ message: SnapshotMessage, from peer: NodeID, in group: Group) {
+        wake()
+        var effects = SnapshotEffects()
+        switch message.content {
+        case .offer(let term, let manifest):
+            guard term >= group.core.term, group.core.role != .leader else { return }
+            receiver.offered(
+                manifest, term: term, transfer: message.transfer, from: peer, committed: group.applier.committed,
+                capacity: context.snapshotBytesMax, now: context.now, into: &effects)
+        case .chunk(let chunk):
+            receiver.receive(chunk, transfer: message.transfer, from: peer, now: context.now, into: &effects)
+        case .want, .received, .finished:
+            sender.receive(message, from: peer, now: context.now, into: &effects)
+        }
+        carryOut(effects, in: group)
+    }
+
+    /// Handles the outcome of a background task.
+    func finish(_ outcome: SnapshotOutcome, in group: Group) {
+        endTask()
+        handle(outcome, in: group)
+    }
+
+    func endTask() { if hasTasks { taskCount -= 1 } }
+
+    private func handle(_ outcome: SnapshotOutcome, in group: Group) {
+        let (now, leadership) = (context.now, leadership(of: group))
+        wake()
+        var effects = SnapshotEffects()
+        switch outcome.content {
+        case .trimmed(let failure):
+            trimmer.trimmed(failure, into: &effects)
+            noteTrimmed(in: group)
+        case .checkpointed(let result):
+            sender.checkpointed(
+                result, now: now, members: group.members.history, leadership: leadership, into: &effects)
+        case .sent(let transfer, let attempt, let result):
+            let sent = sender.sent(transfer: transfer, attempt: attempt, result, now: now, into: &effects)
+            if let sent { context.outbox.noteSent(sent.bytes, to: sent.peer) }
+        case .prepared(let files, let result):
+            receiver.prepared(files, result, now: now, into: &effects)
+        case .written(let files, let result):
+            receiver.written(files, result, now: now, into: &effects)
+        case .verified where group.applier.isWorking:
+            postponed = outcome
+        case .verified(let files, let failure):
+            let offer = receiver.verified(files, failure, by: group.core.id, now: now, into: &effects)
+            if let offer {
+                group.step(.receiveSnapshot(offer.message, offer.configuration))
+                if !isInstalling {
+                    receiver.decline(committed: group.applier.committed, now: now, into: &effects)
+                }
+            }
+        case .removed(let failure):
+            if let failure { effects.problems.append((.trimFailed, "\(failure)")) }
+        }
+        carryOut(effects, in: group)
+    }
+
+    /// Resumes an installation that waited for a worker to return the state machine.
+    func resumeInstalling(in group: Group) {
+        if let outcome = postponed.take() { handle(outcome, in: group) }
+    }
+
+    /// Abandons transfers with a lost peer. Received files stay for the next attempt.
+    func abandonTransfers(with peer: NodeID, in group: Group) {
+        nextTick = 0
+        var effects = SnapshotEffects()
+        sender.abandon(peer, now: context.now, into: &effects)
+        receiver.abandon(peer, now: context.now)
+        carryOut(effects, in: group)
+    }
+
+    private func carryOut(_ effects: SnapshotEffects, in group: Group) {
+        for (kind, text) in effects.problems { context.diagnostics.report(kind, text) }
+        for (peer, message) in effects.messages {
+            var writer = ByteWriter()
+            PeerCodec.encode(message, into: &writer)
+            context.outbox.sendSnapshot(writer.bytes, to: peer)
+        }
+        for task in effects.tasks {
+            taskCount += 1
+            context.environment.submit(task)
+        }
+        for (peer, index) in effects.ended { group.step(.snapshotFinished(peer, index: index)) }
+    }
+
+    // MARK: the log's beginning
+
+    private func trimLog(of group: Group, into effects: inout SnapshotEffects) {
+        guard !sender.isCheckpointing, !receiver.isReceiving else { return }
+        let urgent = boundForSpace(of: group)
+        var bound = min(max(trimBound(of: group), urgent), group.applier.applied + 1)
+        if let sent = sender.sentIndex { bound = min(bound, sent + 1) }
+        let closesSegment = min(urgent, bound) > log.file.index(leaving: 0)
+        if isIdle, !closesSegment, !log.file.canTrim(before: bound) {
+            idleAt = group.applier.applied
+        } else {
+            trimmer.trim(
+                log.file, before: bound, closesSegment: closesSegment, members: group.members.history, into: &effects)
+        }
+    }
+
+    /// The first entry that the settings keep.
+    private func trimBound(of group: Group) -> LogIndex {
+        let settings = source.settings
+        let first = source.store.firstIndexKept ?? log.file.index(leaving: settings.logRetainedBytes)
+        return min(
+            first,
+            firstNeededByLive(of: group, within: max(settings.logRetainedForLiveBytes, settings.logRetainedBytes)))
+    }
+
+    /// The first entry that a live member needs from this leader, among the log's last `bytes`.
+    private func firstNeededByLive(of group: Group, within bytes: UInt64, except skipped: [NodeID] = []) -> LogIndex {
+        guard group.core.role == .leader else { return .max }
+        let live = group.core.progress.filter { $0.id != group.core.id && $0.recentActive && !skipped.contains($0.id) }
+        return max(live.map { $0.match + 1 }.min() ?? .max, log.file.index(leaving: bytes))
+    }
+
+    private var needsDiskSpace: Bool { context.diskBudget.isTight || context.diskBudget.isAnyMemberLow }
+
+    /// The entries before this one go whatever the settings say, because this node or a follower needs disk space.
+    private func boundForSpace(of group: Group) -> LogIndex {
+        guard needsDiskSpace, let store = source.store as? any SizedSnapshotStore else { return 0 }
+        let reserve = context.diskBudget.reserveBytes
+        let kept = min(source.settings.logRetainedBytes, reserve) / 8
+        let bound = context.diskBudget.isTight ? log.file.index(leavingAtMost: kept) : 0
+        // A full follower never gets to the deletions behind entries that it drops. Once they have made the state so
+        // small that its reserve can take it, a snapshot frees its disk.
+        let logBytes = log.file.extents.reduce(0) { $0 + $1.byteCount }
+        let (bytes, applied) = (store.snapshotBytes, group.applier.applied)
+        let last = trimmer.look(applied: applied, bytes: max(bytes, logBytes))
+        guard group.core.role == .leader, bytes < reserve / 3, last.bytesMax > 2 * bytes + kept / 8
+        else { return min(bound, firstNeededByLive(of: group, within: reserve / 2)) }
+        let stuck = group.core.progress.filter { context.lowMembers.contains($0.id) && $0.match < last.applied }
+        let isInLog = stuck.contains { $0.match + 1 >= log.file.firstIndex }
+        return min(
+            isInLog ? applied + 1 : bound, firstNeededByLive(of: group, within: reserve / 2, except: stuck.map(\.id)))
+    }
+
+    private func noteTrimmed(in group: Group) {
+        let dropped = log.file.firstIndex - 1
+        group.members.fold(through: min(dropped, group.applier.applied))
+        guard dropped > group.core.snapshot.index, !isInstalling else { return }
+        group.compact(through: dropped)
+        source.counters.noteCompaction()
+        guard !context.lowMembers.isEmpty, source.store is any SizedSnapshotStore else { return }
+        // A full follower drops appends without an answer. Only a probe shows the core that it needs a snapshot now.
+        for member in group.core.progress where context.lowMembers.contains(member.id) && member.match < dropped {
+            group.step(.unreachable(member.id))
+        }
+    }
+
+    // MARK: installing a snapshot
+
+    /// Drops the in-memory log after the core accepted a snapshot. The log writer installs the files.
+    func beginInstalling(_ point: SnapshotPoint, in group: Group) {
+        let (install, nextOffset) = receiver.beginInstalling(point)
+        group.applier.discardFetched()
+        // This node can't tell whether the snapshot includes these writes.
+        group.proposer.giveUp(through: point.index, because: "the node fell behind and received a snapshot")
+        log.install(install, at: point, nextOffset: nextOffset)
+    }
+
+    /// Updates the group once the installed snapshot is durable.
+    func finishInstalling(_ point: SnapshotPoint, in group: Group) {
+        var effects = SnapshotEffects()
+        guard let membership = receiver.finishInstalling(into: &effects) else { return }
+        group.members.replace(by: membership, asOf: point.index)
+        group.applier.adoptSnapshot(through: point.index)
+        group.step(.applied(point.index))
+        carryOut(effects, in: group)
+    }
 }

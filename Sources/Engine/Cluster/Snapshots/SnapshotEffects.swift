@@ -1,5 +1,5 @@
 // Types shared by the snapshot sender, the receiver and the log trimmer. Each changes only its own state and returns
-// effects, which `Group+Snapshots` carries out.
+// effects, which `GroupSnapshots` carries out.
 import Raft
 
 /// The files behind a group's state machine, and how they are sent.

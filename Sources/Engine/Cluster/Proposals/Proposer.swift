@@ -1,48 +1,85 @@
-// Turns clients' commands into log entries. The commands of one turn are checked, joined, framed and proposed together.
+// Turns a group's commands into log entries, and answers them. The commands of one turn are checked, joined, framed and
+// proposed together. A command that leaves the queue unproposed was certainly not applied. Once it is in the log, only
+// the entry that is applied at its index tells its outcome.
 import Raft
 import SegmentedLog
 
-extension Group {
+final class Proposer {
     /// Bytes of joined commands in one entry; a single larger command still gets an entry of its own.
     static let joinedBytesMax = 1024 * 1024
     /// Bytes of one command; a larger one is refused before it reaches the log.
     static let commandBytesMax = 32 * 1024 * 1024
 
+    /// The commands that are not in the log yet.
+    private(set) var queue: ProposalQueue = ProposalQueue()
+    /// The commands that are in the log, and wait to be applied.
+    private(set) var writes: PendingWrites = PendingWrites()
+    private let id: GroupID
+    private let log: LogPipeline
+    private let context: HostContext
+    private let machine: any StateMachine
+    /// The same machine, if it stamps a command without a copy.
+    private let frameStamper: (any FrameStamper)?
+    /// The machine, if its commands can reserve the log.
+    private let reserving: (any ReservingMachine)?
+
+    init(log: LogPipeline, machine: any StateMachine, context: HostContext) {
+        (id, self.log, self.machine, self.context) = (log.group, log, machine, context)
+        frameStamper = machine as? any FrameStamper
+        reserving = machine as? any ReservingMachine
+    }
+
+    // MARK: the queue
+
+    func enqueue(_ proposal: Proposal) { queue.append(proposal) }
+
+    /// Queues proposals that a leader has returned. They are older than those that wait, so they go first.
+    func requeue(_ proposals: [Proposal]) { queue.putInFront(proposals) }
+
+    /// Refuses the queued commands that store data.
+    func refuseGrowing(_ error: RequestError) { queue.drain(where: grows).fail(error) }
+
+    /// Throttles proposals by the nanoseconds that the store has asked for.
+    func throttle(by delay: UInt64) {
+        HostCounters.add(queue.throttle(by: delay, now: context.now), to: context.counters.throttledNanoseconds)
+    }
+
     /// Whether lingering pays off: a log write is in progress, or many commands wait for a quorum.
     private var isBusyWriting: Bool { log.isWriting || writes.count >= ProposalQueue.lingerCommands }
 
-    /// Proposals lingered, and nothing is left to wait for: neither the writes before them nor the store.
+    /// Whether proposals have lingered, and need wait neither for earlier writes nor for the store.
     var hasLingered: Bool {
-        proposals.hasLingered(isBusy: isBusyWriting) && !proposals.isThrottled(now: context.now)
-            && !machine.needsBackpressure && !isTransferring
+        queue.hasLingered(isBusy: isBusyWriting) && !queue.isThrottled(now: context.now)
+            && !machine.needsBackpressure
     }
 
+    // MARK: proposing
+
     /// Proposes the queued commands. If this node does not lead, returns them instead.
-    func proposeWaiting() -> [Proposal] {
-        guard !proposals.isEmpty else { return [] }
-        guard core.role == .leader else { return proposals.drain() }
-        var due = isTransferring ? [] : drainDue()
+    func proposeWaiting(in group: Group) -> [Proposal] {
+        guard !queue.isEmpty else { return [] }
+        guard group.core.role == .leader else { return queue.drain() }
+        var due = group.isTransferring ? [] : drainDue(in: group)
         if due.isEmpty { return [] }
         due.removeAll { refuseUnreadable($0) || refuseGrowth($0) }
-        let (admitted, followers) = admit(due)
+        let (admitted, followers) = admit(due, in: group)
         if admitted.isEmpty {
-            follow(followers)
+            follow(followers, term: group.core.term)
             return []
         }
         let entries = joined(id == .controller ? admitted.map(\.unconditional) : admitted)
         let proposed = entries.map {
             ProposedEntry(kind: .data, byteCount: UInt32(FrameHeader.byteCount + $0.payload.count))
         }
-        catchUpTicks()
         do throws(ProposalDropped) {
-            let first = try core.propose(proposed, log: log, into: &ready)
-            context.schedule.touch(self)
-            let frames = frame(entries, first: first, term: core.term)
-            context.diskBudget.spend(frames.byteCount)
-            absorb(frames: frames)
-            follow(followers)
+            try group.propose(proposed) { first in
+                let frames = frame(entries, first: first, term: group.core.term)
+                context.diskBudget.spend(frames.byteCount)
+                return frames
+            }
+            follow(followers, term: group.core.term)
         } catch {
-            machine.withdraw(from: core.lastIndex + 1)
+            machine.withdraw(from: group.core.lastIndex + 1)
             let dropped = admitted + followers.map(\.proposal)
             switch error {
             case .notLeader: return dropped
@@ -53,30 +90,27 @@ extension Group {
         return []
     }
 
-    /// The bytes of commands that the log may take now. The controller never waits, as its commands delete topics.
-    var grantedBytes: Int { id == .controller ? .max : context.diskBudget.remainingBytes }
-
     /// Takes the proposals out of the queue that need not wait for the store, for the disk or for each other.
-    private func drainDue() -> [Proposal] {
+    private func drainDue(in group: Group) -> [Proposal] {
         var due: [Proposal] = []
         if context.diskBudget.isAnyMemberLow {
             // A refusal needs no wait.
-            if context.isDiskLow { proposals.drain(where: grows).fail(Self.diskIsLow) }
-            due = proposals.drain { $0.freesSpace || $0.frameKind == .prefixTrim }
+            if context.isDiskLow { refuseGrowing(Self.diskIsLow) }
+            due = queue.drain { $0.freesSpace || $0.frameKind == .prefixTrim }
         }
         if due.isEmpty {
             if machine.needsBackpressure { return [] }
             let now = context.now
-            if reserving.map({ proposals.awaitsReservation(now: now, of: $0) }) == true
-                || proposals.isThrottled(now: now) || proposals.lingers(now: now, isBusy: isBusyWriting)
+            if reserving.map({ queue.awaitsReservation(now: now, of: $0) }) == true
+                || queue.isThrottled(now: now) || queue.lingers(now: now, isBusy: isBusyWriting)
             {
-                context.schedule.delay(self)
+                context.schedule.delay(group)
                 return []
             }
-            let granted = grantedBytes
-            if granted > 0 { due = proposals.drain(upTo: granted) }
-            if let reserving, proposals.beginReservation(in: &due, now: now, of: reserving), !proposals.isEmpty {
-                context.schedule.delay(self)
+            let granted = group.grantedBytes
+            if granted > 0 { due = queue.drain(upTo: granted) }
+            if let reserving, queue.beginReservation(in: &due, now: now, of: reserving), !queue.isEmpty {
+                context.schedule.delay(group)
             }
         }
         // The next tick tries the rest again.
@@ -86,9 +120,9 @@ extension Group {
     /// Asks the state machine to admit each command. Commands that it can't judge yet go back into the queue.
     /// - Returns: the commands to propose, and the duplicates that share the answer of a pending entry.
     private func admit(
-        _ proposals: [Proposal]
+        _ proposals: [Proposal], in group: Group
     ) -> (admitted: [Proposal], followers: [(index: LogIndex, proposal: Proposal)]) {
-        var place = LogPlace(index: core.lastIndex + 1, term: core.term, baseOffset: log.nextOffset)
+        var place = LogPlace(index: group.core.lastIndex + 1, term: group.core.term, baseOffset: log.nextOffset)
         var followers: [(index: LogIndex, proposal: Proposal)] = []
         // Stays nil while every command is admitted, which is the common case.
         var admitted: [Proposal]?
@@ -105,12 +139,12 @@ extension Group {
             switch admission {
             case .propose: break
             case .answer(let result): proposal.answer(result)
-            case .refuse(let error): refuse(proposal, error)
+            case .refuse(let error): refuse(proposal, error, in: group)
             case .follow(let index): followers.append((index, proposal))
             case .wait:
-                self.proposals.putInFront(Array(proposals[position...]))
-                self.proposals.postpone(now: context.now)
-                context.schedule.delay(self)
+                queue.putInFront(Array(proposals[position...]))
+                queue.postpone(now: context.now)
+                context.schedule.delay(group)
                 return (admitted ?? [], followers)
             }
         }
@@ -124,24 +158,24 @@ extension Group {
     }
 
     /// Refuses a proposal as soon as this leadership is confirmed.
-    private func refuse(_ proposal: Proposal, _ error: RequestError) {
+    private func refuse(_ proposal: Proposal, _ error: RequestError, in group: Group) {
         var request = ReadRequest { result in
             let isConfirmed = if case .success = result { true } else { false }
             proposal.answer(
                 .failure(isConfirmed ? error : .unavailable("leadership may have changed; ask the new leader")))
         }
         request.asksAgain = false
-        reads.append(
+        group.reads.append(
             request.accepted(at: context.now, timeout: proposal.deadline - min(proposal.deadline, context.now)))
     }
 
     /// Makes duplicates wait for the pending entries whose answers they share.
-    private func follow(_ followers: [(index: LogIndex, proposal: Proposal)]) {
+    private func follow(_ followers: [(index: LogIndex, proposal: Proposal)], term: Term) {
         for (index, proposal) in followers {
             var proposal = proposal
             // The original entry already counts these operations.
             proposal.operations = 0
-            writes.append(PendingWrites.Entry(index: index, term: core.term, proposals: [(0, proposal)]))
+            writes.append(PendingWrites.Entry(index: index, term: term, proposals: [(0, proposal)]))
         }
     }
 
@@ -250,5 +284,45 @@ extension Group {
             offset += UInt64(records)
         }
         return frames
+    }
+
+    // MARK: answers
+
+    /// These two record the times of a write's stages, for metrics.
+    func noteDurable(through index: LogIndex, at time: UInt64) { writes.noteDurable(through: index, at: time) }
+    func noteCommitted(through index: LogIndex, at time: UInt64) { writes.noteCommitted(through: index, at: time) }
+
+    /// Answers the commands of an applied entry, and those that it shows to be overwritten.
+    func answer(_ entry: AppliedEntry) {
+        for pending in writes.drain(through: entry.index) {
+            if let timer = context.timer, pending.index == entry.index, pending.term == entry.term {
+                let end = timer.now()
+                for place in pending.proposals.indices {
+                    timer.record(pending.proposals[place].proposal, of: id, pending.times, end: end)
+                }
+            }
+            HostCounters.add(pending.answer(entry), to: context.counters.committedCommands)
+        }
+        for pending in writes.drainOverwritten(by: entry.term) { pending.failAsOverwritten() }
+    }
+
+    /// Answers "unknown" to the commands in the log up to `index`.
+    func giveUp(through index: LogIndex, because reason: String) {
+        for entry in writes.drain(through: index) { entry.fail(.unknown(reason)) }
+    }
+
+    func expire(now: UInt64, isLeader: Bool) {
+        writes.drainExpired(now: now).fail(.unknown("no quorum answered in time"))
+        queue.drainExpired(now: now).fail(
+            .unavailable(
+                isLeader
+                    ? "the store is behind with its background work; slow down" : "no leader took the write in time"))
+    }
+
+    /// Fails the queued commands with `refusal`, and those in the log as unknown.
+    func close(_ refusal: RequestError, unknown reason: String) {
+        queue.drain().fail(refusal)
+        giveUp(through: .max, because: reason)
+        log.giveUp().fail(.unknown(reason))
     }
 }
