@@ -40,7 +40,7 @@ import Testing
             node.inbox.post(.received(from: message.from, messages: writer.bytes))
             node.run(turns: 2)
         }
-        #expect(node.host.group(.keyValue)?.log.memoryBytes ?? .max <= memory.tailBytes && machine.applied.isEmpty)
+        #expect(node.host.groups[.keyValue]?.log.memoryBytes ?? .max <= memory.tailBytes && machine.applied.isEmpty)
         node.releaseApply()
         node.run()
         #expect(machine.applied == payloads)
@@ -102,7 +102,7 @@ import Testing
         node.inbox.post(.run { $0.atApplied(nil, of: Self.group, now.completion) }, lane: .control)
         node.run()
         #expect(now.result == nil, "a worker has the state")
-        let before = try #require(node.host.group(Self.group)).applier.applied
+        let before = try #require(node.host.groups[Self.group]).applier.applied
         node.releaseApply()
         node.run()
         #expect(now.result == .success(before + 1))

@@ -204,6 +204,6 @@ import Testing
         // The host assumes no level for a member that has not reported one.
         let three = try LoneHost(size: 3)
         three.host.noteSupport(of: three.members[1].id, level: 1)
-        #expect(three.host.featureLevels[three.members[2].id] == nil)
+        #expect(three.host.supportedLevels[three.members[2].id] == nil)
     }
 }

@@ -15,7 +15,7 @@ import Testing
         lone.run()
         let answer = Answer<Bool>()
         lone.host.handOver(within: 50_000_000) { answer.completion(.success($0)) }
-        #expect(lone.host.handover?.end == lone.now + 50_000_000)
+        #expect(lone.host.handover.attempt?.end == lone.now + 50_000_000)
         lone.run(turns: 4)
         #expect(answer.result == nil)
         lone.run(turns: 1)

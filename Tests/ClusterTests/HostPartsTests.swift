@@ -134,3 +134,25 @@ import Testing
         expectTrue(outages.remove(outage.group) && outages.isEmpty)
     }
 }
+
+@Suite(.shared) struct TickClockTests {
+    @Test func twoLateTicksAreMadeUpForAndALongerGapIsAPause() {
+        let clock = TickClock(interval: 10)
+        var ticks = 0
+        #expect(clock.beginTurn(now: 100) == nil && clock.beginTurn(now: 129) == nil)
+        clock.runDue(now: 129) { ticks += 1 }
+        #expect(ticks == 2 && clock.next == 130)
+        #expect(clock.beginTurn(now: 205) == 75)
+        clock.runDue(now: 205) { ticks += 1 }
+        #expect(ticks == 4 && clock.next == 215)
+    }
+
+    @Test func anIdleNodeSkipsToItsHeartbeatUntilItHasWork() {
+        let clock = TickClock(interval: 10)
+        #expect(clock.beginTurn(now: 100) == nil && clock.isHeartbeatDue(thenAfter: 1000))
+        clock.skipToHeartbeat(now: 100)
+        #expect(clock.next == 100 + 10 * UInt64(TickClock.idleHeartbeatTicks))
+        clock.resume(now: 120)
+        #expect(clock.next == 130 && clock.isHeartbeatDue(thenAfter: 2) && !clock.isHeartbeatDue(thenAfter: 2))
+    }
+}

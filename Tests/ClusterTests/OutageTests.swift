@@ -19,9 +19,11 @@ import Testing
         broken.failures[9] = StateMachineFailure("its files are damaged", scope: .group(passes: false))
         try node.add(Self.first, broken)
         try node.add(Self.second, ScriptedMachine())
-        node.host.nameOfGroup = { $0 == Self.first ? "events-0" : $0.description }
         let outages = Mutex<[GroupOutage?]>([])
-        node.host.outageObserver = { _, outage in outages.withLock { $0.append(outage) } }
+        node.host.connect(
+            nameOfGroup: { $0 == Self.first ? "events-0" : $0.description }, reopen: { _, _ in nil },
+            outageObserver: { _, outage in outages.withLock { $0.append(outage) } },
+            leaderObserver: { _, _, _ in }, targetsReached: { _ in })
         node.run(turns: 100)
         let good = node.propose([1], to: Self.first)
         node.run()
@@ -131,7 +133,9 @@ import Testing
         broken.failures[9] = StateMachineFailure("no descriptor is left", scope: .group(passes: true))
         try node.add(Self.first, broken)
         let opened = Mutex(0)
-        node.host.reopen = { _, _ in { opened.withLock { $0 += 1 } } }
+        node.host.connect(
+            nameOfGroup: \.description, reopen: { _, _ in { opened.withLock { $0 += 1 } } },
+            outageObserver: { _, _ in }, leaderObserver: { _, _, _ in }, targetsReached: { _ in })
         node.run(turns: 100)
         _ = node.propose([9], to: Self.first)
         node.run(turns: 1)
@@ -192,11 +196,11 @@ import Testing
         let node = try LoneHost(size: 3)
         try node.add(Self.first, ScriptedMachine())
         let other = node.members[1].id
-        for _ in 0..<200 where node.host.group(Self.first)?.core.role != .leader {
+        for _ in 0..<200 where node.host.groups[Self.first]?.core.role != .leader {
             node.run(turns: 1)
             answerVotes(of: node, from: other)
         }
-        let group = try #require(node.host.group(Self.first))
+        let group = try #require(node.host.groups[Self.first])
         #expect(group.core.role == .leader)
         for _ in 0..<5 {
             node.run(turns: 1)

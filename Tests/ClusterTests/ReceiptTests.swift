@@ -43,7 +43,7 @@ import Testing
         follower.inbox.post(.stored(receipts[0]), lane: .control)
         #expect(!follower.inbox.prepareToSleep())
         follower.poll()
-        #expect(follower.host.group(.keyValue)?.core.durableIndex == 2)
+        #expect(follower.host.groups[.keyValue]?.core.durableIndex == 2)
         #expect(follower.sent.count == sentBefore)
     }
 

@@ -87,6 +87,7 @@ extension ClusterHost {
     /// Transfers this node's leaderships to other voters, and gives up after `nanoseconds`.
     @available(*, deprecated, message: "use handOver(patience:finished:), which goes on while it makes progress")
     public func handOver(within nanoseconds: UInt64, finished: @escaping @Sendable (_ complete: Bool) -> Void) {
-        handOver(patience: nanoseconds, within: nanoseconds, finished: finished)
+        guard failure == nil else { return finished(false) }
+        handover.begin(patience: nanoseconds, within: nanoseconds, finished: finished)
     }
 }

@@ -140,7 +140,7 @@ private final class FuzzNode: HostEnvironment {
 
     private func group(_ mutator: inout Mutator) -> Group? {
         guard let host = node?.host else { return nil }
-        return mutator.pick(host.groups)
+        return mutator.pick(host.groups.all)
     }
 
     /// Sends a client's request, directly or forwarded by a peer.

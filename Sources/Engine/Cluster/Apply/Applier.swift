@@ -6,9 +6,9 @@ import SegmentedLog
 
 final class Applier {
     /// Bytes applied in one turn; the rest waits for the next, so that ticks and messages come first.
-    static let bytesPerTurn = 4 * 1024 * 1024
+    static let bytesPerTurn: Int = 4 * 1024 * 1024
     /// Bytes that one task of a worker applies at most; a single larger entry is a task of its own.
-    static let bytesPerTask = 1024 * 1024
+    static let bytesPerTask: Int = 1024 * 1024
 
     /// The newest entry that the state machine has.
     private(set) var applied: LogIndex
@@ -19,7 +19,7 @@ final class Applier {
     private var isFetching: Bool = false
     private var waiters: ApplyWaiters = ApplyWaiters()
     /// Entries read back from disk, after a restart or on a follower that is far behind.
-    private var fetched = FrameBatch()
+    private var fetched: FrameBatch = FrameBatch()
     private let log: LogPipeline
     private let machine: any StateMachine
     private let context: HostContext
@@ -147,8 +147,8 @@ final class Applier {
         let start = machine.replay == .lastEntry ? end : index
         context.environment.fetch(
             LogFetch(
-                group: group.id, purpose: .apply, log: log.file, from: start, through: end,
-                maxBytes: Self.bytesPerTurn))
+                group: group.id, purpose: .apply, log: log.file, from: start, through: end, maxBytes: Self.bytesPerTurn)
+        )
     }
 
     func finish(_ result: LogFetchResult, in group: Group) throws(StateMachineFailure) {
@@ -163,9 +163,7 @@ final class Applier {
 
     /// Skips to the last of `frames`, for a machine whose log is its data.
     private func skip(to frames: FrameBatch, in group: Group) throws(StateMachineFailure) {
-        guard let header = frames.headers.last, header.index > applied, header.index <= committed else {
-            return
-        }
+        guard let header = frames.headers.last, header.index > applied, header.index <= committed else { return }
         machine.advance(to: header)
         if header.kind == .membership {
             try group.applyMembership(frames.payload(frames.headers.count - 1), at: header.index)

@@ -153,7 +153,7 @@ final class Group {
     /// Tells the core that the process was paused. No output is processed yet: messages that arrived meanwhile come
     /// first.
     func pause() {
-        core.step(.paused, log: EmptyLogView(), into: &ready)
+        core.step(.paused, log: log, into: &ready)
     }
 
     func setPace(_ pace: RaftCore.Pace) {
@@ -280,7 +280,7 @@ final class Group {
         log.evict(applied: applier.applied, replicated: ask { $0.replicatedIndex }, keeping: context.schedule.tailBytes)
         // A leader slows its writers down for its own store, but not for a follower's. So a follower that is far
         // behind with applying reads its entries from disk, as after a restart.
-        let bytesMax = min(LogTail.nodeBytesMax, context.memory.tailBytes)
+        let bytesMax = min(LogTail.nodeBytesMax, context.inbox.memory.tailBytes)
         guard log.memoryBytes > bytesMax, core.role != .leader, machine.replay == .everyEntry else { return }
         log.evict(applied: applier.committed, replicated: 0, keeping: bytesMax)
     }

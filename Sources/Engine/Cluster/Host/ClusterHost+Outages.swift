@@ -22,28 +22,28 @@ extension ClusterHost {
         _ id: GroupID, named name: String? = nil, because reason: String, retry: (@Sendable () -> Void)? = nil
     ) {
         let outage = GroupOutage(
-            group: id, name: name ?? outages.outage(of: id)?.name ?? nameOfGroup(id), reason: reason,
-            isRetried: retry != nil)
+            group: id, name: name ?? groups.outages.outage(of: id)?.name ?? context.callbacks.nameOfGroup(id),
+            reason: reason, isRetried: retry != nil)
         takeOut(id, because: reason)
-        outages.add(outage, now: now, retry: retry)
-        parked.take(of: id).fail(outage.error)
-        inbox.diagnostics.report(.groupUnavailable, "\(outage.name) is out of service on this node: \(reason)")
-        outageObserver(id, outage)
+        groups.beginOutage(outage, retry: retry)
+        router.parked.drain(of: id).fail(outage.error)
+        diagnostics.report(.groupUnavailable, "\(outage.name) is out of service on this node: \(reason)")
+        context.callbacks.outageObserver(id, outage)
     }
 
     /// All groups that are out of service on this node, by number.
-    public var allOutages: [GroupOutage] { outages.all }
+    public var allOutages: [GroupOutage] { groups.outages.all }
 
     /// Handles the failure of a running group: takes the group out of service or stops the node, depending on `scope`.
     func fail(_ id: GroupID, _ reason: String, _ scope: FailureScope) {
         switch scope {
         case .node: stop(because: "group \(id): \(reason)")
         case .group(let passes):
-            guard group(id) != nil else { return }
-            setUnavailable(id, because: reason, retry: passes ? reopen(id, nil) : nil)
+            guard groups[id] != nil else { return }
+            setUnavailable(id, because: reason, retry: passes ? context.callbacks.reopen(id, nil) : nil)
         case .damagedLog:
-            guard group(id) != nil else { return }
-            setUnavailable(id, because: reason, retry: reopen(id, reason))
+            guard groups[id] != nil else { return }
+            setUnavailable(id, because: reason, retry: context.callbacks.reopen(id, reason))
         }
     }
 
@@ -53,24 +53,23 @@ extension ClusterHost {
     /// it is rebuilt, and the group must not wait for two such replicas. Until then, leadership moves to another
     /// member. A sole voter keeps serving the readable part. Call it on the host's thread.
     public func noteDamage(of id: GroupID, _ reason: String) {
-        guard let group = group(id) else { return }
-        inbox.diagnostics.report(.damagedReplica, "\(nameOfGroup(id)): \(reason)")
+        guard let group = groups[id] else { return }
+        diagnostics.report(.damagedReplica, "\(context.callbacks.nameOfGroup(id)): \(reason)")
         guard group.core.role == .leader, group.core.voters.count > 1 else { return }
         let isHeldByAll = group.core.progress.allSatisfy { other in
             other.id == member.id || other.recentActive && other.match >= group.core.commitIndex
         }
-        if isHeldByAll, let rebuild = reopen(id, reason) {
+        if isHeldByAll, let rebuild = context.callbacks.reopen(id, reason) {
             setUnavailable(id, because: reason, retry: rebuild)
-        } else if let successor = successor(of: group) {
-            group.step(.transferLeadership(to: successor))
-            if group.beginWatchingDamage() { lookAgainAtDamage(of: group, id, reason) }
+        } else if leaderships.resign(from: group), group.beginWatchingDamage() {
+            lookAgainAtDamage(of: group, id, reason)
         }
     }
 
     /// Checks again when this node regains leadership as the preferred leader. The others may have caught up by then.
     private func lookAgainAtDamage(of damaged: Group, _ id: GroupID, _ reason: String) {
         after(Self.damagePause) { [weak self, weak damaged] in
-            guard let self, let damaged, group(id) === damaged else { return }
+            guard let self, let damaged, groups[id] === damaged else { return }
             if damaged.core.role == .leader {
                 damaged.endWatchingDamage()
                 noteDamage(of: id, reason)
@@ -83,50 +82,26 @@ extension ClusterHost {
     /// Nanoseconds between checks of a damaged replica that could not be rebuilt yet.
     private static let damagePause: UInt64 = 5_000_000_000
 
-    /// Part of every tick.
-    func retryOutages() {
-        for retry in outages.drainDue(now: now, isInUse: leaving.isInUse) { retry() }
-        for body in leaving.drainUnused() { body() }
-        for body in delayed.drainDue(now: now) { body() }
-    }
-
-    /// Calls `body` on the host's thread after a delay. Call it on the host's thread.
-    public func after(_ nanoseconds: UInt64, _ body: @escaping () -> Void) {
-        delayed.append(at: now + nanoseconds, body)
-    }
-
     /// Closes a running or out-of-service group on this node permanently. Call it on the host's thread.
     ///
     /// Queued proposals fail with `refusal`, proposed ones as unknown, and reads as unavailable. `done` runs on the
     /// host's thread once the group's log writes, apply task and snapshot tasks have finished.
     public func close(_ id: GroupID, refusal: RequestError, done: @escaping () -> Void) {
-        endOutage(of: id)
-        parked.take(of: id).fail(refusal)
-        if let group = group(id) {
-            remove(group)
-            group.failRequests(refusal, unknown: "the group ended on this node: \(refusal)")
-            leaving.add(group)
+        groups.endOutage(of: id)
+        router.parked.drain(of: id).fail(refusal)
+        if let group = groups[id] {
+            groups.remove(group, refusal: refusal, unknown: "the group ended on this node: \(refusal)")
         }
-        leaving.whenUnused(id, done)
-    }
-
-    /// The group runs (again).
-    func endOutage(of id: GroupID) {
-        if outages.remove(id) { outageObserver(id, nil) }
+        groups.whenUnused(id, done)
     }
 
     /// Stops running a group. A leader hands over first, because sleeping followers would not notice its absence.
     private func takeOut(_ id: GroupID, because reason: String) {
-        guard let group = group(id) else { return }
-        if group.core.role == .leader, let successor = successor(of: group) {
-            group.step(.transferLeadership(to: successor))
-            outbox.flush(now: now)
-        }
-        remove(group)
-        group.failRequests(
-            .unavailable("\(id) is out of service on this node: \(reason)"),
+        guard let group = groups[id] else { return }
+        if leaderships.resign(from: group) { outbox.flush(now: now) }
+        groups.remove(
+            group, refusal: .unavailable("\(id) is out of service on this node: \(reason)"),
             unknown: "the group went out of service on this node: \(reason)")
-        leaving.add(group)
     }
 }
 

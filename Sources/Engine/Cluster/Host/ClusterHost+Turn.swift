@@ -1,5 +1,7 @@
-// One turn of the host: it handles inbox events, peer messages and ticks.
-public import Raft
+// One turn of the host. It first hands the inbox's events and the due ticks to the groups, which only collect their
+// output. It then visits the groups that have something to do, so that all of them share one submission to the disk
+// and one batch of messages for each peer.
+import Raft
 import SegmentedLog
 
 extension ClusterHost {
@@ -11,50 +13,49 @@ extension ClusterHost {
     public func poll(now clock: @autoclosure () -> UInt64) -> UInt64 {
         let (control, bulk, isAll) = inbox.drain()
         context.beginTurn(at: clock())
-        if nextTick == 0 { nextTick = now + settings.tickInterval }
         guard failure == nil else { return now + settings.tickInterval }
-        noticePause()
+        if let pause = ticks.beginTurn(now: now) { liveness.notePause(of: pause) }
+        // Heartbeats come before ticks, so that no group campaigns against a leader whose heartbeat has arrived.
         handle(control)
-        if !needsNoTicks { nextTick = min(nextTick, now + settings.tickInterval) }
-        if failure == nil { tickIfDue() }
+        if !needsNoTicks { ticks.resume(now: now) }
+        if failure == nil { ticks.runDue(now: now, tick) }
         handle(bulk)
         schedule.releaseDelayed(now: now)
 
         let turn = schedule.beginTurn()
-        let removed = groupsRemoved
+        let removed = groups.removals
         guard failure == nil else { return now + settings.tickInterval }
         propose(in: turn)
-        handOver(turn)
+        // The disk and the peers get their work first, and do it while this thread applies entries.
+        flush(turn)
         let unfinished = apply(in: turn)
         guard failure == nil else { return now + settings.tickInterval }
-        if forwarded.holdsAnswers { deliverHeldAnswers() }
-        continueHandover()
-        let running = groupsRemoved == removed ? turn : turn.filter(isRunning)
-        handOver(running)
+        if router.forwarded.holdsAnswers { router.deliverHeldAnswers { disks.lacksEntries($0) || handover.isUnderWay } }
+        handover.advance()
+        let running = groups.removals == removed ? turn : turn.filter(groups.isRunning)
+        flush(running)
         for group in running { group.expectReceipts() }
         schedule.endTurn(turn)
-        for group in unfinished where isRunning(group) { schedule.touch(group) }
+        for group in unfinished where groups.isRunning(group) { schedule.touch(group) }
         publish(running)
-        stretchTick()
-        return schedule.hasDirty || !isAll ? now : min(nextTick, schedule.nextRelease)
+        if needsNoTicks { ticks.skipToHeartbeat(now: now) }
+        return schedule.hasDirty || !isAll ? now : min(ticks.next, schedule.nextRelease)
     }
 
     /// Passes the groups' queued proposals and reads on, except proposals that must still wait.
     private func propose(in turn: [Group]) {
         // Proposals that waited for a leader share a write with the new leader's first entry.
-        if turn.contains(where: \.hasNewLeader) { expireForwarded() }
-        for group in turn where group.hasNewLeader { retryParked(of: group.id) }
+        if turn.contains(where: \.hasNewLeader) { router.expireForwarded() }
+        for group in turn where group.hasNewLeader { router.parked.retry(of: group.id) }
         for group in turn {
-            refuseForPeers(in: group)
-            if !group.proposer.queue.isEmpty, !forwarded.mustKeepOrder(group.id, leader: group.core.leader) {
-                route(group.proposer.proposeWaiting(in: group), to: group)
-            }
+            disks.refuseForPeers(in: group)
+            router.dispatch(in: group)
             group.reads.confirmWaiting(in: group)
         }
     }
 
     /// Submits storage requests and sends messages.
-    private func handOver(_ turn: [Group]) {
+    private func flush(_ turn: [Group]) {
         var requests: [StorageRequest] = []
         for group in turn where group.log.hasRequests {
             if requests.isEmpty { requests.reserveCapacity(turn.count) }
@@ -67,7 +68,7 @@ extension ClusterHost {
     /// Applies a bounded amount of committed entries. Returns the groups that have more to do at once.
     private func apply(in turn: [Group]) -> [Group] {
         var unfinished: [Group] = []
-        for group in turn where failure == nil && isRunning(group) {
+        for group in turn where failure == nil && groups.isRunning(group) {
             do throws(StateMachineFailure) {
                 let hasMore = try group.applier.applyCommitted(in: group)
                 if hasMore || group.proposer.hasLingered && !group.isTransferring { unfinished.append(group) }
@@ -81,22 +82,23 @@ extension ClusterHost {
         return unfinished
     }
 
+    /// Shows the groups' status to other threads, and acts on changes of their leaders.
     private func publish(_ turn: [Group]) {
         let changed = turn.filter { $0.publish(observer) }
         for group in changed {
-            retryParked(of: group.id)
-            if group.hasNewsOfLeader() { inbox.diagnostics.report(.leaderChanged, leadership(of: group)) }
+            router.parked.retry(of: group.id)
+            if group.hasNewsOfLeader() { diagnostics.report(.leaderChanged, leadership(of: group)) }
         }
         guard changed.contains(where: { $0.core.role == .leader }) else { return }
-        membership.noteChange(now: now)
-        announceLeaderships(among: changed)
+        reconciler.noteChange()
+        leaderships.announce(among: changed)
         outbox.flush(now: now)
     }
 
     private func leadership(of group: Group) -> String {
         let leader = group.core.leader.map { member($0)?.name ?? "\($0)" }
-        return
-            "\(nameOfGroup(group.id)): \(leader.map { "\($0) leads" } ?? "no leader is known"), term \(group.core.term)"
+        let name = context.callbacks.nameOfGroup(group.id)
+        return "\(name): \(leader.map { "\($0) leads" } ?? "no leader is known"), term \(group.core.term)"
     }
 
     // MARK: events
@@ -112,20 +114,19 @@ extension ClusterHost {
         switch event {
         case .received(let peer, let received): receive(received, from: peer)
         case .receivedChunk(let peer, let received):
-            peers.hear(peer, now: now)
+            liveness.noteContact(with: peer)
             var message = received.head.message
             message.content = .chunk(received.chunk)
             receive(.snapshot(message), from: peer)
         case .connected(let peer):
-            peers.hear(peer, now: now)
-            nextLeaderships = now
-            retryParked()
+            liveness.noteContact(with: peer)
+            leaderships.announceSoon()
+            router.parked.retry()
         case .disconnected(let peer):
-            peers.forget(peer)
-            roundTrips.voidAnswers(of: peer, now: now)
+            liveness.noteDisconnected(peer)
             lose(peer)
-            giveUpForwarded(to: peer)
-        case .propose(let id, let proposal): accept(proposal, for: id)
+            router.giveUpForwarded(to: peer)
+        case .propose(let id, let proposal): router.accept(proposal, for: id)
         case .read(let id, let request): accept(request.accepted(at: now, timeout: settings.requestTimeout), for: id)
         case .stored(let receipt): stored(receipt)
         case .fetched(let result):
@@ -134,20 +135,37 @@ extension ClusterHost {
                 noteDamage(of: result.fetch.group, failure)
             }
         case .applied(let outcome):
-            leaving.applied(outcome)
+            groups.endTask(ofRemoved: outcome.group) { $0.applier.abandonTask() }
             with(outcome.group) { (group) throws(StateMachineFailure) in try group.applier.finish(outcome, in: group) }
         case .snapshot(let id, let outcome):
-            leaving.finishedSnapshotTask(of: id)
-            if let group = group(id) { group.snapshots?.finish(outcome, in: group) }
+            groups.endTask(ofRemoved: id) { $0.snapshots?.endTask() }
+            if let group = groups[id] { group.snapshots?.finish(outcome, in: group) }
         case .answer(let peer, let request, let result):
             outbox.add(ForwardedResult(request: request, result: result), to: peer)
         case .run(let body), .request(_, let body): body(self)
         }
     }
 
+    /// Queues a read for confirmation. A follower answers a bounded-staleness read from its own state instead.
+    private func accept(_ request: ReadRequest, for id: GroupID) {
+        guard let group = groups[id] else {
+            let error = groups.outages.outage(of: id)?.error ?? .unavailable("the group is not on this node yet")
+            return request.completion(.failure(error))
+        }
+        if case .heard(let bound) = request.mode, group.core.role != .leader {
+            let contact = liveness.provenContact(with: group.core.leader)
+            return group.reads.serve(request, stalenessBound: bound, nodeContact: contact, in: group)
+        }
+        if disks.lacksEntries(group) {
+            return request.completion(.failure(.notLeader(leader: member(group.core.leader)?.memberAddress)))
+        }
+        group.reads.append(request)
+        schedule.touch(group)
+    }
+
     /// Delivers a background result to a group, if the group still runs.
     private func with(_ id: GroupID, _ body: (Group) throws(StateMachineFailure) -> Void) {
-        guard let group = group(id) else { return }
+        guard let group = groups[id] else { return }
         schedule.touch(group)
         do throws(StateMachineFailure) {
             try body(group)
@@ -158,23 +176,23 @@ extension ClusterHost {
 
     private func stored(_ receipt: StorageReceipt) {
         for (peer, count) in receipt.bytesSent { outbox.noteSent(count, to: peer) }
-        guard let group = group(receipt.group) else { return leaving.stored(receipt) }
-        if let failure = receipt.failure {
+        if let group = groups[receipt.group] {
+            guard let failure = receipt.failure else {
+                if group.stored(receipt) { groups.noteUnsealed(group) }
+                return schedule.touch(group)
+            }
             fail(receipt.group, failure, receipt.scope)
-            leaving.stored(receipt)
-        } else {
-            if group.stored(receipt) { noteUnsealed(group) }
-            schedule.touch(group)
         }
+        groups.endTask(ofRemoved: receipt.group) { _ = $0.log.complete(through: receipt.sequence) }
     }
 
     // MARK: messages
 
     private func receive(_ received: ReceivedMessages, from peer: NodeID) {
-        peers.hear(peer, now: now)
+        liveness.noteContact(with: peer)
         // A batch that does not decode is dropped whole: Raft repeats what matters.
         guard let messages = received.messages else {
-            return inbox.diagnostics.report(
+            return diagnostics.report(
                 .undecodableBatch,
                 "a batch of \(received.byteCount) bytes from \(peer) can't be decoded and is dropped")
         }
@@ -184,27 +202,26 @@ extension ClusterHost {
     private func receive(_ message: PeerMessage, from peer: NodeID) {
         switch message {
         case .raft(let id, let message, let frames): receive(message, frames, of: id, from: peer)
-        case .forward(let forward): accept(forward, from: peer)
-        case .forwardResult(let result): finish(result)
+        case .forward(let forward): router.accept(forward, from: peer)
+        case .forwardResult(let result): router.finish(result)
         case .heartbeat: break
         case .echo(let echo): receive(echo, from: peer)
         case .snapshot(let message):
-            if let group = group(message.group) { group.snapshots?.receive(message, from: peer, in: group) }
-        case .transfer(let request): accept(request)
-        case .leads(let led): receive(led, from: peer)
+            if let group = groups[message.group] { group.snapshots?.receive(message, from: peer, in: group) }
+        case .transfer(let request): leaderships.accept(request)
+        case .leads(let led): for item in led { context.callbacks.leaderObserver(item.group, item.term, peer) }
         }
     }
 
     private func receive(_ message: Message, _ frames: FrameBatch, of id: GroupID, from peer: NodeID) {
         // Only this host may give the core a snapshot message, after all files have arrived.
-        guard let group = group(id), message.from == peer, message.to == member.id, message.kind != .snapshot else {
+        guard let group = groups[id], message.from == peer, message.to == member.id, message.kind != .snapshot else {
             return
         }
         if message.kind == .readIndex, id == .keyValue { outbox.noteAsking(peer, now: now) }
-        if lacksRoom(for: message, frames, of: group) { return }
+        if disks.lacksRoom(for: message, frames, of: group) { return }
         if !frames.isEmpty, let problem = group.contradiction(in: frames, of: message) {
-            return inbox.diagnostics.report(
-                .undecodableBatch, "an append of \(peer) to group \(id) is dropped: \(problem)")
+            return diagnostics.report(.undecodableBatch, "an append of \(peer) to group \(id) is dropped: \(problem)")
         }
         if frames.byteCount <= group.grantedBytes || frames.isEmpty {
             context.diskBudget.spend(frames.byteCount)
@@ -215,63 +232,71 @@ extension ClusterHost {
                 group.noteCommits(at: now)
             }
         } else {
-            receiveGrantedPart(of: message, frames, in: group)
+            disks.receiveGrantedPart(of: message, frames, in: group)
         }
         guard message.from == group.core.leader else { return }
-        if message.kind == .heartbeat { discardRemoved(by: message, in: group) }
+        if message.kind == .heartbeat { disks.discardRemoved(by: message, in: group) }
         group.reads.noteContact(message, in: group)
     }
 
-    /// Calls `observer` with each peer that is lost from now on.
-    package func observeLosses(_ observer: @escaping (NodeID) -> Void) { lossObserver = observer }
-
-    /// Sets where the host finds the leader of any group, also of one without a replica here.
-    package func lookUpLeaders(by lookup: @escaping (GroupID) -> NodeID?) { leaderOf = lookup }
+    private func receive(_ echo: Echo, from peer: NodeID) {
+        if liveness.note(echo, from: peer) { router.parked.retry() }
+        if !echo.isAnswer {
+            liveness.sendEcho(to: peer, answering: echo.time, isFarewell: echo.isFarewell && !handover.needs(peer))
+        } else if echo.isFarewell {
+            handover.noteRelease(by: peer, askedAt: echo.time)
+        }
+    }
 
     /// Handles the loss of a peer or of the connection to it.
-    func lose(_ peer: NodeID) {
-        lossObserver(peer)
-        seekLeaders(in: groups.filter { $0.core.leader == peer })
-        for group in groups where group.core.role == .leader { group.step(.unreachable(peer)) }
-        for group in groupsWithSnapshots { group.snapshots?.abandonTransfers(with: peer, in: group) }
+    private func lose(_ peer: NodeID) {
+        context.callbacks.lossObserver(peer)
+        leaderships.replace(peer)
+        for group in groups.all where group.core.role == .leader { group.step(.unreachable(peer)) }
+        for group in groups.withSnapshots { group.snapshots?.abandonTransfers(with: peer, in: group) }
     }
 
     // MARK: time
 
-    /// Runs at most two ticks per turn and drops the rest. A starved host must first read its queued messages, or it
-    /// would campaign against a live leader.
-    private func tickIfDue() {
-        var ticks: UInt64 = 0
-        while now >= nextTick, ticks < Self.ticksPerTurnMax {
-            ticks += 1
-            nextTick += settings.tickInterval
-            tick()
-        }
-        if now >= nextTick { nextTick = now + settings.tickInterval }
+    /// Whether the node can skip ticks until its next heartbeat.
+    private var needsNoTicks: Bool {
+        schedule.awake.isEmpty && router.parked.isEmpty && router.forwarded.isEmpty && groups.needsNoTicks
+            && !handover.isUnderWay && !desired.isRemoved && !context.hasDelayedCalls
     }
 
     private func tick() {
-        let isHeartbeatDue = watchPeers()
-        watchStorage()
-        watchDisks()
+        let isHeartbeatDue = ticks.isHeartbeatDue(
+            thenAfter: schedule.awake.isEmpty ? TickClock.idleHeartbeatTicks : settings.raft.heartbeatTicks)
+        if isHeartbeatDue { sendHeartbeats() }
+        for peer in liveness.drainSilent() { lose(peer) }
+        liveness.watchStorage()
+        if disks.watchDisks() { reconciler.noteChange() }
         schedule.dropSleeping()
         for group in schedule.awake where !group.slot.skipsTick() { group.tick() }
-        for group in groupsWithSnapshots { group.snapshots?.tick(in: group) }
-        expireForwarded()
-        retryParked()
-        reconcileMembership()
-        sealIdleLogs()
-        retryOutages()
-        raiseFeatureLevel()
-        if isHeartbeatDue { refreshCounters() }
+        for group in groups.withSnapshots { group.snapshots?.tick(in: group) }
+        router.expireForwarded()
+        router.parked.retry()
+        if reconciler.tick(mayYield: !handover.isUnderWay) { depart(by: now + MembershipReconciler.lastAnswersTime) }
+        groups.sealIdleLogs()
+        groups.releaseFiles()
+        context.runDelayedCalls()
+        if let raise = fence.dueRaise(in: groups) { router.accept(raise, for: .controller) }
+        if isHeartbeatDue { gauges.refresh() }
     }
 
-    /// Runs `body` on the host's thread as soon as the group has applied `index`; nil waits for no entry. `body`
-    /// receives the applied index, which may be past `index`, or an error such as a timeout.
-    public func atApplied(
-        _ index: LogIndex?, of id: GroupID, _ body: @escaping @Sendable (Result<LogIndex, RequestError>) -> Void
-    ) {
-        guard let group = group(id) else { return body(.failure(.unavailable("the group is not on this node"))) }
-        group.applier.whenApplied(index ?? 0, in: group, deadline: now + settings.requestTimeout, body)
+    private func sendHeartbeats() {
+        let others = context.otherMembers
+        liveness.measureRoundTrips(to: others)
+        leaderships.repeatAnnouncements()
+        // Any control message is a sign of life, so only the peers that got none above need a heartbeat.
+        outbox.addHeartbeats(to: others)
+        liveness.watchQuorum()
+        liveness.watchController()
+    }
+
+    /// Lets this removed node stop once its forwarded writes are answered, or at `deadline`.
+    private func depart(by deadline: UInt64) {
+        guard !router.forwarded.isEmpty, now < deadline else { return departed() }
+        after(settings.tickInterval) { [unowned self] in depart(by: deadline) }
     }
 }

@@ -1,15 +1,17 @@
-// One node's Raft groups, run by one thread: `poll(now:)` is a turn. A turn looks at control traffic and timers first,
-// then at bulk traffic and clients, then submits the groups' log writes and sends the batched messages, then applies a
-// bounded amount of what is committed. Nothing here blocks, has a clock of its own, or knows a socket; the simulator
-// runs this very code.
+// A host runs all Raft groups of one node, in turns that never overlap (ClusterHost+Turn.swift). It never blocks, and
+// has no clock, thread or socket of its own: events come through its inbox, and I/O leaves through its environment.
+// That is why the simulator can run this very code.
+//
+// The host's state belongs to its parts, which are listed below. A part calls only the parts before it in that list,
+// and never the host. The host decides in which order they act, and offers them to the rest of the node.
 public import FileIO
 public import Raft
 public import SegmentedLog
 import Synchronization
 
 /// Runs the Raft groups of one node. Confined to one thread; other threads talk to it through ``inbox``.
-public final class ClusterHost {
-    /// Tuning of a host. Times in nanoseconds.
+public final class ClusterHost: HostPart {
+    /// A host's timeouts and limits. Times are in nanoseconds.
     public struct Settings: Sendable {
         /// Length of one Raft tick.
         public var tickInterval: UInt64 = 10_000_000
@@ -42,63 +44,26 @@ public final class ClusterHost {
     public let members: MembershipTable
     /// The reason why the node's storage can no longer be trusted. Once it is set, the process must stop (fsync is
     /// never retried).
-    ///
-    /// Exclusivity checks are off here and for three numbers below. Every turn reads them several times, and they are
-    /// only read or assigned whole, so accesses can't overlap.
-    @exclusivity(unchecked) public private(set) var failure: String?
+    public private(set) var failure: String?
     /// Called on the host's thread with each desired membership that knows this node, including replayed ones.
     public var membershipObserver: (ClusterMembership) -> Void = { _ in }
-    /// Called on the host's thread when a peer falls silent or its connection ends.
-    var lossObserver: (NodeID) -> Void = { _ in }
-    var leaderOf: (GroupID) -> NodeID? = { _ in nil }
-    /// Since when this node knows no leader of the controller.
-    var controllerMissingSince: UInt64?
-    // See ``connect(nameOfGroup:reopen:outageObserver:leaderObserver:targetsReached:)``.
-    var outageObserver: (GroupID, GroupOutage?) -> Void = { _, _ in }
-    var reopen: (GroupID, _ damage: String?) -> (@Sendable () -> Void)? = { _, _ in nil }
-    var nameOfGroup: (GroupID) -> String = { $0.description }
-    private(set) var leaderObserver: (GroupID, Term, NodeID) -> Void = { _, _, _ in }
-    private(set) var targetsReached: ([ReachedTarget]) -> Void = { _ in }
     /// Called once when this node has been removed and should stop.
     public var departed: () -> Void = {}
+    let observer: @Sendable (GroupID, GroupStatus) -> Void
+    private var seed: UInt64
 
     let context: HostContext
-    private(set) var groups: [Group] = []
-    /// The groups whose state machines have a snapshot store.
-    private(set) var groupsWithSnapshots: [Group] = []
-    private var groupByID: [GroupID: Group] = [:]
-    /// Groups that were taken out since the start.
-    @exclusivity(unchecked) private(set) var groupsRemoved = 0
-    private var seed: UInt64
-    let observer: @Sendable (GroupID, GroupStatus) -> Void
+    let ticks: TickClock
+    let groups: GroupTable
+    let liveness: Liveness
+    let disks: DiskPressure
+    let fence: FeatureFence
+    let router: ProposalRouter
+    let leaderships: Leaderships
+    let handover: Handover
+    let reconciler: MembershipReconciler
+    let gauges: HostGauges
 
-    @exclusivity(unchecked) var nextTick: UInt64 = 0
-    var nextLeaderships: UInt64 = 0
-    @exclusivity(unchecked) var ticksToHeartbeat = 0
-    var peers = PeerWatch()
-    var replication = ReplicationWatch()
-    var roundTrips: RoundTrips
-    var stalls = StallWatch()
-    var handover: Handover?
-    var membership: MembershipReconciler
-    var featureLevels = FeatureLevels()
-    var outages = OutageTable()
-    var leaving = LeavingGroups()
-    var delayed = DelayedCalls()
-    var parked = ParkedProposals()
-    /// The version of the users when the oldest proposal was parked; nil until a user has made a request.
-    var parkedUnder: (rights: any UserRights, version: UInt64)?
-    var forwarded: ForwardedProposals
-    /// Groups whose entries found no room here.
-    var refusedAppends: [GroupID: RefusedAppend] = [:]
-    /// Groups whose logs lack a final sync marker.
-    var unsealed: [Group] = []
-
-    var settings: Settings { context.settings }
-    var environment: any HostEnvironment { context.environment }
-    var outbox: Outbox { context.outbox }
-    var schedule: GroupSchedule { context.schedule }
-    var now: UInt64 { context.now }
     /// The snapshot counters, summed over all groups.
     public var snapshotCounters: SnapshotCounters { context.snapshotCounters }
     /// Where this node reports trouble.
@@ -116,28 +81,34 @@ public final class ClusterHost {
     ///   - observer: called on the host's thread when a group's status changes.
     public init(
         member: Member, members: MembershipTable, founders: [Member], settings: Settings, seed: UInt64,
-        inbox: HostInbox,
-        environment: any HostEnvironment, observer: @escaping @Sendable (GroupID, GroupStatus) -> Void
+        inbox: HostInbox, environment: any HostEnvironment, observer: @escaping @Sendable (GroupID, GroupStatus) -> Void
     ) {
         self.member = member
         self.members = members
         self.seed = seed
         self.inbox = inbox
         self.observer = observer
-        context = HostContext(member: member, settings: settings, environment: environment, inbox: inbox)
-        membership = MembershipReconciler(founders: founders)
-        roundTrips = RoundTrips(settings.raft)
-        forwarded = ForwardedProposals(seed: seed &* 0x9e37_79b9_7f4a_7c15)
-        featureLevels.note(settings.featureLevel, of: member.id)
-        publishPace()
+        context = HostContext(
+            member: member, members: members, founders: founders, settings: settings, environment: environment,
+            inbox: inbox)
+        ticks = TickClock(interval: settings.tickInterval)
+        groups = GroupTable(context: context)
+        liveness = Liveness(context: context, groups: groups)
+        disks = DiskPressure(context: context, liveness: liveness)
+        fence = FeatureFence(context: context)
+        router = ProposalRouter(context: context, groups: groups, liveness: liveness, fence: fence, seed: seed)
+        leaderships = Leaderships(context: context, groups: groups, liveness: liveness)
+        handover = Handover(
+            context: context, groups: groups, liveness: liveness, leaderships: leaderships, router: router)
+        reconciler = MembershipReconciler(
+            context: context, groups: groups, liveness: liveness, leaderships: leaderships, router: router)
+        gauges = HostGauges(context: context, groups: groups, liveness: liveness, router: router)
     }
 
     deinit {
         // Break the reference cycle: group, context, schedule, group.
         schedule.removeAll()
     }
-
-    // MARK: groups
 
     /// Installs the callbacks of the component that opens the groups' files. All run on the host's thread.
     /// - Parameters:
@@ -156,80 +127,159 @@ public final class ClusterHost {
         leaderObserver: @escaping (GroupID, Term, NodeID) -> Void,
         targetsReached: @escaping ([ReachedTarget]) -> Void
     ) {
-        self.nameOfGroup = nameOfGroup
-        self.reopen = reopen
-        self.outageObserver = outageObserver
-        self.leaderObserver = leaderObserver
-        self.targetsReached = targetsReached
+        context.callbacks.nameOfGroup = nameOfGroup
+        context.callbacks.reopen = reopen
+        context.callbacks.outageObserver = outageObserver
+        context.callbacks.leaderObserver = leaderObserver
+        context.callbacks.targetsReached = targetsReached
     }
+
+    /// Calls `observer` with each peer that is lost from now on.
+    package func observeLosses(_ observer: @escaping (NodeID) -> Void) { context.callbacks.lossObserver = observer }
+
+    /// Sets where the host finds the leader of any group, also of one without a replica here.
+    package func lookUpLeaders(by lookup: @escaping (GroupID) -> NodeID?) { context.callbacks.leaderOf = lookup }
+
+    /// Calls `body` on the host's thread after a delay. Call it on the host's thread.
+    public func after(_ nanoseconds: UInt64, _ body: @escaping () -> Void) { context.after(nanoseconds, body) }
+
+    // MARK: groups
 
     /// Starts a group over an opened log. Opening blocks, so the caller does it before, on a thread that may.
     public func addGroup(
         _ id: GroupID, log: SegmentedLog, hardStateFile: HardStateFile, hardState: HardState,
         history: MembershipHistory, machine: any StateMachine, durability: WriteDurability
     ) {
-        guard groupByID[id] == nil else { return }
+        guard groups[id] == nil else { return }
         seed = seed &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
         let group = Group(
             log: LogPipeline(group: id, file: log, hardStateFile: hardStateFile, durability: durability),
             hardState: hardState, history: history, machine: machine, context: context, seed: seed)
-        group.setPace(roundTrips.pace)
-        schedule.touch(group)
-        groups.append(group)
-        groups.sort { $0.id < $1.id }
-        groupByID[id] = group
-        if group.snapshots != nil { groupsWithSnapshots.append(group) }
-        schedule.setGroupCount(groups.count, within: inbox.memory)
-        if !hardStateFile.isSettled || !log.isEndMarked { noteUnsealed(group) }
-        endOutage(of: id)
+        group.setPace(liveness.roundTrips.pace)
+        groups.add(group, isSealed: hardStateFile.isSettled && log.isEndMarked)
     }
-
-    /// The group gets no turn, tick or message any more.
-    func remove(_ group: Group) {
-        groupsRemoved += 1
-        groups.removeAll { $0 === group }
-        groupsWithSnapshots.removeAll { $0 === group }
-        unsealed.removeAll { $0 === group }
-        groupByID[group.id] = nil
-        schedule.setGroupCount(groups.count, within: inbox.memory)
-        schedule.remove(group)
-    }
-
-    /// The group is one of this host's; it may have been taken out while a turn goes on.
-    func isRunning(_ group: Group) -> Bool { groupByID[group.id] === group }
 
     /// Whether the group runs here.
-    public func hasGroup(_ id: GroupID) -> Bool { groupByID[id] != nil }
-
-    func group(_ id: GroupID) -> Group? { groupByID[id] }
+    public func hasGroup(_ id: GroupID) -> Bool { groups[id] != nil }
 
     /// Tells the trimmer that a log's newest segment was closed and may now be deleted. Call it on the host's thread.
-    public func noteSegmentClosed(of id: GroupID) { group(id)?.snapshots?.wake() }
+    public func noteSegmentClosed(of id: GroupID) { groups[id]?.snapshots?.wake() }
 
     /// The log of a group on this node.
-    public func log(of id: GroupID) -> SegmentedLog? { group(id)?.log.file }
+    public func log(of id: GroupID) -> SegmentedLog? { groups[id]?.log.file }
 
     /// The files of a group's state; nil when the group is not on this node, or has none.
-    public func snapshotStore(of id: GroupID) -> (any SnapshotStore)? { group(id)?.machine.snapshotStore }
+    public func snapshotStore(of id: GroupID) -> (any SnapshotStore)? { groups[id]?.machine.snapshotStore }
 
-    /// The member behind a Raft id.
-    public func member(_ id: NodeID?) -> Member? {
-        guard let id else { return nil }
-        return members.current.member(id)?.member
+    /// Sets how durable a group's new entries must be before this node acknowledges them. Call it on the host's thread.
+    public func setDurability(_ durability: WriteDurability, of id: GroupID) { groups[id]?.log.durability = durability }
+
+    /// Runs `body` on the host's thread as soon as the group has applied `index`; nil waits for no entry. `body`
+    /// receives the applied index, which may be past `index`, or an error such as a timeout.
+    public func atApplied(
+        _ index: LogIndex?, of id: GroupID, _ body: @escaping @Sendable (Result<LogIndex, RequestError>) -> Void
+    ) {
+        guard let group = groups[id] else { return body(.failure(.unavailable("the group is not on this node"))) }
+        group.applier.whenApplied(index ?? 0, in: group, deadline: now + settings.requestTimeout, body)
     }
 
-    // MARK: the end
+    /// Calls `body` once the store of keys shows the writes that this node has answered, or else at their deadline.
+    package func afterEarlyAnswers(_ body: @escaping @Sendable () -> Void) {
+        if let group = groups[.keyValue] { group.reads.afterEarlyAnswers(in: group, body) } else { body() }
+    }
+
+    /// Retries the parked proposals. From now on they go on only while the rights are current and unchanged.
+    package func resumeParked(under rights: any UserRights) { router.parked.resume(under: rights) }
+
+    // MARK: members
+
+    /// The member behind a Raft id.
+    public func member(_ id: NodeID?) -> Member? { context.member(id) }
+
+    /// The members in recent contact with this node, including itself. Read it on the host's thread.
+    public var heardMembers: Set<NodeID> { Set(liveness.peers.alive + [member.id]) }
+
+    /// Members whose disks are nearly full, as far as this node knows.
+    public var membersLackingRoom: Set<NodeID> { disks.membersLackingRoom }
+
+    /// The leader, term and configuration of each group, as this node sees them.
+    public var groupMemberships: [(group: GroupID, leader: NodeID?, term: Term, configuration: Configuration)] {
+        groups.all.map { ($0.id, $0.core.leader, $0.core.term, $0.core.configuration) }
+    }
+
+    /// Adopts a new desired membership from the controller's log. Called on the host's thread, in log order.
+    public func declare(_ declared: ClusterMembership) {
+        let isRemoved = reconciler.declare(declared)
+        // A joining node replays memberships from before it was added. It must not conclude that it is no member.
+        let knowsThisNode = declared.member(member.id) != nil || declared.removed.contains { $0.id == member.id }
+        if knowsThisNode {
+            members.take(declared)
+            membershipObserver(declared)
+        }
+        if isRemoved { handOver(patience: DesiredMembership.departureTime) { _ in } }
+    }
+
+    /// Sets the desired members of a local group; nil means every member of the cluster. Call it on the host's thread.
+    public func assign(_ target: GroupTarget?, to id: GroupID) {
+        groups[id]?.members.assign(target)
+        reconciler.noteChange()
+    }
+
+    /// Records the feature level that a member announced in a handshake. Call it on the host's thread.
+    public func noteSupport(of node: NodeID, level: UInt32) { fence.note(level, of: node) }
+
+    /// Adopts a feature level from the controller's log. Called on the host's thread, in log order.
+    public func adoptFeatureLevel(_ level: UInt32) {
+        guard level > inbox.featureLevel.load(ordering: .relaxed) else { return }
+        inbox.featureLevel.store(level, ordering: .relaxed)
+        diagnostics.report(.featureLevelRaised, "the cluster has feature level \(level)")
+        router.parked.retry()
+    }
+
+    /// The feature level that each member announced. Omits members without contact since startup.
+    public var supportedLevels: [NodeID: UInt32] { fence.supported }
+
+    // MARK: leaders
+
+    /// Starts the first election of a newly opened partition.
+    ///
+    /// The preferred leader campaigns at once, and members in contact with it wait. An existing leader is not deposed.
+    /// Call it on the host's thread.
+    public func beginElection(of id: GroupID) { leaderships.beginElection(of: id) }
+
+    /// Transfers leadership of one group, or of all if `id` is nil, to `target`. Remote leaders receive a request.
+    /// - Returns: the number of transfers started or requested. Groups that `target` already leads don't count.
+    public func requestTransfer(of id: GroupID?, to target: NodeID) -> Int {
+        leaderships.requestTransfer(of: id, to: target)
+    }
+
+    /// Requests such transfers for groups that have a replica on `target`, but none on this node.
+    package func requestTransfers(ofRemote ids: [GroupID], to target: NodeID) -> Int {
+        leaderships.requestTransfers(ofRemote: ids, to: target)
+    }
+
+    /// Transfers this node's leaderships to other voters, a few at a time. Call it on the host's thread.
+    /// - Parameters:
+    ///   - patience: nanoseconds without progress before giving up. The total limit is ten times as long.
+    ///   - finished: called at most once: with true when all groups with other voters are handed over and no entry
+    ///     proposed here awaits its answer, with false on giving up. Not called if the host stops meanwhile.
+    ///     Before that, peers get up to `patience` to learn of the new leaders.
+    public func handOver(patience: UInt64, finished: @escaping @Sendable (_ complete: Bool) -> Void) {
+        guard failure == nil else { return finished(false) }
+        handover.begin(patience: patience, within: Handover.timeoutFactor * patience, finished: finished)
+    }
+
+    // MARK: stopping
+
+    /// Seals every running group's unsealed log, unless storage has failed. Call it at shutdown, after the last append.
+    public func sealLogs() { if failure == nil { groups.sealLogs() } }
 
     /// Stops accepting requests and fails the waiting ones. The log keeps every acknowledged entry.
     public func close() {
+        let reason = "the node is shutting down"
         inbox.close()
-        let refusal = RequestError.unavailable("the node is shutting down")
-        let unknown = "the node is shutting down"
-        for id in parked.groups { parked.take(of: id).fail(refusal) }
-        forwarded.drain { _ in true }.map(\.proposal).fail(.unknown(unknown))
-        for answer in forwarded.drainHeld(where: { _ in true }) { answer.deliver() }
-        forwarded.drainReturned().fail(refusal)
-        for group in groups { group.failRequests(refusal, unknown: unknown) }
+        router.close(because: reason)
+        for group in groups.all { group.failRequests(.unavailable(reason), unknown: reason) }
     }
 
     /// Stops the node for good: its storage can no longer be trusted.
@@ -238,4 +288,15 @@ public final class ClusterHost {
         failure = reason
         close()
     }
+}
+
+/// The calls from a host's parts to the rest of the node. The methods of ``ClusterHost`` that set them describe them.
+final class HostCallbacks {
+    fileprivate(set) var nameOfGroup: (GroupID) -> String = { $0.description }
+    fileprivate(set) var reopen: (GroupID, _ damage: String?) -> (@Sendable () -> Void)? = { _, _ in nil }
+    fileprivate(set) var outageObserver: (GroupID, GroupOutage?) -> Void = { _, _ in }
+    fileprivate(set) var leaderObserver: (GroupID, Term, NodeID) -> Void = { _, _, _ in }
+    fileprivate(set) var targetsReached: ([ReachedTarget]) -> Void = { _ in }
+    fileprivate(set) var lossObserver: (NodeID) -> Void = { _ in }
+    fileprivate(set) var leaderOf: (GroupID) -> NodeID? = { _ in nil }
 }

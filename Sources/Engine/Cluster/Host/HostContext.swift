@@ -1,9 +1,13 @@
-// State shared by all groups of a host: the turn's time, the outbox, the environment and the counters.
+// What all parts and groups of a host share: the time of the turn, the cluster's members, and the ways in and out.
 import Raft
 import Synchronization
 
 final class HostContext {
     let member: Member
+    let members: MembershipTable
+    let desired: DesiredMembership
+    let callbacks: HostCallbacks = HostCallbacks()
+    let inbox: HostInbox
     let settings: ClusterHost.Settings
     let environment: any HostEnvironment
     let outbox: Outbox
@@ -15,12 +19,15 @@ final class HostContext {
     let timer: (any WriteTimer)?
     /// The members whose disks were nearly full at the last tick.
     private(set) var lowMembers: Set<NodeID> = []
-    private let inbox: HostInbox
     /// The time of the current turn on the host's clock, in nanoseconds.
     private(set) var now: UInt64 = 0
+    private var delayed: [(due: UInt64, body: () -> Void)] = []
 
-    init(member: Member, settings: ClusterHost.Settings, environment: any HostEnvironment, inbox: HostInbox) {
-        self.member = member
+    init(
+        member: Member, members: MembershipTable, founders: [Member], settings: ClusterHost.Settings,
+        environment: any HostEnvironment, inbox: HostInbox
+    ) {
+        (self.member, self.members, desired) = (member, members, DesiredMembership(founders: founders))
         self.settings = settings
         self.environment = environment
         outbox = Outbox(environment: environment)
@@ -31,10 +38,12 @@ final class HostContext {
         timer = inbox.timer
     }
 
+    func member(_ id: NodeID?) -> Member? { id.flatMap { members.current.member($0)?.member } }
+
+    var otherMembers: [NodeID] { members.current.members.map(\.member.id).filter { $0 != member.id } }
+
     /// See ``HostInbox/isDiskLow``.
     var isDiskLow: Bool { inbox.isDiskLow.load(ordering: .relaxed) }
-
-    var memory: MemoryPlan { inbox.memory }
 
     /// See ``HostInbox/shortOfProcessorsUntil``.
     var isShortOfProcessors: Bool { now < inbox.shortOfProcessorsUntil.load(ordering: .relaxed) }
@@ -56,4 +65,33 @@ final class HostContext {
     func setHasAnsweredEarly(_ has: Bool) { inbox.hasAnsweredEarly.store(has, ordering: .sequentiallyConsistent) }
 
     func beginTurn(at time: UInt64) { now = time }
+
+    var hasDelayedCalls: Bool { !delayed.isEmpty }
+
+    /// Calls `body` with the first tick after a delay.
+    func after(_ nanoseconds: UInt64, _ body: @escaping () -> Void) { delayed.append((now + nanoseconds, body)) }
+
+    /// Makes the delayed calls whose time has come, in the order in which they were added.
+    func runDelayedCalls() {
+        guard delayed.contains(where: { $0.due <= now }) else { return }
+        let due = delayed.filter { $0.due <= now }
+        delayed.removeAll { $0.due <= now }
+        for call in due { call.body() }
+    }
+}
+
+/// A part of a host. The protocol only gives short names to what the parts share.
+protocol HostPart: AnyObject {
+    var context: HostContext { get }
+}
+
+extension HostPart {
+    var now: UInt64 { context.now }
+    var member: Member { context.member }
+    var desired: DesiredMembership { context.desired }
+    var inbox: HostInbox { context.inbox }
+    var settings: ClusterHost.Settings { context.settings }
+    var environment: any HostEnvironment { context.environment }
+    var outbox: Outbox { context.outbox }
+    var schedule: GroupSchedule { context.schedule }
 }

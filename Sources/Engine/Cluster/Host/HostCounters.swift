@@ -1,5 +1,4 @@
 // The host's metrics. Totals only grow; most gauges are refreshed with each node heartbeat.
-import Raft
 public import Synchronization
 
 /// The counters and gauges of a host. Any thread may read them.
@@ -52,53 +51,5 @@ public final class HostCounters: Sendable {
 
     static func add(_ amount: UInt64 = 1, to counter: borrowing Atomic<UInt64>) {
         counter.add(amount, ordering: .relaxed)
-    }
-}
-
-extension ClusterHost {
-    /// Refreshes the gauges that only the host's thread can compute. Called with each node heartbeat.
-    func refreshCounters() {
-        var waiting = parked.commandCount + forwarded.commandCount
-        var bytes = 0
-        for group in schedule.awake {
-            waiting +=
-                group.proposer.queue.commandCount + group.proposer.writes.count + group.reads.queue.confirmingCount
-            if group.core.role == .leader { bytes += group.core.bytesInFlight }
-        }
-        inbox.counters.waitingRequests.store(UInt64(waiting), ordering: .relaxed)
-        inbox.counters.bytesInFlight.store(UInt64(bytes), ordering: .relaxed)
-        inbox.counters.groupsAwake.store(UInt64(schedule.awake.count), ordering: .relaxed)
-        refreshPeerBytes()
-        refreshSilentPeers()
-        guard replication.isDue(now: now) else { return }
-        let lacking = replication.countUnderReplicated(groups, orElse: membership.target) { [peers] in
-            peers.lastContact(of: $0) != nil
-        }
-        inbox.counters.underReplicatedPartitions.store(UInt64(lacking), ordering: .relaxed)
-        let all = members.current.members.map(\.member)
-        let progress = ReplicationProgress(groups, of: all, except: member.id) { [peers] in
-            peers.lastContact(of: $0) != nil
-        }
-        inbox.counters.progress.withLock { $0 = progress }
-        inbox.counters.missingReplicas.withLock { [behind = replication.behind] in $0.behind = behind }
-    }
-
-    private func refreshSilentPeers() {
-        guard replication.hasSettled(now: now) else { return }
-        let silent = members.current.members.map(\.member.id).filter {
-            $0 != member.id && peers.lastContact(of: $0) == nil
-        }
-        inbox.counters.missingReplicas.withLock { $0.silent = silent }
-    }
-
-    private func refreshPeerBytes() {
-        let members = members.current.members.map(\.member)
-        let sent = outbox.bytesSent
-        inbox.counters.peerBytes.withLock { counts in
-            for (peer, bytes) in sent {
-                guard let member = members.first(where: { $0.id == peer }) else { continue }
-                counts[member.name] = bytes
-            }
-        }
     }
 }

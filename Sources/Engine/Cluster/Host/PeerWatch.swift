@@ -20,7 +20,6 @@ struct PeerWatch {
     /// The peers that have answered no echo since the last long pause of this process, and how long that matters.
     private var doubted: [NodeID] = []
     private var doubt: Range<UInt64> = 0..<0
-    private var relayCount: Int = 0
 
     private enum Quorum {
         /// No majority was reachable in the `looks` checks since startup.
@@ -41,12 +40,6 @@ struct PeerWatch {
     }
 
     func isPassedOver(_ id: NodeID, now: UInt64) -> Bool { peers.contains { $0.id == id && now < $0.passedOverUntil } }
-
-    /// A number that makes the relays take turns, as one of them may not reach the leader either.
-    mutating func nextRelay() -> Int {
-        relayCount = (relayCount + 1) % 5040
-        return relayCount
-    }
 
     mutating func note(lacksController: Bool, _ id: NodeID) {
         if let position = peers.firstIndex(where: { $0.id == id }) { peers[position].lacksController = lacksController }

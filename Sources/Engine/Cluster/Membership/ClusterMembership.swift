@@ -1,5 +1,5 @@
 // The desired membership of the cluster, as stored in the controller's log. Each group's leader reconciles its
-// configuration with it step by step (ClusterHost+Membership.swift). Replicas that applied the same commands hold the
+// configuration with it step by step (MembershipReconciler.swift). Replicas that applied the same commands hold the
 // same value.
 import Base
 public import Raft

@@ -1,101 +1,137 @@
-// Holds the desired membership and times this node's steps towards it. Leaders reconcile their groups, a moved node
-// reports its address, and a removed node hands over and stops.
+// Takes this node's steps towards the desired membership. Leaders reconcile their groups, a moved node reports its
+// address, and a removed node finds the time to stop. A node replays the controller's log at startup, so a group
+// ignores versions older than the one it has already acted on.
 import Raft
 
-struct MembershipReconciler {
+/// A leader's report that its group has reached the desired membership.
+public struct ReachedTarget: Hashable, Sendable {
+    /// The maximum number of groups in one report.
+    public static let countMax: Int = 4096
+    /// The group that reached its target.
+    public var group: GroupID
+    /// The ``GroupTarget/version`` that the group reached.
+    public var version: UInt64
+
+    /// Creates a report for one group.
+    public init(group: GroupID, version: UInt64) {
+        self.group = group
+        self.version = version
+    }
+}
+
+final class MembershipReconciler: HostPart {
     /// Nanoseconds between checks of the groups: while reconciling, and once all have reached their targets.
     static let interval: UInt64 = 50_000_000
     static let settledInterval: UInt64 = 1_000_000_000
     /// How long the controller group keeps a removed node, so that the node learns of its removal.
     static let farewellTime: UInt64 = 1_000_000_000
-    /// A removed node stops after this time even if groups still list it, unless a partition needs it.
-    static let departureTime: UInt64 = 3_000_000_000
-    /// How long a removed node then waits for the answers to the writes that it has forwarded.
+    /// How long a removed node waits for the answers to the writes that it has forwarded, before it stops.
     static let lastAnswersTime: UInt64 = 1_000_000_000
     /// The retry interval for reporting a new address or reached targets to the controller.
     static let recordInterval: UInt64 = 500_000_000
     /// The most partitions per leader whose new replicas catch up at the same time.
-    static let fillingMax = 4
-    /// How long a node leads a partition before it yields to the preferred leader.
-    static let preferredLeaderDelay: UInt64 = 10_000_000_000
+    static let fillingMax: Int = 4
     /// How long a group stays at its target before old replicas are deleted, so that all members learn of the change.
     static let settledTime: UInt64 = 1_000_000_000
     /// The most transfers to preferred leaders per check.
-    static let yieldsMax = 8
+    static let yieldsMax: Int = 8
 
-    /// The desired membership, as far as this node has applied the controller's log.
-    private(set) var declared: ClusterMembership
-    /// The target of groups that have a replica on every member.
-    private(set) var target: GroupTarget
-    private var nextLook: UInt64 = 0
+    let context: HostContext
+    private let groups: GroupTable
+    private let liveness: Liveness
+    private let leaderships: Leaderships
+    private let router: ProposalRouter
+    // The earliest times of the next check, removal from the controller group, and reports, on the host's clock.
+    private var nextCheck: UInt64 = 0
     private var removalsDue: UInt64 = 0
-    /// When this removed node stops; `.max` once `departs` has returned true.
-    private var departureDue: UInt64?
     private var nextMove: UInt64 = 0
     private var nextReport: UInt64 = 0
 
-    init(founders: [Member]) {
-        declared = ClusterMembership(founders: founders)
-        target = declared.target
+    init(context: HostContext, groups: GroupTable, liveness: Liveness, leaderships: Leaderships, router: ProposalRouter)
+    {
+        (self.context, self.groups, self.liveness) = (context, groups, liveness)
+        (self.leaderships, self.router) = (leaderships, router)
     }
 
-    /// This node was removed from the cluster.
-    var isDeparting: Bool { departureDue != nil }
-
-    /// This removed node is about to stop, and forwards no more writes.
-    var hasDeparted: Bool { departureDue == .max }
-
-    /// - Returns: true when `own` has just been removed.
-    mutating func declare(_ membership: ClusterMembership, own: NodeID, now: UInt64) -> Bool {
-        declared = membership
-        target = membership.target
-        removalsDue = now + Self.farewellTime
-        nextLook = now
-        guard membership.removed.contains(where: { $0.id == own }), departureDue == nil else { return false }
-        departureDue = now + Self.departureTime
-        return true
+    /// Adopts a desired membership. Returns true if it has just removed this node.
+    func declare(_ membership: ClusterMembership) -> Bool {
+        (nextCheck, removalsDue) = (now, now + Self.farewellTime)
+        return desired.declare(membership, own: member.id, now: now)
     }
 
-    /// Whether the groups are to be looked at now.
-    mutating func isDue(now: UInt64) -> Bool {
-        guard now >= nextLook else { return false }
-        nextLook = now + Self.interval
-        return true
+    /// Schedules a check soon, because a group has a new target or leader, or a member's disk has filled or emptied.
+    func noteChange() { nextCheck = min(nextCheck, now + Self.interval) }
+
+    /// Checks the groups if that is due. Returns true once, when this node has been removed and may stop.
+    /// - Parameter mayYield: whether leaderships may move to better leaders. A handover picks its own successors.
+    func tick(mayYield: Bool) -> Bool {
+        guard now >= nextCheck else { return false }
+        nextCheck = now + Self.interval
+        let areSettled = reconcileGroups(mayYield: mayYield)
+        reportReachedTargets()
+        recordOwnAddress()
+        guard desired.isRemoved else {
+            if areSettled { nextCheck = now + Self.settledInterval }
+            return false
+        }
+        let isGone = groups.all.allSatisfy { !$0.core.configuration.members.contains(member.id) }
+        // Until new replicas catch up, a partition may have its only copy here or need this node for a majority.
+        let isNeeded = groups.all.contains {
+            $0.id >= .firstPartition && $0.core.leader != nil && $0.core.configuration.members.contains(member.id)
+        }
+        return desired.departs(now: now, isGone: isGone, isNeeded: isNeeded)
     }
 
-    /// Schedules a check soon, because a group has a new target or is now led here.
-    mutating func noteChange(now: UInt64) { nextLook = min(nextLook, now + Self.interval) }
-
-    /// Slows the checks down, because every group that this node leads has reached its target.
-    mutating func noteSettled(now: UInt64) { nextLook = now + Self.settledInterval }
-
-    /// Whether a group may let removed members go.
-    func mayRemove(from group: GroupID, now: UInt64) -> Bool { group != .controller || now >= removalsDue }
-
-    /// Whether this removed node should stop now. Returns true only once.
-    /// - Parameters:
-    ///   - isGone: no group lists the node any more.
-    ///   - isNeeded: a partition that has a leader still lists it.
-    mutating func departs(now: UInt64, isGone: Bool, isNeeded: Bool) -> Bool {
-        guard let due = departureDue, due != .max, isGone || now >= due && !isNeeded else { return false }
-        departureDue = .max
-        return true
+    /// Takes the next step in each group led here. Only a few partitions add replicas at a time, to leave disk and
+    /// network bandwidth for clients.
+    /// - Returns: true if all groups led here have their desired members and none needs another leader.
+    private func reconcileGroups(mayYield: Bool) -> Bool {
+        let (declared, all) = (desired.declared, desired.target)
+        let led = groups.all.filter { $0.core.role == .leader }
+        var filling = led.count { $0.id >= .firstPartition && $0.isFillingReplica(orElse: all) }
+        var yields = 0
+        var areSettled = true
+        for group in led {
+            let isPartition = group.id >= .firstPartition
+            let mayAdd = !isPartition || filling < Self.fillingMax || group.isFillingReplica(orElse: all)
+            if group.members.assigned != nil || declared.version > 0 {
+                let isFilled = group.reconcile(
+                    orElse: all, mayRemove: group.id != .controller || now >= removalsDue, mayAdd: mayAdd,
+                    isGone: { declared.member($0) == nil }, isAlive: liveness.isAlive)
+                if isPartition, isFilled { filling += 1 }
+                if !group.members.hasReached(group.target(orElse: all)) { areSettled = false }
+            }
+            if mayYield, yields < Self.yieldsMax, leaderships.yieldIfDue(group) { yields += 1 }
+        }
+        return areSettled && yields == 0 && !context.isDiskLow
     }
 
-    /// Whether this node should now report that its address differs from the recorded one.
-    func mustMove(_ own: Member, now: UInt64) -> Bool {
-        guard now >= nextMove, let recorded = declared.member(own.id)?.member, recorded.address != own.address,
-            recorded.incarnation == own.incarnation
-        else { return false }
-        return true
-    }
-
-    mutating func noteMove(now: UInt64) { nextMove = now + Self.recordInterval }
-
-    /// Whether the controller may be told (again) of groups that have reached their targets.
-    mutating func mayReport(now: UInt64) -> Bool {
-        guard now >= nextReport else { return false }
+    /// Tells the controller which groups no longer need their old replicas.
+    private func reportReachedTargets() {
+        let reached = groups.all.compactMap { group in
+            group.reachedTargetWithLeavers.map { ReachedTarget(group: group.id, version: $0.version) }
+        }
+        guard !reached.isEmpty, hasCurrentController(), now >= nextReport else { return }
         nextReport = now + Self.recordInterval
-        return true
+        context.callbacks.targetsReached(Array(reached.prefix(ReachedTarget.countMax)))
+    }
+
+    /// Proposes this node's address to the controller until the membership records it. Only the node itself does so,
+    /// because two observers could disagree. A lagging node may propose it once too often, which is harmless.
+    private func recordOwnAddress() {
+        guard now >= nextMove, let recorded = desired.declared.member(member.id)?.member,
+            recorded.address != member.address, recorded.incarnation == member.incarnation, hasCurrentController(),
+            inbox.allows(FeatureLevel.memberMove)
+        else { return }
+        nextMove = now + Self.recordInterval
+        let command = MembershipCommand.move(
+            name: member.name, incarnation: member.incarnation, address: member.address)
+        router.accept(Proposal(payload: command.encoded) { _ in }, for: .controller)
+    }
+
+    /// Whether the controller group has a leader, and this node has applied all that it knows to be committed.
+    private func hasCurrentController() -> Bool {
+        guard let controller = groups[.controller] else { return false }
+        return controller.core.leader != nil && controller.applier.isCurrent
     }
 }

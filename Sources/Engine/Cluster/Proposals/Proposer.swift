@@ -6,9 +6,9 @@ import SegmentedLog
 
 final class Proposer {
     /// Bytes of joined commands in one entry; a single larger command still gets an entry of its own.
-    static let joinedBytesMax = 1024 * 1024
+    static let joinedBytesMax: Int = 1024 * 1024
     /// Bytes of one command; a larger one is refused before it reaches the log.
-    static let commandBytesMax = 32 * 1024 * 1024
+    static let commandBytesMax: Int = 32 * 1024 * 1024
 
     /// The commands that are not in the log yet.
     private(set) var queue: ProposalQueue = ProposalQueue()

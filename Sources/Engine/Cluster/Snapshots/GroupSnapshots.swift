@@ -19,7 +19,7 @@ final class GroupSnapshots {
     /// The applied index at which there was nothing to trim. Ticks skip a sleeping group that is still at this index.
     private var idleAt: LogIndex?
     /// Submitted tasks whose outcome has not arrived.
-    private var taskCount = 0
+    private var taskCount: Int = 0
 
     /// - Parameter seed: differs between starts of a node.
     init(store: any SnapshotStore, log: LogPipeline, context: HostContext, seed: UInt64) {
@@ -123,9 +123,7 @@ final class GroupSnapshots {
             let offer = receiver.verified(files, failure, by: group.core.id, now: now, into: &effects)
             if let offer {
                 group.step(.receiveSnapshot(offer.message, offer.configuration))
-                if !isInstalling {
-                    receiver.decline(committed: group.applier.committed, now: now, into: &effects)
-                }
+                if !isInstalling { receiver.decline(committed: group.applier.committed, now: now, into: &effects) }
             }
         case .removed(let failure):
             if let failure { effects.problems.append((.trimFailed, "\(failure)")) }
@@ -179,11 +177,9 @@ final class GroupSnapshots {
 
     /// The first entry that the settings keep.
     private func trimBound(of group: Group) -> LogIndex {
-        let settings = source.settings
-        let first = source.store.firstIndexKept ?? log.file.index(leaving: settings.logRetainedBytes)
-        return min(
-            first,
-            firstNeededByLive(of: group, within: max(settings.logRetainedForLiveBytes, settings.logRetainedBytes)))
+        let first = source.store.firstIndexKept ?? log.file.index(leaving: source.settings.logRetainedBytes)
+        let bytes = max(source.settings.logRetainedForLiveBytes, source.settings.logRetainedBytes)
+        return min(first, firstNeededByLive(of: group, within: bytes))
     }
 
     /// The first entry that a live member needs from this leader, among the log's last `bytes`.

@@ -2,33 +2,49 @@
 // had lost them. It still votes and serves its data, and the leader continues with the other members. Nodes warn each
 // other before their disks are full. If every majority needs such a node, the leader refuses commands that store data,
 // and the node accepts the earlier entries from its reserve. Deletions can thus still reach every member.
-public import Raft
+import Raft
 import SegmentedLog
 import Synchronization
 
-extension ClusterHost {
-    /// Acts on a change of the members whose disks are nearly full. Called on every tick.
-    func watchDisks() {
-        guard context.isDiskLow || context.diskBudget.isAnyMemberLow || !peers.lackingRoom.isEmpty else { return }
-        let low = membersLackingRoom.filter { $0 == member.id || peers.lastContact(of: $0) != nil }
-        guard low != context.lowMembers else { return }
-        if low.contains(member.id) != context.lowMembers.contains(member.id) {
-            for peer in peers.alive { sendEcho(to: peer) }
-        }
-        context.note(lowMembers: low)
-        membership.noteChange(now: now)
-    }
-
-    // MARK: as a follower
-
+final class DiskPressure: HostPart {
     /// Entries that were dropped because the disk has no room for them.
-    struct RefusedAppend {
+    private struct RefusedAppend {
         var term: Term
         /// The disk space that the entries need.
         var byteCount: UInt64
         /// The size of the first one, if that alone may be too large.
         var entryBytes: Int
     }
+
+    let context: HostContext
+    private let liveness: Liveness
+    /// The last dropped append of each group whose entries this node is dropping.
+    private var refusedAppends: [GroupID: RefusedAppend] = [:]
+
+    init(context: HostContext, liveness: Liveness) {
+        (self.context, self.liveness) = (context, liveness)
+    }
+
+    /// Members whose disks are nearly full, as far as this node knows.
+    var membersLackingRoom: Set<NodeID> {
+        context.isDiskLow ? liveness.peers.lackingRoom.union([member.id]) : liveness.peers.lackingRoom
+    }
+
+    /// Returns whether the live members with nearly full disks have changed. Peers learn at once of a change here.
+    func watchDisks() -> Bool {
+        guard context.isDiskLow || context.diskBudget.isAnyMemberLow || !liveness.peers.lackingRoom.isEmpty else {
+            return false
+        }
+        let low = membersLackingRoom.filter(liveness.isAlive)
+        guard low != context.lowMembers else { return false }
+        if low.contains(member.id) != context.lowMembers.contains(member.id) {
+            for peer in liveness.peers.alive { liveness.sendEcho(to: peer) }
+        }
+        context.note(lowMembers: low)
+        return true
+    }
+
+    // MARK: as a follower
 
     /// Whether to drop an append because the disk is full. Later appends are dropped too, because each answer would
     /// make the leader resend a whole window. Without answers it sends one small append per heartbeat.
@@ -92,7 +108,7 @@ extension ClusterHost {
         let configuration = group.core.configuration
         return [configuration.voters, configuration.outgoing].contains { voters in
             let others = voters.count {
-                $0 != member.id && peers.lastContact(of: $0) != nil && !peers.lackingRoom.contains($0)
+                $0 != member.id && liveness.peers.lastContact(of: $0) != nil && !liveness.peers.lackingRoom.contains($0)
             }
             return voters.contains(member.id) && others <= voters.count / 2
         }
@@ -121,47 +137,29 @@ extension ClusterHost {
 
     // MARK: as a leader
 
-    /// Members whose disks are nearly full, as far as this node knows.
-    public var membersLackingRoom: Set<NodeID> {
-        inbox.isDiskLow.load(ordering: .relaxed) ? peers.lackingRoom.union([member.id]) : peers.lackingRoom
-    }
-
-    /// Hands a group over if this node's disk is nearly full and the other voters can write without it.
-    /// - Returns: true if a transfer started.
-    func yieldForDiskSpace(_ group: Group) -> Bool {
-        guard context.isDiskLow, !group.isTransferring, now >= group.ledSince + lossTime else { return false }
-        let able = group.core.voters.filter { $0 != member.id && canLead($0) }
-        guard able.count > group.core.voters.count / 2, let successor = successor(of: group), able.contains(successor)
-        else { return false }
-        return group.yield(to: successor)
-    }
-
-    /// Whether a peer is alive, has disk space for new data, and can confirm users and topics.
-    func canLead(_ peer: NodeID) -> Bool {
-        peers.lastContact(of: peer) != nil && !peers.lackingRoom.contains(peer) && !peers.lacksController(peer)
-    }
-
     /// Refuses queued commands that store data if no majority of live voters is left without the peers whose disks are
     /// nearly full. Called right before proposing, when the leader is certain.
     func refuseForPeers(in group: Group) {
-        guard !peers.lackingRoom.isEmpty, group.core.role == .leader, !group.proposer.queue.isEmpty else { return }
+        guard !liveness.peers.lackingRoom.isEmpty, group.core.role == .leader, !group.proposer.queue.isEmpty else {
+            return
+        }
         let full = [group.core.configuration.voters, group.core.configuration.outgoing].lazy.compactMap {
             self.neededWithoutSpace(of: $0)
         }.first
         guard let full else { return }
-        let names = full.map { member($0)?.name ?? "\($0)" }.joined(separator: ", ")
+        let names = full.map { context.member($0)?.name ?? "\($0)" }.joined(separator: ", ")
         group.proposer.refuseGrowing(
             .unavailable(
                 "no majority can do without the nearly full disk of \(names); reads and deletions go on, and writes "
                     + "once there is room"))
     }
 
-    /// Voters with a nearly full disk, when the others are no majority.
+    /// Returns the voters with a nearly full disk, or nil if the other live voters are a majority.
     private func neededWithoutSpace(of voters: [NodeID]) -> [NodeID]? {
-        let full = voters.filter(peers.lackingRoom.contains)
+        let full = voters.filter(liveness.peers.lackingRoom.contains)
         guard !full.isEmpty else { return nil }
         let able = voters.count { voter in
-            voter == member.id || peers.lastContact(of: voter) != nil && !full.contains(voter)
+            voter == member.id || liveness.peers.lastContact(of: voter) != nil && !full.contains(voter)
         }
         return able > voters.count / 2 ? nil : full
     }

@@ -1,13 +1,30 @@
-// Proposals on their way into a group: appended here, sent on to the leader, or parked until there is one.
+// Takes a proposal to its group's leader. A client's proposal normally enters the group's queue. If the turn finds
+// that another node leads, the proposal is forwarded; if it can go nowhere yet, it is parked. A forwarded proposal is
+// sent again only if the receiver has returned it, because a second copy could be applied too.
 import Raft
 
-extension ClusterHost {
+final class ProposalRouter: HostPart {
     /// Ticks to wait for answers from a replaced leader that has fallen silent but is not lost yet.
-    private static var replacedGraceTicks: UInt64 { 2 }
+    private static let replacedGraceTicks: UInt64 = 2
     /// Ticks in which the answers that reached this node during a long pause are read from their sockets.
-    private static var unreadAnswersTicks: UInt64 { 5 }
+    private static let unreadAnswersTicks: UInt64 = 5
 
-    /// A proposal of this node or of its clients.
+    let context: HostContext
+    private let groups: GroupTable
+    private let liveness: Liveness
+    private let fence: FeatureFence
+    let parked: ParkedProposals
+    private(set) var forwarded: ForwardedProposals
+    /// Makes the relays take turns, as one of them may not reach the leader either.
+    private var relayCount: Int = 0
+
+    init(context: HostContext, groups: GroupTable, liveness: Liveness, fence: FeatureFence, seed: UInt64) {
+        (self.context, self.groups, self.liveness, self.fence) = (context, groups, liveness, fence)
+        parked = ParkedProposals(context: context, groups: groups, fence: fence)
+        forwarded = ForwardedProposals(seed: seed &* 0x9e37_79b9_7f4a_7c15)
+    }
+
+    /// Accepts a proposal of this node or of its clients, and starts its timeout.
     func accept(_ proposal: Proposal, for id: GroupID) {
         if proposal.findsLeader { return findLeader(for: proposal, of: id) }
         guard let leader = proposal.addressee else {
@@ -16,58 +33,58 @@ extension ClusterHost {
         let proposal = proposal.accepted(at: now, timeout: min(settings.requestTimeout, Proposal.addressedTimeout))
         if leader == member.id {
             enqueue(proposal, for: id)
-        } else if environment.canReach(leader), !peers.isInDoubt(leader, now: now) {
+        } else if environment.canReach(leader), !liveness.peers.isInDoubt(leader, now: now) {
             send(proposal, of: id, to: leader)
         } else {
             proposal.answer(.failure(.unavailable("the leader of \(id) can't be reached; try again")))
         }
     }
 
-    /// Two nodes whose link has failed may both keep their majorities, so the failure can last.
+    /// Sends a proposal to its group's leader, by a third node if the direct link has failed. Both ends of that link
+    /// may keep their majorities, so the failure can last.
     private func findLeader(for proposal: Proposal, of id: GroupID) {
         var proposal = proposal
-        (proposal.findsLeader, proposal.addressee) = (false, leaderOf(id))
+        (proposal.findsLeader, proposal.addressee) = (false, context.callbacks.leaderOf(id))
         let isDirect = proposal.addressee.map { $0 == member.id || isLinked(to: $0) } ?? false
-        let others = isDirect ? [] : peers.alive.filter { $0 != proposal.addressee && isLinked(to: $0) }
+        let others = isDirect ? [] : liveness.peers.alive.filter { $0 != proposal.addressee && isLinked(to: $0) }
         guard !others.isEmpty, inbox.allows(FeatureLevel.relays) else {
             guard proposal.addressee != nil else { return proposal.answer(.failure(.notLeader(leader: nil))) }
             return accept(proposal, for: id)
         }
-        let relay = others[peers.nextRelay() % others.count]
+        relayCount = (relayCount + 1) % 5040
+        let relay = others[relayCount % others.count]
         proposal.addressee = relay
         let timeout = min(settings.requestTimeout, Proposal.addressedTimeout)
         send(proposal.accepted(at: now, timeout: timeout), of: id, to: relay, isRelayed: true)
     }
 
     private func isLinked(to peer: NodeID) -> Bool {
-        environment.canReach(peer) && peers.lastContact(of: peer) != nil && !peers.isPassedOver(peer, now: now)
+        environment.canReach(peer) && liveness.peers.lastContact(of: peer) != nil
+            && !liveness.peers.isPassedOver(peer, now: now)
     }
 
     private func enqueue(_ proposal: Proposal, for id: GroupID) {
-        guard let group = group(id) else {
-            if let outage = outages.outage(of: id) { return proposal.answer(.failure(outage.error)) }
-            return park(proposal, for: id)
+        guard let group = groups[id] else {
+            if let outage = groups.outages.outage(of: id) { return proposal.answer(.failure(outage.error)) }
+            return parked.append(proposal, for: id)
         }
-        if refuseIfUnsupported(proposal) { return }
-        let proposal = orOlderForm(proposal)
-        if isFenced(proposal) || mustWaitBehindParked(proposal, of: id) { return park(proposal, for: id) }
+        if fence.refuseIfUnsupported(proposal) { return }
+        let proposal = fence.orOlderForm(proposal)
+        if fence.isFenced(proposal) || parked.blocks(proposal, of: id) { return parked.append(proposal, for: id) }
         group.proposer.enqueue(proposal)
         schedule.touch(group)
     }
 
-    /// Forwards or parks proposals that this node can't append. Once one is parked, later ones are not forwarded
-    /// either.
-    func route(_ proposals: [Proposal], to group: Group) {
-        var waiting: [Proposal] = []
-        var bytes = 0
-        for proposal in proposals where !forward(proposal, to: group, mustWait: !waiting.isEmpty) {
-            guard hasCapacity(for: proposal, besideCount: waiting.count, bytes: bytes) else { continue }
-            waiting.append(proposal)
-            bytes += proposal.payload.count
+    /// Proposes a group's queued commands, or forwards or parks them if this node does not lead. Once one is parked,
+    /// later ones are not forwarded either.
+    func dispatch(in group: Group) {
+        guard !group.proposer.queue.isEmpty, !forwarded.mustKeepOrder(group.id, leader: group.core.leader) else {
+            return
         }
-        if !waiting.isEmpty { noteRights() }
-        // The proposals already parked are newer.
-        parked.putInFront(waiting, for: group.id)
+        let returned = group.proposer.proposeWaiting(in: group)
+        parked.prepend(returned, for: group.id) { proposal, isBehind in
+            !forward(proposal, to: group, mustWait: isBehind)
+        }
     }
 
     /// Forwards or answers a proposal; false when it has to wait.
@@ -75,17 +92,17 @@ extension ClusterHost {
         guard proposal.mayForward else {
             // Redirect the proposer to the leader, or wait while none is known.
             if group.core.leader == nil, now < proposal.leaderDeadline { return false }
-            proposal.answer(.failure(.notLeader(leader: member(group.core.leader)?.memberAddress)))
+            proposal.answer(.failure(.notLeader(leader: context.member(group.core.leader)?.memberAddress)))
             return true
         }
-        guard !membership.hasDeparted else {
+        guard !desired.hasDeparted else {
             proposal.answer(.failure(.unavailable("this node was removed from the cluster; ask another one")))
             return true
         }
         // On a new node or connection, the leader's messages may arrive before this node can send to it. A proposal
         // sent then would be lost.
         guard !mustWait, let leader = group.core.leader, leader != member.id, environment.canReach(leader),
-            !peers.isInDoubt(leader, now: now)
+            !liveness.peers.isInDoubt(leader, now: now)
         else { return false }
         send(proposal, of: group.id, to: leader)
         return true
@@ -100,37 +117,20 @@ extension ClusterHost {
             to: leader)
     }
 
-    /// Keeps a proposal until it can go on its way.
-    private func park(_ proposal: Proposal, for id: GroupID) {
-        noteRights()
-        if hasCapacity(for: proposal, besideCount: 0, bytes: 0) { parked.append(proposal, for: id) }
-    }
-
-    /// Whether one more proposal may wait here; refuses it when it may not.
-    private func hasCapacity(for proposal: Proposal, besideCount count: Int, bytes: Int) -> Bool {
-        guard parked.count + count < settings.parkedMax,
-            parked.bytes + bytes + proposal.payload.count <= settings.parkedBytesMax
-        else {
-            proposal.answer(.failure(.unavailable("no leader, and too many writes wait for one")))
-            return false
-        }
-        return true
-    }
-
     /// Accepts a proposal from a peer that believes this node leads.
     func accept(_ forward: ForwardedProposal, from peer: NodeID) {
         let inbox = inbox
         let (request, id) = (forward.request, forward.group)
         // Count the operations here instead of trusting the peer: the count assigns the answers of a joined entry.
-        let operations = group(forward.group)?.machine.answerCount(of: forward.payload) ?? 1
+        let operations = groups[forward.group]?.machine.answerCount(of: forward.payload) ?? 1
         var proposal = Proposal(payload: forward.payload, operations: operations, mayForward: false) { result in
             let result = ForwardedResult(request: request, result: result)
-            inbox.post(.run { $0.send(result, of: id, to: peer) }, lane: .control)
+            inbox.post(.run { $0.router.send(result, of: id, to: peer) }, lane: .control)
         }
         if forward.wantsEach {
             proposal.eachCompletion = { answers in
                 let result = ForwardedResult(request: request, answers: answers)
-                inbox.post(.run { $0.send(result, of: id, to: peer) }, lane: .control)
+                inbox.post(.run { $0.router.send(result, of: id, to: peer) }, lane: .control)
             }
         }
         proposal.isUnordered = true
@@ -139,8 +139,10 @@ extension ClusterHost {
             proposal.arrival = now
             outbox.noteAsking(peer, now: now)
         }
-        if forward.isRelayed, let leader = leaderOf(id), leader != peer { proposal.addressee = leader }
-        guard group(id) != nil || proposal.addressee ?? member.id != member.id else {
+        if forward.isRelayed, let leader = context.callbacks.leaderOf(id), leader != peer {
+            proposal.addressee = leader
+        }
+        guard groups[id] != nil || proposal.addressee ?? member.id != member.id else {
             return proposal.answer(.failure(.notLeader(leader: nil)))
         }
         guard let admitted = proposal.admitted(by: context.counters, within: inbox.memory) else {
@@ -155,12 +157,12 @@ extension ClusterHost {
     private func send(_ result: ForwardedResult, of id: GroupID, to peer: NodeID) {
         var result = result
         if case .success = result.result, inbox.allows(FeatureLevel.appliedAnswers) {
-            result.applied = group(id)?.applier.applied ?? 0
+            result.applied = groups[id]?.applier.applied ?? 0
         }
         outbox.add(result, to: peer)
     }
 
-    /// The leader answered a forwarded proposal.
+    /// Handles a leader's answer to a forwarded proposal.
     func finish(_ result: ForwardedResult) {
         guard let sent = forwarded.remove(request: result.request) else { return }
         if sent.proposal.addressee != nil {
@@ -177,17 +179,17 @@ extension ClusterHost {
 
     /// Passes on the leaders' answers whose effect this node can show, so that a client reads its own write here even
     /// without a confirmation. A node that can't get the entry soon passes the answer on without it.
-    func deliverHeldAnswers() {
+    func deliverHeldAnswers(expectsNoEntries: (Group) -> Bool) {
         let due = forwarded.drainHeld { held in
-            guard let group = group(held.group) else { return true }
-            return held.applied <= group.applier.applied || held.deadline <= now || lacksEntries(group)
-                || handover != nil || membership.isDeparting || group.reads.answersEarly(held)
+            guard let group = groups[held.group] else { return true }
+            return held.applied <= group.applier.applied || held.deadline <= now || expectsNoEntries(group)
+                || desired.isRemoved || group.reads.answersEarly(held)
         }
         for answer in due { answer.deliver(timedBy: context.timer) }
     }
 
     /// Answers "unknown" to forwarded proposals whose result will never arrive.
-    func giveUp(_ lost: [SentProposal], because why: String) {
+    private func giveUp(_ lost: [SentProposal], because why: String) {
         for sent in lost {
             sent.proposal.answer(.failure(.unknown(why)))
             release(forwarded.end(sent, isDone: false), of: sent.group)
@@ -197,11 +199,11 @@ extension ClusterHost {
     /// Answers "unknown" to the proposals that were forwarded on a connection that has ended.
     func giveUpForwarded(to peer: NodeID) {
         let (why, newest) = ("the leader was lost before it answered", now + settings.requestTimeout)
-        guard peers.isInDoubt(peer, now: now) else {
+        guard liveness.peers.isInDoubt(peer, now: now) else {
             return giveUp(forwarded.drain { $0.leader == peer }, because: why)
         }
         // Answers come on another connection. After a pause, the news of this one's end may overtake them.
-        after(Self.unreadAnswersTicks * settings.tickInterval) { [unowned self] in
+        context.after(Self.unreadAnswersTicks * settings.tickInterval) { [unowned self] in
             giveUp(forwarded.drain { $0.leader == peer && $0.proposal.deadline <= newest }, because: why)
         }
     }
@@ -212,21 +214,21 @@ extension ClusterHost {
     /// ends with the loss time, because later writes queue behind it, and a leader may have resigned over a stuck disk.
     private func isOverdue(_ leader: NodeID, replacedAt time: UInt64) -> Bool {
         let (waited, unread) = (now - time, Self.unreadAnswersTicks * settings.tickInterval)
-        if peers.isInDoubt(leader, now: now), now - stalls.pauseEnd < unread { return false }
-        guard let contact = peers.lastContact(of: leader) else { return true }
-        let isAlive = contact >= time || isPunctual(leader)
-        return waited >= (isAlive ? lossTime : Self.replacedGraceTicks * settings.tickInterval)
+        if liveness.peers.isInDoubt(leader, now: now), now - liveness.stalls.pauseEnd < unread { return false }
+        guard let contact = liveness.peers.lastContact(of: leader) else { return true }
+        let isAlive = contact >= time || liveness.isPunctual(leader)
+        return waited >= (isAlive ? liveness.lossTime : Self.replacedGraceTicks * settings.tickInterval)
     }
 
     /// Answers "unknown" to forwarded proposals that timed out or whose leader was replaced. The second case spares the
     /// client the full timeout. A leader that is merely silent may still answer.
     func expireForwarded() {
         guard !forwarded.isEmpty else { return }
-        let replaced = forwarded.drainReplaced(now: now, isOverdue: isOverdue) { group($0)?.core.leader }
+        let replaced = forwarded.drainReplaced(now: now, isOverdue: isOverdue) { groups[$0]?.core.leader }
         giveUp(replaced, because: "the leader was replaced before it answered")
         let late = forwarded.drain { $0.proposal.deadline <= now }
         // A link that has failed in one direction shows only here.
-        for sent in late where sent.proposal.addressee != nil { peers.passOver(sent.leader, now: now) }
+        for sent in late where sent.proposal.addressee != nil { liveness.passOver(sent.leader) }
         giveUp(late, because: "the leader did not answer in time")
     }
 
@@ -234,7 +236,7 @@ extension ClusterHost {
     private func release(_ released: (again: [Proposal], tooLate: [Proposal])?, of id: GroupID) {
         guard let (again, tooLate) = released else { return }
         tooLate.fail(.unavailable("the leader changed, and a later write was carried out before this one"))
-        guard let group = group(id) else {
+        guard let group = groups[id] else {
             for proposal in again { enqueue(proposal, for: id) }
             return
         }
@@ -242,42 +244,11 @@ extension ClusterHost {
         schedule.touch(group)
     }
 
-    // MARK: parked proposals
-
-    /// Queues parked proposals whose group now has a leader. They go behind the group's queued proposals, which are
-    /// older.
-    func retryParked() {
-        guard !parked.isEmpty else { return }
-        for id in parked.groups { retryParked(of: id) }
-    }
-
-    /// Retries one group only, because thousands of groups may find a leader at once.
-    func retryParked(of id: GroupID) {
-        guard parked.holds(id) else { return }
-        let group = group(id)
-        let hasLeader = group?.core.leader != nil
-        var waiting = parked.take(of: id)
-        waiting.removeAll { proposal in
-            expire(proposal, hasLeader: hasLeader) || refuseIfUnsupported(proposal)
-        }
-        waiting = waiting.map { orOlderForm($0) }
-        guard let group, hasLeader, mayRelease(&waiting) else { return parked.putInFront(waiting, for: id) }
-        let released = passFence(waiting, of: id)
-        guard !released.isEmpty else { return }
-        for proposal in released { group.proposer.enqueue(proposal) }
-        schedule.touch(group)
-    }
-
-    /// Fails a parked proposal if it has timed out, and returns whether it did.
-    private func expire(_ proposal: Proposal, hasLeader: Bool) -> Bool {
-        let limit =
-            proposal.mayForward || hasLeader
-            ? proposal.deadline : min(proposal.deadline, proposal.leaderDeadline)
-        guard limit <= now else { return false }
-        proposal.answer(
-            .failure(
-                isFenced(proposal)
-                    ? fenceError(proposal.requiredLevel) : .unavailable("no leader was found in time")))
-        return true
+    /// Answers all parked and forwarded proposals, because the node stops.
+    func close(because reason: String) {
+        parked.drainAll().fail(.unavailable(reason))
+        forwarded.drain { _ in true }.map(\.proposal).fail(.unknown(reason))
+        for answer in forwarded.drainHeld(where: { _ in true }) { answer.deliver() }
+        forwarded.drainReturned().fail(.unavailable(reason))
     }
 }

@@ -1,0 +1,126 @@
+// The groups of a node. A group runs or is out of service, never both. Only a running group gets turns, ticks and
+// messages, and has its log sealed when it is idle (see `SealTimer`).
+//
+// Other threads may still use the files of a group that has stopped running. Code that opens, moves or deletes those
+// files waits here until the group's log writes, apply task and snapshot tasks have finished. Reads are not tracked.
+import Raft
+
+final class GroupTable: HostPart {
+    /// The most logs sealed per tick, so that seals don't crowd out writes. The lower limit applies during elections,
+    /// whose votes wait for the same disk.
+    static let sealsPerTickMax: Int = 32
+    static let sealsPerTickInElections: Int = 1
+    /// The most ticks over which the seals of busy logs are spread.
+    static let busySealTicks: Int = 500
+
+    let context: HostContext
+    /// The running groups, sorted by id.
+    private(set) var all: [Group] = []
+    private(set) var withSnapshots: [Group] = []
+    private var byID: [GroupID: Group] = [:]
+    /// Groups whose logs lack a final sync marker.
+    private var unsealed: [Group] = []
+    /// Counts removals, so that a turn can tell cheaply that all its groups still run.
+    private(set) var removals: Int = 0
+    private(set) var outages: OutageTable = OutageTable()
+    /// The removed groups whose files are still in use, and the calls that wait for those files.
+    private var leaving: [Group] = []
+    private var waiters: [(group: GroupID, body: () -> Void)] = []
+
+    init(context: HostContext) { self.context = context }
+
+    subscript(id: GroupID) -> Group? { byID[id] }
+
+    /// Whether the group still runs. A failure may remove it in the middle of a turn.
+    func isRunning(_ group: Group) -> Bool { byID[group.id] === group }
+
+    var needsNoTicks: Bool { unsealed.isEmpty && waiters.isEmpty }
+
+    func add(_ group: Group, isSealed: Bool) {
+        schedule.touch(group)
+        all.append(group)
+        all.sort { $0.id < $1.id }
+        byID[group.id] = group
+        if group.snapshots != nil { withSnapshots.append(group) }
+        schedule.setGroupCount(all.count, within: inbox.memory)
+        if !isSealed { noteUnsealed(group) }
+        endOutage(of: group.id)
+    }
+
+    /// Stops running a group, and fails its requests as ``Group/failRequests(_:unknown:)`` does.
+    func remove(_ group: Group, refusal: RequestError, unknown: String) {
+        removals += 1
+        all.removeAll { $0 === group }
+        withSnapshots.removeAll { $0 === group }
+        unsealed.removeAll { $0 === group }
+        byID[group.id] = nil
+        schedule.setGroupCount(all.count, within: inbox.memory)
+        schedule.remove(group)
+        group.failRequests(refusal, unknown: unknown)
+        if group.isInUse { leaving.append(group) }
+    }
+
+    // MARK: groups that don't run
+
+    func beginOutage(_ outage: GroupOutage, retry: (@Sendable () -> Void)?) {
+        outages.add(outage, now: now, retry: retry)
+    }
+
+    func endOutage(of id: GroupID) {
+        if outages.remove(id) { context.callbacks.outageObserver(id, nil) }
+    }
+
+    /// Lets `end` record that a task of another thread has ended, if its group has been removed.
+    func endTask(ofRemoved id: GroupID, _ end: (Group) -> Void) {
+        for group in leaving where group.id == id { end(group) }
+        leaving.removeAll { !$0.isInUse }
+    }
+
+    /// Calls `body` once a removed group's files are no longer in use, with the next tick at the earliest.
+    func whenUnused(_ id: GroupID, _ body: @escaping () -> Void) { waiters.append((id, body)) }
+
+    /// Starts the attempts to reopen groups that are due, and makes the calls whose files are free.
+    func releaseFiles() {
+        for retry in outages.drainDue(now: now, isInUse: isInUse) { retry() }
+        guard !waiters.isEmpty else { return }
+        let ready = waiters.filter { !isInUse($0.group) }
+        waiters.removeAll { !isInUse($0.group) }
+        for waiter in ready { waiter.body() }
+    }
+
+    private func isInUse(_ id: GroupID) -> Bool { leaving.contains { $0.id == id } }
+
+    // MARK: seals
+
+    /// Notes that a log's end needs a seal, because something became durable or a crash left it so.
+    func noteUnsealed(_ group: Group) {
+        if !group.seals.isUnsealed { unsealed.append(group) }
+        group.noteUnsealed()
+    }
+
+    /// Seals idle logs and records the durable position of busy ones. Called on every tick.
+    func sealIdleLogs() {
+        guard unsealed.contains(where: { $0.seals.isDue(now: now, allowsBusy: true) }) else { return }
+        let isSeeking = schedule.awake.contains { $0.core.leader == nil }
+        var left = isSeeking ? Self.sealsPerTickInElections : Self.sealsPerTickMax
+        // A topic's logs become busy together, and their appends wait behind their seals. So those are spread out.
+        var busyLeft = 1 + unsealed.count / Self.busySealTicks
+        unsealed.removeAll { group in
+            guard left > 0, let seal = group.sealIfDue(allowsBusy: busyLeft > 0) else { return false }
+            if seal == .floor { busyLeft -= 1 }
+            left -= 1
+            return !group.seals.isUnsealed
+        }
+    }
+
+    /// Seals all logs at once, at shutdown.
+    func sealLogs() {
+        for group in unsealed {
+            group.log.seal(.end)
+            var requests: [StorageRequest] = []
+            group.log.drainRequests(into: &requests)
+            for request in requests { environment.submit(request) }
+        }
+        unsealed = []
+    }
+}

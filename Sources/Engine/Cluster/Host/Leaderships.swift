@@ -1,0 +1,178 @@
+// Decides which node should lead a group, and tells the other nodes what this one leads.
+//
+// When many groups need a leader at once, the candidates take turns. If every node campaigned for every group, votes
+// would split, and each vote costs a durable write. The order only delays: a later candidate campaigns if the first
+// does not win in time.
+import Raft
+
+final class Leaderships: HostPart {
+    /// Ticks that other members wait for a group's preferred leader. Nodes that start together open thousands of
+    /// partitions at different speeds, and each group that elected another node would have to change its leader again.
+    private static let openingTicks: Int = 100
+    /// The most groups that hold quick elections after one node's loss. More groups' votes would queue for the disk.
+    static let quickGroupsMax: Int = 32
+    /// Ticks between two candidates: enough for an election, including the writes of its votes.
+    private static let turnTicks: Int = 2
+    /// Nanoseconds between two announcements of all of a node's leaderships, unless a peer connects meanwhile.
+    static let announcementInterval: UInt64 = 5_000_000_000
+    /// How long a node leads a partition before it yields to the preferred leader.
+    static let preferredLeaderDelay: UInt64 = 10_000_000_000
+
+    let context: HostContext
+    private let groups: GroupTable
+    private let liveness: Liveness
+    private var nextAnnouncement: UInt64 = 0
+
+    init(context: HostContext, groups: GroupTable, liveness: Liveness) {
+        (self.context, self.groups, self.liveness) = (context, groups, liveness)
+    }
+
+    // MARK: elections
+
+    /// Lets the preferred leader of a newly opened partition campaign first.
+    func beginElection(of id: GroupID) {
+        guard let group = groups[id], group.core.leader == nil, let preferred = group.members.assigned?.preferredLeader,
+            !context.lowMembers.contains(preferred)
+        else { return }
+        if preferred == member.id {
+            group.step(.campaign)
+        } else {
+            leaveElection(of: group, to: preferred, for: Self.openingTicks)
+        }
+    }
+
+    /// Schedules elections in the groups that a lost peer has led.
+    func replace(_ peer: NodeID) {
+        let orphans = groups.all.filter { $0.core.leader == peer }
+        for group in orphans {
+            group.step(.forgetLeader)
+            let order = heirs(of: group)
+            guard let rank = order.firstIndex(of: member.id) else { continue }
+            if orphans.count > Self.quickGroupsMax {
+                leaveElection(of: group, to: order.first, for: settings.raft.retryTicks.upperBound)
+            } else {
+                group.seekElection(after: 1 + rank * Self.turnTicks)
+            }
+        }
+    }
+
+    /// The order of candidates after the leader's node is lost. The preferred leader comes first. The rest is rotated
+    /// by group, to spread leaderships evenly. Members with a nearly full disk come last.
+    private func heirs(of group: Group) -> [NodeID] {
+        var others = group.core.voters.filter(liveness.isAlive)
+        guard !others.isEmpty else { return [] }
+        let number = (group.id.rawValue &* 0x9e37_79b9_7f4a_7c15) >> 32
+        let first = Int(number % UInt64(others.count))
+        others = Array(others[first...] + others[..<first])
+        if let preferred = group.members.assigned?.preferredLeader, let place = others.firstIndex(of: preferred) {
+            others.insert(others.remove(at: place), at: 0)
+        }
+        let low = context.lowMembers
+        return others.filter { !low.contains($0) } + others.filter(low.contains)
+    }
+
+    /// Delays this node's campaign by `ticks` if `candidate` is another live node.
+    private func leaveElection(of group: Group, to candidate: NodeID?, for ticks: Int) {
+        guard let candidate, candidate != member.id, liveness.peers.lastContact(of: candidate) != nil else { return }
+        group.postponeElection(by: ticks)
+    }
+
+    // MARK: transfers
+
+    /// Picks the next leader. A voter that stays, has missed no heartbeat and has disk space comes first.
+    func successor(of group: Group) -> NodeID? {
+        let target = group.target(orElse: desired.target)
+        return group.successor(for: target) { liveness.isPunctual($0) && liveness.canLead($0) }
+            ?? group.successor(for: target, where: liveness.isPunctual)
+            ?? group.successor(for: target) ?? group.core.successor()
+    }
+
+    /// Starts a transfer to the best successor, if this node leads and there is one. Returns whether it did.
+    func resign(from group: Group) -> Bool {
+        guard group.core.role == .leader, let successor = successor(of: group) else { return false }
+        group.step(.transferLeadership(to: successor))
+        return true
+    }
+
+    /// Hands over a group that this node leads, if another member would lead it better. Returns whether it did.
+    func yieldIfDue(_ group: Group) -> Bool {
+        yieldForDiskSpace(group) || yieldForController(group)
+            || group.yieldToPreferredLeader(after: Self.preferredLeaderDelay, isAlive: liveness.canLead)
+    }
+
+    /// Hands a group over if this node's disk is nearly full and the other voters can write without it.
+    private func yieldForDiskSpace(_ group: Group) -> Bool {
+        guard context.isDiskLow, !group.isTransferring, now >= group.ledSince + liveness.lossTime else { return false }
+        let able = group.core.voters.filter { $0 != member.id && liveness.canLead($0) }
+        guard able.count > group.core.voters.count / 2, let successor = successor(of: group), able.contains(successor)
+        else { return false }
+        return group.yield(to: successor)
+    }
+
+    /// Hands a group to a voter that reaches the controller's leader, if this node does not.
+    private func yieldForController(_ group: Group) -> Bool {
+        guard liveness.lacksController, !group.isTransferring, now >= group.ledSince + Liveness.controllerLossTime,
+            let successor = successor(of: group), liveness.canLead(successor)
+        else { return false }
+        return group.yield(to: successor)
+    }
+
+    /// See ``ClusterHost/requestTransfer(of:to:)``.
+    func requestTransfer(of id: GroupID?, to target: NodeID) -> Int {
+        var count = 0
+        for group in groups.all where id == nil || group.id == id {
+            guard let leader = group.core.leader, leader != target, group.core.voters.contains(target) else { continue }
+            if leader == member.id {
+                group.step(.transferLeadership(to: target))
+            } else {
+                outbox.add(TransferRequest(group: group.id, target: target), to: leader)
+            }
+            count += 1
+        }
+        return count
+    }
+
+    /// See ``ClusterHost/requestTransfers(ofRemote:to:)``.
+    func requestTransfers(ofRemote ids: [GroupID], to target: NodeID) -> Int {
+        var count = 0
+        for id in ids {
+            guard let leader = context.callbacks.leaderOf(id), leader != target, leader != member.id else { continue }
+            outbox.add(TransferRequest(group: id, target: target), to: leader)
+            count += 1
+        }
+        return count
+    }
+
+    /// Handles a transfer request that another node passed on.
+    func accept(_ request: TransferRequest) {
+        guard let group = groups[request.group], group.core.role == .leader else { return }
+        group.step(.transferLeadership(to: request.target))
+    }
+
+    // MARK: announcements
+
+    /// Tells all other members which of these partitions this node leads, so that a client may ask any node, even one
+    /// without a replica.
+    func announce(among groups: [Group]) {
+        // Older versions can't read it, and hold every partition.
+        guard inbox.allows(FeatureLevel.topicPlacement) else { return }
+        let led = groups.filter { $0.core.role == .leader && $0.id >= .firstPartition }
+            .map { LedGroup(group: $0.id, term: $0.core.term) }
+        guard !led.isEmpty else { return }
+        let others = context.otherMembers
+        for start in stride(from: 0, to: led.count, by: LedGroup.countMax) {
+            let part = led[start..<min(start + LedGroup.countMax, led.count)]
+            for peer in others { outbox.add(part, to: peer) }
+        }
+    }
+
+    /// Announces all leaderships again from time to time, for nodes that were away.
+    func repeatAnnouncements() {
+        guard now >= nextAnnouncement else { return }
+        nextAnnouncement = now + Self.announcementInterval
+        announce(among: groups.all)
+    }
+
+    /// Makes the next heartbeat announce all leaderships, because a peer has connected.
+    func announceSoon() { nextAnnouncement = now }
+}

@@ -1,0 +1,180 @@
+// What a node knows about its own health and that of its peers: pauses of its process, a stalled disk, silent peers,
+// and round-trip times. All groups share this knowledge, so a sleeping group needs no heartbeats of its own.
+import Raft
+import Synchronization
+
+final class Liveness: HostPart {
+    /// After a pause of this many ticks, writes are forwarded only to peers that have answered an echo since. A leader
+    /// that stops waits out shorter pauses of its followers.
+    static let longPauseTicks: UInt64 = 5
+    /// Nanoseconds without the controller's leader after which an election is no longer a likely reason.
+    static let controllerLossTime: UInt64 = 3_000_000_000
+
+    let context: HostContext
+    private let groups: GroupTable
+    private(set) var peers: PeerWatch = PeerWatch()
+    private(set) var roundTrips: RoundTrips
+    private(set) var stalls: StallWatch = StallWatch()
+    /// The time since which this node has known no leader of the controller.
+    private var controllerMissingSince: UInt64?
+
+    init(context: HostContext, groups: GroupTable) {
+        (self.context, self.groups) = (context, groups)
+        roundTrips = RoundTrips(context.settings.raft)
+        publishPace()
+    }
+
+    // MARK: peers
+
+    /// Whether a node is this one, or in contact with it.
+    func isAlive(_ node: NodeID) -> Bool { node == member.id || peers.lastContact(of: node) != nil }
+
+    /// Whether a peer has missed none of its node heartbeats.
+    func isPunctual(_ peer: NodeID) -> Bool {
+        let limit = UInt64(TickClock.idleHeartbeatTicks + 1) * settings.tickInterval
+        return peers.lastContact(of: peer).map { now - $0 < limit } ?? false
+    }
+
+    /// Whether a peer is alive, has disk space for new data, and can confirm users and topics.
+    func canLead(_ peer: NodeID) -> Bool {
+        peers.lastContact(of: peer) != nil && !peers.lackingRoom.contains(peer) && !peers.lacksController(peer)
+    }
+
+    /// The last contact with a peer; 0 if there was none since this process last paused, which resets all contacts.
+    func provenContact(with peer: NodeID?) -> UInt64 {
+        peers.lastContact(of: peer).flatMap { $0 > stalls.pauseEnd ? $0 : nil } ?? 0
+    }
+
+    func noteContact(with peer: NodeID) { peers.hear(peer, now: now) }
+
+    func passOver(_ peer: NodeID) { peers.passOver(peer, now: now) }
+
+    func noteDisconnected(_ peer: NodeID) {
+        peers.forget(peer)
+        roundTrips.voidAnswers(of: peer, now: now)
+    }
+
+    /// Returns the peers that have just been lost by their silence.
+    func drainSilent() -> [NodeID] {
+        // Use 1.5 times the loss time, to let the timers of awake groups decide first.
+        let silent = peers.drainSilent(now: now, limit: lossTime * 3 / 2)
+        for peer in silent { roundTrips.voidAnswers(of: peer, now: now) }
+        return silent
+    }
+
+    /// Reports the loss and the return of a majority of the cluster's voters.
+    func watchQuorum() {
+        let voters = context.members.current.members.filter { $0.role == .voter }.map(\.member)
+        guard voters.count > 1, let hasQuorum = peers.quorumChange(voters: voters.map(\.id), own: member.id) else {
+            return
+        }
+        context.counters.hearsMajority.store(hasQuorum, ordering: .relaxed)
+        let silent = voters.filter { !isAlive($0.id) }.map(\.name)
+        let heard = "\(voters.count - silent.count) of \(voters.count) voters are heard"
+        if hasQuorum {
+            context.diagnostics.report(.quorumFound, "a majority is back: \(heard)")
+        } else {
+            context.diagnostics.report(
+                .quorumLost,
+                "the majority is lost: \(heard), silent are \(silent.joined(separator: ", ")); nothing can be written "
+                    + "until more of them are up and reachable")
+        }
+    }
+
+    /// Whether this node can't confirm users and topics. It is then not ready, and others should lead. That happens
+    /// when only its link to the controller's leader has failed.
+    var lacksController: Bool { context.counters.lacksController.load(ordering: .relaxed) }
+
+    func watchController() {
+        let isMissing = groups[.controller].map { $0.core.leader == nil } ?? false
+        controllerMissingSince = isMissing ? controllerMissingSince ?? now : nil
+        let lacks = controllerMissingSince.map { now - $0 >= max(Self.controllerLossTime, 4 * lossTime) } ?? false
+        context.counters.lacksController.store(lacks, ordering: .relaxed)
+    }
+
+    // MARK: round trips
+
+    /// The loss time in force, in nanoseconds.
+    var lossTime: UInt64 { UInt64(roundTrips.pace.lossTicks) * settings.tickInterval }
+
+    /// Sends an echo, or the answer to the one that a peer sent at `time`. Both also report this node's troubles.
+    func sendEcho(to peer: NodeID, answering time: UInt64? = nil, isFarewell: Bool = false) {
+        let echo = Echo(
+            time: time ?? now, isAnswer: time != nil, lacksRoom: context.isDiskLow, isFarewell: isFarewell,
+            lacksController: lacksController)
+        outbox.add(echo, from: member.id, to: peer)
+    }
+
+    /// Records a peer's echo or answer. Returns true if it proves that the peer has outlived this node's last pause.
+    func note(_ echo: Echo, from peer: NodeID) -> Bool {
+        peers.note(lacksRoom: echo.lacksRoom, peer)
+        peers.note(lacksController: echo.lacksController, peer)
+        guard echo.isAnswer else { return false }
+        roundTrips.note(answerTo: echo.time, from: peer, now: now)
+        return peers.endDoubt(of: peer, askedAt: echo.time)
+    }
+
+    /// Sends the echoes that are due, and adapts all groups' election timeouts to the answers so far.
+    func measureRoundTrips(to others: [NodeID]) {
+        guard roundTrips.isEchoDue(now: now, isIdle: schedule.awake.isEmpty) else { return }
+        let alive = peers.alive
+        for peer in others where alive.contains(peer) { sendEcho(to: peer) }
+        guard roundTrips.updatePace(alive: alive, settings: settings) else { return }
+        for group in groups.all { group.setPace(roundTrips.pace) }
+        publishPace()
+    }
+
+    private func publishPace() {
+        context.counters.lossMilliseconds.store(lossTime / 1_000_000, ordering: .relaxed)
+    }
+
+    // MARK: this node
+
+    /// Handles a pause of this process (SIGSTOP, a starved machine). After a pause the node must not use an old lease,
+    /// campaign, or consider its peers silent.
+    func notePause(of nanoseconds: UInt64) {
+        HostCounters.add(to: context.counters.pauses)
+        let milliseconds = nanoseconds / 1_000_000
+        context.diagnostics.report(
+            .processPaused,
+            "this process stood still for \(milliseconds) ms: it was stopped, or its machine has too much to do")
+        stalls.notePause(until: now)
+        for group in groups.all { group.pause() }
+        peers.excuseAll(now: now)
+        for peer in peers.known { roundTrips.voidAnswers(of: peer, now: now) }
+        guard nanoseconds >= Self.longPauseTicks * settings.tickInterval else { return }
+        // A leader may have stopped meanwhile, and the news may still be in a socket.
+        peers.doubtAll(now: now, for: lossTime)
+        for peer in peers.known { sendEcho(to: peer) }
+    }
+
+    /// While the disk or the store's maintenance is stalled, resigns leaderships and prevents campaigns, except as a
+    /// sole voter. Called on every tick.
+    func watchStorage() {
+        let isStorageNew = stalls.watchStorage(
+            busySince: environment.storageBusySince(), now: now, limit: settings.storageStallLimit.value)
+        if isStorageNew {
+            HostCounters.add(to: context.counters.storageStalls)
+            let limit = settings.storageStallLimit.value / 1_000_000
+            context.diagnostics.report(
+                .storageStalled, "a write of the log has taken more than \(limit) ms; this node gives up what it leads")
+        }
+        let since = environment.maintenanceStuckSince()
+        let isMaintenanceNew = stalls.watchMaintenance(
+            stuckSince: since, now: now, limit: settings.maintenanceStallLimit)
+        context.counters.maintenanceStalled.store(stalls.isMaintenanceStalled ? 1 : 0, ordering: .relaxed)
+        if isMaintenanceNew, let since {
+            let seconds = (now - since) / 1_000_000_000
+            context.diagnostics.report(
+                .maintenanceStalled,
+                "the store's background work has finished nothing for \(seconds) s although writes wait for it; "
+                    + "this node gives up what it leads. Look at its disk and at its threads; a restart ends the wait")
+        }
+        // Repeat the notice before the cores forget it (`stallTicks`).
+        let interval = UInt64(settings.raft.stallTicks) / 2 * settings.tickInterval
+        guard stalls.isNoticeDue(now: now, isNew: isStorageNew || isMaintenanceNew, interval: interval) else { return }
+        for group in groups.all where group.core.role != .follower || !group.core.isAsleep {
+            group.step(.storageStalled)
+        }
+    }
+}

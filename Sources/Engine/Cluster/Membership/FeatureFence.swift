@@ -1,0 +1,87 @@
+// Fences commands that some member can't read yet. Members announce their feature levels in handshakes, and the
+// controller's leader raises the cluster's level to the lowest of them. A fenced command waits for that among the
+// ``ParkedProposals``, falls back to an older form, or fails.
+import Raft
+import Synchronization
+
+final class FeatureFence: HostPart {
+    /// Nanoseconds between two attempts to raise the level.
+    static let raiseInterval: UInt64 = 500_000_000
+    /// Nanoseconds that a command waits for members of unknown version before it falls back to its older form.
+    private static let olderFormDelay: UInt64 = 1_000_000_000
+
+    let context: HostContext
+    /// The level that each node has announced. A node is missing until its first handshake.
+    private(set) var supported: [NodeID: UInt32] = [:]
+    private var nextRaise: UInt64 = 0
+
+    init(context: HostContext) {
+        self.context = context
+        supported[member.id] = settings.featureLevel
+    }
+
+    func note(_ level: UInt32, of node: NodeID) { supported[node] = level }
+
+    /// Returns the command that raises the level, if this node leads the controller and every member can read more.
+    func dueRaise(in groups: GroupTable) -> Proposal? {
+        let current = inbox.featureLevel.load(ordering: .relaxed)
+        guard current < FeatureLevel.supported, let controller = groups[.controller], controller.core.role == .leader,
+            controller.applier.isCurrent, now >= nextRaise,
+            let common = desired.declared.members.map({ supported[$0.member.id] ?? 0 }).min(), common > current
+        else { return nil }
+        nextRaise = now + Self.raiseInterval
+        let command = FeatureLevel.command(raisingTo: min(common, FeatureLevel.supported))
+        var proposal = Proposal(payload: command, mayForward: false) { _ in }
+        proposal.isUnordered = true
+        return proposal
+    }
+
+    /// Whether a command has to wait until the members can all read it.
+    func isFenced(_ proposal: Proposal) -> Bool { !inbox.allows(proposal.requiredLevel) }
+
+    /// Whether every member supports `level`, so that the controller will soon adopt it.
+    func isLevelComing(_ level: UInt32) -> Bool { level <= FeatureLevel.supported && missing(level).isEmpty }
+
+    /// Returns the proposal's older form, if it has one and some member is or may be too old for the new form.
+    func orOlderForm(_ proposal: Proposal) -> Proposal {
+        guard isFenced(proposal), let older = proposal.older else { return proposal }
+        let level = proposal.requiredLevel
+        let hasWaited = now + settings.requestTimeout >= proposal.deadline + Self.olderFormDelay
+        return isOneOlder(than: level) || hasWaited && !isLevelComing(level) ? older : proposal
+    }
+
+    /// Whether a member has said in a handshake that it can't read a level.
+    private func isOneOlder(than level: UInt32) -> Bool {
+        desired.declared.members.contains { (supported[$0.member.id] ?? level) < level }
+    }
+
+    /// Refuses a command that an older member can't read, unless it waits for upgrades. Returns true if it refused.
+    func refuseIfUnsupported(_ proposal: Proposal) -> Bool {
+        guard !proposal.waitsForLevel, isFenced(proposal), isOneOlder(than: proposal.requiredLevel) else {
+            return false
+        }
+        proposal.answer(.failure(.invalid(.unsupported, fenceReason(proposal.requiredLevel))))
+        return true
+    }
+
+    /// Fails a fenced command as not written, and returns whether it did.
+    func failIfFenced(_ proposal: Proposal) -> Bool {
+        guard isFenced(proposal) else { return false }
+        proposal.answer(.failure(.unavailable(fenceReason(proposal.requiredLevel))))
+        return true
+    }
+
+    /// The names of the members not known to support `level`.
+    private func missing(_ level: UInt32) -> [String] {
+        desired.declared.members.filter { (supported[$0.member.id] ?? 0) < level }.map(\.member.name)
+    }
+
+    /// The message for a refused fenced command. It names the members that are older or of unknown version.
+    private func fenceReason(_ level: UInt32) -> String {
+        let missing = missing(level)
+        let which = missing.isEmpty ? "" : " (not known of \(missing.joined(separator: ", ")))"
+        return "not every member is known to be of a version that can read this command, feature level "
+            + "\(level)\(which); start the members that are down, upgrade those that are older, or remove those that "
+            + "will not come back"
+    }
+}
