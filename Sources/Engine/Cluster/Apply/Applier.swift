@@ -88,11 +88,14 @@ final class Applier {
     }
 
     private func advance(to index: LogIndex) {
+        assert(index == applied + 1 && index <= committed, "committed entries are applied once each, in order")
+        assert(!isWorking, "the host and a worker never apply at the same time")
         applied = index
     }
 
     /// Tells the core how far the log is applied. A leader also slows its writers down by the store's `writeDelay`.
     private func report(to group: Group, writeDelay: UInt64) {
+        assert(applied <= group.core.durableIndex, "the state is never ahead of the durable log")
         if writeDelay > 0, group.core.role == .leader { group.proposer.throttle(by: writeDelay) }
         group.step(.applied(applied))
         group.evict()
@@ -120,6 +123,7 @@ final class Applier {
 
     /// Takes the state machine back from the worker, and answers the commands that it has applied.
     func finish(_ outcome: ApplyOutcome, in group: Group) throws(StateMachineFailure) {
+        assert(isWorking, "an outcome belongs to the running task")
         isWorking = false
         for entry in outcome.applied {
             advance(to: entry.index)
@@ -179,6 +183,7 @@ final class Applier {
 
     /// Skips the entries that an installed snapshot covers.
     func adoptSnapshot(through index: LogIndex) {
+        assert(index > applied && index <= committed, "a snapshot moves the state forward, to a committed entry")
         applied = index
         wakeWaiters()
         machine.didInstallSnapshot(through: index)

@@ -173,11 +173,13 @@ final class Group {
         // This comes before any message leaves, because another member may show an entry before this node applies it.
         reads.forbidUnconfirmed(unless: leadsAlone)
         if ready.needsStorage { store(frames: frames) }
+        assert(log.lastInMemory ?? core.lastIndex == core.lastIndex, "the log ends where the core believes it does")
         if !ready.afterDurable.isEmpty {
             for message in log.hold(ready.afterDurable) { send(message) }
         }
         for message in ready.messages { send(message) }
         if let commit = ready.commit { applier.commit(through: commit) }
+        assert(applier.committed <= core.commitIndex, "the core never takes a commit back")
         for read in ready.reads { reads.noteConfirmed(read) }
         let lost = ready.droppedReads.isEmpty ? [] : reads.drop(ready.droppedReads)
         if let softState = ready.softState { note(softState) }
@@ -224,6 +226,7 @@ final class Group {
     private func truncate(from index: LogIndex, for frames: FrameBatch?) {
         precondition(
             index > applier.applied, "an applied entry must never be truncated (group \(id), index \(index))")
+        assert(index > applier.committed, "a committed entry is never truncated")
         guard let frames, index >= frames.firstIndex, index <= frames.lastIndex else {
             preconditionFailure("entries are only truncated for others that take their place")
         }
@@ -244,6 +247,7 @@ final class Group {
         for release in releases {
             if let hardState = release.hardState { step(.hardStateDurable(hardState)) }
             if let last = release.last {
+                assert(release.installed == nil || snapshots?.isInstalling == true, "an installation is never given up")
                 proposer.noteDurable(through: last.index, at: written)
                 step(.appendDurable(index: last.index, term: last.term))
                 noteCommits(at: written)
@@ -379,6 +383,7 @@ final class Group {
         proposer.close(refusal, unknown: unknown)
         reads.expire(now: .max)
         applier.expireWaiters(now: .max)
+        assert(proposer.queue.isEmpty && proposer.writes.isEmpty && reads.queue.isEmpty, "every request is answered")
     }
 
     /// Whether a log write, an apply task or a snapshot task is running. Log reads don't count.

@@ -25,6 +25,7 @@ extension ClusterHost {
         let turn = schedule.beginTurn()
         let removed = groups.removals
         guard failure == nil else { return now + settings.tickInterval }
+        assert(turn.allSatisfy(groups.isRunning), "a removed group gets no turn")
         propose(in: turn)
         // The disk and the peers get their work first, and do it while this thread applies entries.
         flush(turn)

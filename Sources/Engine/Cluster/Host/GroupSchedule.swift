@@ -67,6 +67,7 @@ final class GroupSchedule {
 
     func endTurn(_ turn: [Group]) {
         for group in turn {
+            assert(group.slot.isDirty && group.slot.isAwake, "a turn visits a group once, and only an awake one")
             group.slot.endTurn()
             group.planTicks()
         }
@@ -105,6 +106,7 @@ final class GroupSchedule {
         guard awake.contains(where: { $0.slot.quietTicks == 0 && $0.needsNoTicks }) else { return }
         awake.removeAll { group in
             guard group.needsNoTicks else { return false }
+            assert(!group.log.hasRequests, "no group sleeps on a write that it has not submitted")
             group.slot.sleep()
             return true
         }

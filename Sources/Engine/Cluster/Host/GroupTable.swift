@@ -49,6 +49,7 @@ final class GroupTable: HostPart {
 
     /// Stops running a group, and fails its requests as ``Group/failRequests(_:unknown:)`` does.
     func remove(_ group: Group, refusal: RequestError, unknown: String) {
+        assert(isRunning(group), "a group is removed only once")
         removals += 1
         all.removeAll { $0 === group }
         withSnapshots.removeAll { $0 === group }
@@ -63,6 +64,7 @@ final class GroupTable: HostPart {
     // MARK: groups that don't run
 
     func beginOutage(_ outage: GroupOutage, retry: (@Sendable () -> Void)?) {
+        assert(byID[outage.group] == nil, "a group that is out of service does not run")
         outages.add(outage, now: now, retry: retry)
     }
 
@@ -106,6 +108,7 @@ final class GroupTable: HostPart {
         // A topic's logs become busy together, and their appends wait behind their seals. So those are spread out.
         var busyLeft = 1 + unsealed.count / Self.busySealTicks
         unsealed.removeAll { group in
+            assert(group.seals.isUnsealed, "a log is listed once, and only until it is sealed")
             guard left > 0, let seal = group.sealIfDue(allowsBusy: busyLeft > 0) else { return false }
             if seal == .floor { busyLeft -= 1 }
             left -= 1

@@ -66,6 +66,7 @@ final class LogPipeline: LogReader {
     var memoryBytes: Int { tail.byteCount }
     /// The oldest entry in memory.
     var firstInMemory: LogIndex? { tail.firstIndex }
+    var lastInMemory: LogIndex? { tail.lastIndex }
 
     /// An entry that is in memory.
     func entry(at index: LogIndex) -> CommittedEntry? { tail.entry(at: index) }
@@ -230,6 +231,7 @@ final class LogPipeline: LogReader {
 
     /// Adds the requests for storage, in the order in which they must be carried out.
     func drainRequests(into requests: inout [StorageRequest]) {
+        assert(request != nil || !release.isAwaited, "nothing waits for a request that is never made")
         if !finished.isEmpty { requests += exchange(&finished, with: []) }
         if let request = closeRequest() { requests.append(request) }
     }
@@ -248,6 +250,7 @@ final class LogPipeline: LogReader {
 
     /// Completes the requests up to `sequence` and returns their waiting actions, in order.
     func complete(through sequence: UInt64) -> [StorageRelease] {
+        assert(sequence < finished.first?.sequence ?? self.sequence + 1, "only a submitted request has a receipt")
         if awaiting.last?.sequence ?? .max <= sequence { return exchange(&awaiting, with: []) }
         let count = awaiting.prefix { $0.sequence <= sequence }.count
         defer { awaiting.removeFirst(count) }

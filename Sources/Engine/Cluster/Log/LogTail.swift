@@ -61,6 +61,7 @@ struct LogTail {
             }
         }
         if head >= batches.count {
+            assert(byteCount == 0, "an empty tail counts no bytes")
             batches.removeAll()
             ends.removeAll()
             firstIndex = nil
@@ -76,6 +77,7 @@ struct LogTail {
             firstIndex = ends[head] + 1
             head += 1
         }
+        assert(firstIndex == nil || firstIndex == batches[head].firstIndex, "the tail begins with its oldest batch")
         if head > 64, head * 2 > batches.count {
             batches.removeFirst(head)
             ends.removeFirst(head)
@@ -146,6 +148,7 @@ struct LogTail {
             let middle = (low + high) / 2
             if ends[middle] < index { low = middle + 1 } else { high = middle }
         }
+        assert(batches[low].firstIndex <= index && ends[low] == batches[low].lastIndex, "`ends` mirrors the batches")
         return low
     }
 }

@@ -149,6 +149,7 @@ final class Outbox {
     }
 
     private func sendBulk(_ position: Int) {
+        assert(peers[position].spareBytes <= peers[position].bulk.byteCount, "spare appends are part of the batch")
         let batch = peers[position].bulk.take()
         peers[position].spareBytes = 0
         peers[position].bytesSent += UInt64(batch.byteCount)

@@ -8,7 +8,9 @@ struct ForwardOrder {
     /// The node that received the unanswered proposals.
     let leader: NodeID
     private var sent: UInt64 = 0
-    private var unanswered = 0
+    private var unanswered: Int = 0 {
+        didSet { assert(unanswered >= 0, "a forwarded proposal ends only once") }
+    }
     /// The newest proposal that was carried out.
     private var newestDone: UInt64 = 0
     private var returned: [(position: UInt64, proposal: Proposal)] = []

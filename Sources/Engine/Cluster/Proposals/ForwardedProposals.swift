@@ -59,6 +59,7 @@ struct ForwardedProposals {
 
     /// Notes a proposal that goes to a leader. Returns the number of the request.
     mutating func add(_ proposal: Proposal, of group: GroupID, to leader: NodeID) -> UInt64 {
+        assert(proposal.addressee != nil || !mustKeepOrder(group, leader: leader), "no write overtakes an earlier one")
         lastRequest &+= 1
         let position = proposal.addressee == nil ? orders[group, default: ForwardOrder(to: leader)].send() : 0
         sent.append(

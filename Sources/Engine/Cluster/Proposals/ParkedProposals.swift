@@ -83,6 +83,7 @@ final class ParkedProposals: HostPart {
         guard let taken = byGroup.removeValue(forKey: id) else { return [] }
         count -= taken.count
         bytes -= taken.reduce(0) { $0 + $1.payload.count }
+        assert(byGroup.isEmpty ? count == 0 && bytes == 0 : count > 0, "the totals follow the parked proposals")
         return taken
     }
 

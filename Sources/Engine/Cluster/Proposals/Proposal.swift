@@ -119,7 +119,7 @@ public struct Proposal: Sendable {
 
     /// Tells the proposer what became of it. Must be called exactly once.
     func answer(_ result: Result<UInt64, RequestError>) {
-        counters?.clientBytes.subtract(countedBytes, ordering: .relaxed)
+        refund()
         completion(result)
     }
 
@@ -128,8 +128,13 @@ public struct Proposal: Sendable {
         guard let eachCompletion, answers.count == Int(operations) else {
             return answer(.failure(.unknown("the leader's answers do not match the commands")))
         }
-        counters?.clientBytes.subtract(countedBytes, ordering: .relaxed)
+        refund()
         eachCompletion(.success(answers))
+    }
+
+    private func refund() {
+        let charged = counters?.clientBytes.subtract(countedBytes, ordering: .relaxed).oldValue
+        assert(charged ?? .max >= countedBytes, "a proposal is answered only once")
     }
 
     /// The proposal in the form that older members can read, when it has one.
@@ -221,6 +226,7 @@ struct PendingWrites {
         let drained = Array(entries.prefix { $0.index <= index })
         entries.removeFirst(drained.count)
         count -= drained.reduce(0) { $0 + $1.commandCount }
+        assert(entries.isEmpty ? count == 0 : count >= 0, "the count follows the entries")
         return drained
     }
 

@@ -101,6 +101,7 @@ struct ProposalQueue {
             if case .begin(let number)? = machine.reservation(in: proposal.payload) { number } else { nil }
         }
         guard let first = due.lazy.compactMap(number).first else { return false }
+        assert(reserved == nil, "reservations never overlap")
         let beginnings = due.filter { number($0) != nil }
         due = due.filter { number($0) == nil } + beginnings.prefix(1)
         putInFront(Array(beginnings.dropFirst()))

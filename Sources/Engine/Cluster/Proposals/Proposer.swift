@@ -67,6 +67,7 @@ final class Proposer {
             follow(followers, term: group.core.term)
             return []
         }
+        assert(admitted.allSatisfy { context.inbox.allows($0.requiredLevel) }, "no fenced command enters the log")
         let entries = joined(id == .controller ? admitted.map(\.unconditional) : admitted)
         let proposed = entries.map {
             ProposedEntry(kind: .data, byteCount: UInt32(FrameHeader.byteCount + $0.payload.count))

@@ -51,6 +51,7 @@ final class GroupReads {
     /// Answers confirmed reads whose index is applied.
     func serve(in group: Group) {
         allowUnconfirmed(in: group)
+        assert(!isAlone || group.leadsAlone, "only a sole member reads without a confirmation")
         for request in queue.drainServable(applied: group.applier.applied) { request.completion(.success(())) }
     }
 

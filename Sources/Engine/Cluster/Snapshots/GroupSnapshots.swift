@@ -146,6 +146,7 @@ final class GroupSnapshots {
     }
 
     private func carryOut(_ effects: SnapshotEffects, in group: Group) {
+        assert(!trimmer.isTrimming || !sender.isCheckpointing, "the log is not trimmed while a checkpoint is made")
         for (kind, text) in effects.problems { context.diagnostics.report(kind, text) }
         for (peer, message) in effects.messages {
             var writer = ByteWriter()
@@ -227,6 +228,7 @@ final class GroupSnapshots {
 
     /// Drops the in-memory log after the core accepted a snapshot. The log writer installs the files.
     func beginInstalling(_ point: SnapshotPoint, in group: Group) {
+        assert(!group.applier.isWorking && !isInstalling, "an installation has the state machine to itself")
         let (install, nextOffset) = receiver.beginInstalling(point)
         group.applier.discardFetched()
         // This node can't tell whether the snapshot includes these writes.

@@ -34,6 +34,7 @@ struct LogTrimmer {
         into effects: inout SnapshotEffects
     ) {
         guard closesSegment || log.canTrim(before: bound) else { return }
+        assert(!isTrimming, "one trim runs at a time")
         isTrimming = true
         let store = source.store
         effects.tasks.append(

@@ -221,6 +221,7 @@ struct SnapshotReceiver {
 
     /// Called periodically: gives up on a silent sender, and removes files that nobody has used for a while.
     mutating func tick(now: UInt64, into effects: inout SnapshotEffects) {
+        assert(incoming == nil || leftoversSince == nil, "the files of a running transfer are no leftovers")
         if let incoming, incoming.phase == .receiving, now >= incoming.lastHeard + 2 * source.settings.timeout {
             effects.problems.append(
                 (.snapshotFailed, "\(source.group): member \(incoming.peer) timed out while sending a snapshot"))

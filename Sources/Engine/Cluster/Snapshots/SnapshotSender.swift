@@ -147,6 +147,7 @@ struct SnapshotSender {
         _ result: Result<SnapshotCheckpoint, SnapshotFailure>, now: UInt64, members: MembershipHistory,
         leadership: Leadership?, into effects: inout SnapshotEffects
     ) {
+        assert(isCheckpointing && checkpoint == nil, "a group has at most one checkpoint")
         isCheckpointing = false
         switch result {
         case .success(let made):
@@ -169,6 +170,7 @@ struct SnapshotSender {
 
     private mutating func dropCheckpoint(into effects: inout SnapshotEffects) {
         guard let kept = checkpoint else { return }
+        assert(transfer == nil, "a checkpoint outlives its transfer")
         checkpoint = nil
         effects.tasks.append(.removal(of: kept.folder, source))
     }
