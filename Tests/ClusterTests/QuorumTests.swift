@@ -25,7 +25,7 @@ import Testing
 
     @Test func aNodeThatStartsWaitsForItsPeers() {
         var watch = PeerWatch()
-        for _ in 0..<PeerWatch.awaitedLooksMax { #expect(look(&watch) == nil) }
+        for _ in 0..<PeerWatch.awaitedChecksMax { #expect(look(&watch) == nil) }
         #expect(look(&watch) == false)
     }
 }

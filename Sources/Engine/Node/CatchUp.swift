@@ -11,7 +11,7 @@ package final class CatchUp: Sendable {
     private static let readTime: UInt64 = 1_000_000_000
     /// A group is not awaited after this many reads in a row have ended without a leader.
     private static let leaderlessReadsMax = 2
-    /// Nanoseconds before a failed read is repeated, and between two looks at partitions that are being opened.
+    /// Nanoseconds before a failed read is repeated, and between two checks of partitions that are being opened.
     private static let pause: UInt64 = 20_000_000
 
     private enum Stage: Equatable {

@@ -65,7 +65,7 @@ extension GroupOpener {
         return (try openEmpty(files, group.hardStateFile), nil)
     }
 
-    /// What is missing between the state and the log; nil when the log goes on where the state ends.
+    /// Describes the gap between the state and the log; nil when the log goes on where the state ends.
     private static func gap(between state: SnapshotPoint?, and log: SegmentedLog) -> String? {
         guard let state else {
             return log.firstIndex == 1

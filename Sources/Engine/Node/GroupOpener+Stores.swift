@@ -121,7 +121,7 @@ extension GroupOpener {
         }
     }
 
-    /// What is missing between the store's files and the log; nil when the log goes on where they end.
+    /// Describes the gap between the store's files and the log; nil when the log goes on where they end.
     private static func gap(between store: any KeyValueStore, and log: SegmentedLog) -> String? {
         let flushed = store.flushed.index
         if log.firstIndex > flushed + 1 {

@@ -67,7 +67,7 @@ struct GroupOpener: Sendable {
         }
     }
 
-    /// What opening found.
+    /// The state in which a group's files were found.
     enum Outcome {
         case whole(OpenedGroup)
         /// The files contradict each other, or some are gone.
@@ -123,7 +123,7 @@ struct GroupOpener: Sendable {
             + options.directory.shellWord
     }
 
-    /// What shows that a group was here before; nil for a new one.
+    /// Describes the evidence that a group was on this node before; nil for a new group.
     private func evidence(of files: GroupFiles) throws(SegmentedLogError) -> String? {
         if registry.contains(files.name) { return "this node has held the group before" }
         if try membershipFile(of: files.name).exists {

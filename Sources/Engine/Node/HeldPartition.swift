@@ -26,7 +26,7 @@ struct HeldPartition: Hashable, Sendable {
     /// It coordinates consumer groups; its state is in a store.
     let isCoordinator: Bool
     var settings: TopicSettings
-    /// Who should belong to the group; nil: all members of the cluster.
+    /// The group's desired members; nil means all members of the cluster.
     var target: GroupTarget?
     /// Whether a damaged replica could be rebuilt.
     var peerCopy = PeerCopy.proven

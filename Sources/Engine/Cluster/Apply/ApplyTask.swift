@@ -37,7 +37,7 @@ public struct ApplyTask: @unchecked Sendable {
 public struct ApplyOutcome: Sendable {
     /// The group that submitted the task.
     public let group: GroupID
-    /// In order; fewer than the task had after a failure.
+    /// The applied entries in log order. After a failure, the rest of the task's entries are missing.
     fileprivate(set) var applied: [AppliedEntry] = []
     fileprivate(set) var writeDelay: UInt64 = 0
     fileprivate(set) var failure: StateMachineFailure?

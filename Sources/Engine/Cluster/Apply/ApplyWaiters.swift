@@ -4,7 +4,7 @@ import Raft
 
 struct ApplyWaiter {
     var index: LogIndex
-    /// On the host's clock.
+    /// The time on the host's clock at which the wait fails.
     var deadline: UInt64
     var body: @Sendable (Result<LogIndex, RequestError>) -> Void
 }

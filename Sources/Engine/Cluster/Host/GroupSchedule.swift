@@ -7,7 +7,7 @@ final class GroupSchedule {
     struct Slot {
         private(set) var isDirty = false
         private(set) var isAwake = false
-        /// The next ticks that may pass the group over, and those that have.
+        /// The number of ticks that may skip the group, and the number that have skipped it.
         private(set) var quietTicks: Int = 0
         private var owedTicks: Int = 0
 
@@ -20,7 +20,7 @@ final class GroupSchedule {
 
         fileprivate mutating func sleep() { isAwake = false }
 
-        /// Returns whether this tick may pass the group over. The core is then owed it.
+        /// Returns whether this tick may skip the group. The core then gets it before its next input.
         mutating func skipsTick() -> Bool {
             guard !isDirty, owedTicks < quietTicks else { return false }
             owedTicks += 1

@@ -198,7 +198,7 @@ public final class HostInbox: Sendable {
     ///
     /// Any completion may run inside the call. So the caller must hold no lock, and must not run at low priority.
     package func deliver(_ events: [HostEvent], lane: PeerLane = .bulk) {
-        // By place: a copy of an event counts several references.
+        // These loops use indexes, because copying an event would retain several references.
         let isLarge = events.indices.reduce(0) { $0 + events[$1].byteCount } > Self.deliveredBytesMax
         let hasProposals = events.indices.contains { if case .propose = events[$0] { true } else { false } }
         enqueue(hasProposals ? events.compactMap(admit) : events, lane: lane, rouse: isLarge ? wake : takeTurn)

@@ -4,7 +4,7 @@ struct OutageTable {
     private struct Entry {
         var outage: GroupOutage
         var attempts: Int
-        /// On the host's clock; `.max` while an attempt is under way, or when there is none to come.
+        /// The time of the next attempt on the host's clock; `.max` while one is under way, or if none will come.
         var retryAt: UInt64
         var retry: (@Sendable () -> Void)?
     }
@@ -16,7 +16,7 @@ struct OutageTable {
 
     func outage(of id: GroupID) -> GroupOutage? { entries[id]?.outage }
 
-    /// - Parameter retry: tries again; nil: never.
+    /// - Parameter retry: reopens the group; nil leaves it out of service until a restart.
     mutating func add(_ outage: GroupOutage, now: UInt64, retry: (@Sendable () -> Void)?) {
         let before = entries[outage.group]
         let attempts = (before?.attempts ?? 0) + 1
@@ -25,7 +25,7 @@ struct OutageTable {
             outage: outage, attempts: attempts, retryAt: retry == nil ? .max : now + delay, retry: retry)
     }
 
-    /// The group runs (again). Returns false when it was not out of service.
+    /// Ends a group's outage. Returns false if it had none.
     mutating func remove(_ id: GroupID) -> Bool { entries.removeValue(forKey: id) != nil }
 
     /// Returns the retries that are due, sorted by group, and records them as running.

@@ -5,30 +5,30 @@ import Raft
 struct PeerWatch {
     private struct Peer {
         var id: NodeID
-        /// When anything last came from it or this process last resumed from a pause, on the host's clock.
+        /// The time of the peer's last message or of the end of this process's last pause, on the host's clock.
         var lastContact: UInt64
         /// The groups have been told that it is gone.
         var isLost = false
-        /// Until then, messages between groups go to it by a third node.
+        /// Until this time, messages between groups go to the peer by a third node.
         var passedOverUntil: UInt64 = 0
         var lacksController: Bool = false
     }
     private var peers: [Peer] = []
-    /// Nodes that said last that their disk is nearly full.
+    /// The peers whose last echo has reported a nearly full disk.
     private(set) var lackingRoom: Set<NodeID> = []
-    private var quorum = Quorum.awaited(looks: 0)
+    private var quorum = Quorum.awaited(checks: 0)
     /// The peers that have answered no echo since the last long pause of this process, and how long that matters.
     private var doubted: [NodeID] = []
     private var doubt: Range<UInt64> = 0..<0
 
     private enum Quorum {
-        /// No majority was reachable in the `looks` checks since startup.
-        case awaited(looks: Int)
+        /// No majority was reachable in the `checks` checks since startup.
+        case awaited(checks: Int)
         case heard, lost
     }
 
     /// Checks without a majority before a starting node reports it. Its peers may be starting too.
-    static let awaitedLooksMax = 40
+    static let awaitedChecksMax = 40
 
     /// Nanoseconds for which a peer that has not answered is passed over.
     static let passOverTime: UInt64 = 10_000_000_000
@@ -57,7 +57,7 @@ struct PeerWatch {
         }
     }
 
-    /// The connection is gone: nothing is to be expected until the peer is heard again.
+    /// Forgets a peer whose connection has ended, so that its silence is not reported as a second loss.
     mutating func forget(_ id: NodeID) {
         peers.removeAll { $0.id == id }
         lackingRoom.remove(id)
@@ -102,14 +102,14 @@ struct PeerWatch {
         return silent
     }
 
-    /// Whether a majority of the voters is alive, when that has changed since the last look; nil when it has not, and
+    /// Whether a majority of the voters is alive, when that has changed since the last check; nil when it has not, and
     /// for a majority that is found in time after startup.
     mutating func quorumChange(voters: [NodeID], own: NodeID) -> Bool? {
         let hasQuorum = voters.count { $0 == own || lastContact(of: $0) != nil } > voters.count / 2
         switch (quorum, hasQuorum) {
         case (.heard, true), (.lost, false): return nil
-        case (.awaited(let looks), false) where looks < Self.awaitedLooksMax:
-            quorum = .awaited(looks: looks + 1)
+        case (.awaited(let checks), false) where checks < Self.awaitedChecksMax:
+            quorum = .awaited(checks: checks + 1)
             return nil
         case (.awaited, true):
             quorum = .heard

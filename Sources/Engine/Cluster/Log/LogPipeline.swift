@@ -64,7 +64,7 @@ final class LogPipeline: LogReader {
 
     /// Bytes of entries held in memory.
     var memoryBytes: Int { tail.byteCount }
-    /// The oldest entry in memory.
+    /// The oldest and the newest entry in memory.
     var firstInMemory: LogIndex? { tail.firstIndex }
     var lastInMemory: LogIndex? { tail.lastIndex }
 
@@ -133,7 +133,7 @@ final class LogPipeline: LogReader {
 
     /// Whether no request is being built or written.
     var isIdle: Bool { request == nil && awaiting.isEmpty }
-    /// Storage has requests that are not done.
+    /// Whether a finished request still waits for its receipt.
     var isWriting: Bool { !awaiting.isEmpty }
 
     private func begin() {
@@ -268,6 +268,6 @@ struct StorageRelease {
     fileprivate(set) var answers: [(proposal: Proposal, base: UInt64, proposed: UInt64)] = []
     fileprivate(set) var installed: SnapshotPoint?
 
-    /// Whether more than the entries' durability follows from it.
+    /// Whether a message, an answer, a hard state or a snapshot waits for the request, besides its entries.
     fileprivate var isAwaited: Bool { !messages.isEmpty || !answers.isEmpty || hardState != nil || installed != nil }
 }

@@ -1,6 +1,6 @@
 // The answer to one command of a proposal whose commands are answered one by one.
 
-/// What one command gave.
+/// The outcome of one command of a proposal.
 package struct CommandAnswer: Hashable, Sendable {
     /// A number, or the reason why this command alone failed.
     package var result: Result<UInt64, RequestError>

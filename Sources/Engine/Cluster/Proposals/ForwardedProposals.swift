@@ -11,7 +11,7 @@ struct SentProposal {
     let proposal: Proposal
     /// The position among the group's proposals sent to this leader.
     fileprivate var position: UInt64
-    /// Since when another node has led, as far as this one knows.
+    /// The time at which this node noticed that `leader` has a successor.
     fileprivate var replacedAt: UInt64?
 }
 
@@ -41,7 +41,7 @@ struct HeldAnswer {
 
 struct ForwardedProposals {
     private var sent: [SentProposal] = []
-    /// Their proposals still count against the bound on waiting writes.
+    /// The proposals of held answers still count against the bound on waiting writes.
     private var held: [HeldAnswer] = []
     /// The ordering state of each group with unanswered proposals.
     private var orders: [GroupID: ForwardOrder] = [:]
@@ -68,7 +68,7 @@ struct ForwardedProposals {
         return lastRequest
     }
 
-    /// The leader answered a request; nil for one that is not known (any more).
+    /// Removes the proposal that a leader has answered; nil if it is unknown or was given up.
     mutating func remove(request: UInt64) -> SentProposal? {
         sent.firstIndex { $0.request == request }.map { sent.remove(at: $0) }
     }

@@ -59,7 +59,7 @@ public struct Proposal: Sendable {
     public var leaderPatience: UInt64
     /// The time on the host's clock at which the proposal times out; set when the host accepts it.
     private(set) var deadline: UInt64 = 0
-    /// Until when it may wait for a leader; set when the host accepts it.
+    /// The time until which the proposal may wait for a leader; set when the host accepts it.
     private(set) var leaderDeadline: UInt64 = 0
 
     /// Creates a proposal. `completion` is called exactly once, with the command's result or an error.
@@ -80,7 +80,7 @@ public struct Proposal: Sendable {
     /// The commands that wait for this proposal's answer. A duplicate has no operations, and counts as one.
     var commandCount: Int { max(1, Int(operations)) }
 
-    /// Nanoseconds. The sender repeats its request, perhaps to another leader.
+    /// An addressed proposal's timeout in nanoseconds. It is short, because the sender retries, perhaps elsewhere.
     static let addressedTimeout: UInt64 = 2_000_000_000
 
     /// Bytes charged in addition to the payload, for the memory of the waiting request.

@@ -289,7 +289,7 @@ final class Proposer {
 
     // MARK: answers
 
-    /// These two record the times of a write's stages, for metrics.
+    /// Records when entries became durable, for the metrics of a write's stages.
     func noteDurable(through index: LogIndex, at time: UInt64) { writes.noteDurable(through: index, at: time) }
     func noteCommitted(through index: LogIndex, at time: UInt64) { writes.noteCommitted(through: index, at: time) }
 

@@ -61,7 +61,7 @@ final class GroupSnapshots {
     func tick(in group: Group) {
         // There may be thousands of groups, and few of them send or receive a snapshot.
         guard context.now >= nextTick else { return }
-        defer { nextTick = isIdle ? trimmer.nextLook : 0 }
+        defer { nextTick = isIdle ? trimmer.nextCheck : 0 }
         if group.core.isAsleep, idleAt == group.applier.applied, !needsDiskSpace {
             trimmer.postpone(now: context.now)
             return
@@ -202,7 +202,7 @@ final class GroupSnapshots {
         // small that its reserve can take it, a snapshot frees its disk.
         let logBytes = log.file.extents.reduce(0) { $0 + $1.byteCount }
         let (bytes, applied) = (store.snapshotBytes, group.applier.applied)
-        let last = trimmer.look(applied: applied, bytes: max(bytes, logBytes))
+        let last = trimmer.record(applied: applied, bytes: max(bytes, logBytes))
         guard group.core.role == .leader, bytes < reserve / 3, last.bytesMax > 2 * bytes + kept / 8
         else { return min(bound, firstNeededByLive(of: group, within: reserve / 2)) }
         let stuck = group.core.progress.filter { context.lowMembers.contains($0.id) && $0.match < last.applied }

@@ -6,24 +6,26 @@ import SegmentedLog
 struct LogTrimmer {
     private let source: SnapshotSource
     private(set) var isTrimming = false
-    private(set) var nextLook: UInt64 = 0
-    /// Of the looks while disk space was needed: the applied index at the last one, and the largest size at any.
+    private(set) var nextCheck: UInt64 = 0
+    /// While disk space is low, the trimmer checks the log again and again. This is the applied index at the last of
+    /// those checks, and the largest size of the log or the state at any of them. A follower that is still behind that
+    /// index is stuck, and a state far below that size shows that a snapshot would free the follower's disk.
     private var seen: (applied: LogIndex, bytesMax: UInt64) = (0, 0)
 
     init(source: SnapshotSource) { self.source = source }
 
     /// Whether it is time to check the log. Also schedules the next check.
     mutating func isDue(now: UInt64) -> Bool {
-        guard now >= nextLook else { return false }
+        guard now >= nextCheck else { return false }
         postpone(now: now)
         return !isTrimming
     }
 
     /// Delays the next check by one interval.
-    mutating func postpone(now: UInt64) { nextLook = now + source.settings.compactionInterval }
+    mutating func postpone(now: UInt64) { nextCheck = now + source.settings.compactionInterval }
 
-    /// Notes the group's position and size, and returns what earlier looks saw.
-    mutating func look(applied: LogIndex, bytes: UInt64) -> (applied: LogIndex, bytesMax: UInt64) {
+    /// Notes the group's position and size, and returns what the earlier checks have seen.
+    mutating func record(applied: LogIndex, bytes: UInt64) -> (applied: LogIndex, bytesMax: UInt64) {
         exchange(&seen, with: (applied, max(bytes, seen.bytesMax)))
     }
 
@@ -63,7 +65,7 @@ struct LogTrimmer {
             })
     }
 
-    /// A failure costs space only; the next look tries again.
+    /// Ends a trim. A failure only costs disk space, and the next check tries again.
     mutating func trimmed(_ failure: SnapshotFailure?, into effects: inout SnapshotEffects) {
         isTrimming = false
         if let failure {

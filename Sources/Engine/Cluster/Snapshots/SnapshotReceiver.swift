@@ -9,7 +9,7 @@ struct SnapshotReceiver {
     private var incoming: IncomingSnapshot?
     /// The files of the newest transfer. Kept after it is abandoned, because chunk writes may still be running.
     private var files: IncomingFiles?
-    /// Since when received files lie around unused; 0: since before the start.
+    /// The time since which received files have been unused; 0 if an earlier run of the node may have left some.
     private var leftoversSince: UInt64?
 
     init(source: SnapshotSource) {
@@ -212,7 +212,7 @@ struct SnapshotReceiver {
         say(.finished(index: 0, reason: reason), incoming.transfer, incoming.peer, into: &effects)
     }
 
-    /// The files stay for the next try.
+    /// Ends a failed transfer. Its files stay, so that the next one can resume.
     private mutating func giveUp(now: UInt64) {
         incoming = nil
         leftoversSince = now
@@ -236,7 +236,7 @@ struct SnapshotReceiver {
         }
     }
 
-    /// The connection to a member broke.
+    /// Gives up a transfer from a lost peer, unless the installation has begun.
     mutating func abandon(_ peer: NodeID, now: UInt64) {
         if incoming?.peer == peer, !isInstalling { giveUp(now: now) }
     }

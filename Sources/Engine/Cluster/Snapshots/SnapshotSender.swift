@@ -11,14 +11,14 @@ struct SnapshotSender {
         var logStart: LogIndex
         /// A checkpoint that ends before this entry is of no use to the core.
         var snapshotIndex: LogIndex
-        /// The log is being cut: no transfer begins.
+        /// Whether the log is being trimmed. No transfer begins meanwhile, because `logStart` is about to move.
         var isTrimming: Bool
     }
     private struct Checkpoint {
         var folder: String
         var manifest: SnapshotManifest
         var usedAt: UInt64
-        /// Since when every offer of it was refused.
+        /// The time since which members have refused every offer of this checkpoint.
         var refusedSince: UInt64?
     }
 
@@ -266,7 +266,7 @@ struct SnapshotSender {
         }
     }
 
-    /// The connection to a member broke.
+    /// Ends the transfer to a lost peer as failed.
     mutating func abandon(_ peer: NodeID, now: UInt64, into effects: inout SnapshotEffects) {
         if transfer?.peer == peer { end(index: 0, now: now, into: &effects) }
     }
