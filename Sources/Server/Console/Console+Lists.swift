@@ -65,7 +65,7 @@ extension Console {
     /// Needs no quorum.
     /// - Parameter detailed: the topic whose partitions and settings are listed too.
     func topics(of gate: ServiceGate, detailed: String?, where isVisible: (String) -> Bool) throws -> TopicList {
-        guard let sizes = gate.current?.brokerStatistics().topics else { throw gate.notYet }
+        let sizes = try gate.running.get().brokerStatistics().topics
         let all = gate.describe().topics.filter { !$0.isInternal && isVisible($0.name) }.sorted { $0.name < $1.name }
         let topics = all.prefix(Self.rowsMax).map { topic in
             let held = topic.partitions.filter(gate.holds)
@@ -107,8 +107,8 @@ extension Console {
 
     /// The groups whose coordinator has a replica on this node. Needs a quorum.
     func groups(of gate: ServiceGate, visibleWith grants: Grants) async throws -> GroupList {
-        let (pending, wait) = (PendingRequests.shared, Self.waitMillisecondsMax)
-        let listing = try await pending.run(.read, within: wait) { gate.list(completion: $0) }.get()
+        let (groups, wait) = (gate.handle { $0.consumerGroups }, Self.waitMillisecondsMax)
+        let listing = try await groups.call(.read, within: wait) { $0.list(completion: $1) }.get()
         var layouts: [String: TopicLayout] = [:]
         var readable: [TopicPartition: Range<UInt64>] = [:]
         for topic in gate.describe().topics {
@@ -126,7 +126,7 @@ extension Console {
                 list.isComplete = false
                 break
             }
-            let offsets = try await pending.run(.read, within: wait) { gate.offsets(of: group.name, completion: $0) }
+            let offsets = try await groups.call(.read, within: wait) { $0.offsets(of: group.name, completion: $1) }
                 .get()
             let lag = Lag(of: group, offsets: offsets, layout: { layouts[$0] }, readable: { readable[$0] })
             list.groups.append(

@@ -62,8 +62,9 @@ extension Console {
             name: body.required("name"), partitions: body.number("partitions", UInt32.self) ?? 1,
             replicationFactor: body.number("replicas", UInt32.self) ?? 0)
         try await admission.perform(.createTopic(topic.name), from: context.caller, rates: .paid) { gate in
-            try await PendingRequests.shared.run(.write) { gate.createTopic(topic, ifNotExists: false, completion: $0) }
-                .get()
+            try await gate.handle { $0.broker }.call(.write) {
+                $0.createTopic(topic, ifNotExists: false, completion: $1)
+            }.get()
         }
         return try answer(ChangeAnswer(success: true))
     }
@@ -83,8 +84,8 @@ extension Console {
     private func partitions(of name: String, _ parameters: QueryParameters, in gate: ServiceGate) throws
         -> [PartitionDescription]
     {
-        guard gate.current != nil else { throw gate.notYet }
-        guard let topic = gate.describe().topics.first(where: { $0.name == name && !$0.isInternal })
+        let topics = try gate.running.get().broker.describe().topics
+        guard let topic = topics.first(where: { $0.name == name && !$0.isInternal })
         else { throw HTTPProblem(status: .notFound, message: "there is no such topic; /console/topics lists them") }
         var partitions = topic.partitions
         if let text = parameters.first("partition") {
@@ -110,8 +111,7 @@ extension Console {
             throw HTTPProblem.badRequest("'from' is not base64; give the field 'next' of the page before")
         }
         let gate = try admission.admit(.previewKeys(prefix: prefix), from: context.caller, rates: .paid)
-        guard let services = gate.current else { throw gate.notYet }
-        guard let store = services.store else {
+        guard let store = try gate.running.get().store else {
             throw RequestError.unavailable("keyvalue is out of service on this node; its status says why")
         }
         let grants = context.caller.grants

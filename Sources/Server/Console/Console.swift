@@ -66,8 +66,8 @@ package final class Console: Service {
     private func publish(until end: StreamEnd) async throws {
         while !streams.isEmpty {
             let next = ContinuousClock.now + Self.eventInterval
-            let overview = try? await PendingRequests.shared.run(.read, within: Self.waitMillisecondsMax, until: end) {
-                gate.overview(completion: $0)
+            let overview = try? await gate.administration.call(.read, within: Self.waitMillisecondsMax, until: end) {
+                $0.overview(completion: $1)
             }.get()
             var members: [NodeID: MemberReport] = [:]
             if let overview {
@@ -85,7 +85,7 @@ package final class Console: Service {
     }
 
     private func event(_ overview: ClusterOverview?, _ members: [NodeID: MemberReport]) -> ConsoleEvent {
-        let (status, space) = (gate.status(), gate.current?.disk.space)
+        let (status, space) = (gate.status(), gate.current?.broker.disk.space)
         let cluster = overview.map { ClusterDocument($0, reports: members, applicants: gate.applicants) }
         let own = requests.traffic
         var nodes = [status.nodeID: own]

@@ -11,38 +11,37 @@ import SwiftProtobuf
 
 /// `strata.v1.Admin` over a node's topics.
 package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
-    let topics: any TopicAdministration
-    let cluster: any ClusterAdministration
+    let topics: ServiceHandle<any TopicAdministration>
+    let cluster: ServiceHandle<any ClusterAdministration>
     /// Returns this node's details.
     package let node: @Sendable () -> NodeDetails
-    let broker: any BrokerService
+    let broker: ServiceHandle<any BrokerService>
     let requests: RequestMetrics
-    let pending: PendingRequests
 
     package init(
-        topics: any TopicAdministration, cluster: any ClusterAdministration, broker: any BrokerService,
-        requests: RequestMetrics, node: @escaping @Sendable () -> NodeDetails, pending: PendingRequests = .shared
+        topics: ServiceHandle<any TopicAdministration>, cluster: ServiceHandle<any ClusterAdministration>,
+        broker: ServiceHandle<any BrokerService>,
+        requests: RequestMetrics, node: @escaping @Sendable () -> NodeDetails
     ) {
         self.broker = broker
         self.requests = requests
         self.topics = topics
         self.cluster = cluster
         self.node = node
-        self.pending = pending
     }
 
     func deleteTopic(
         request: Strata_V1_DeleteTopicRequest, context: ServerContext
     ) async throws -> Strata_V1_DeleteTopicResponse {
-        try await pending.run(.write) { topics.deleteTopic(request.name, completion: $0) }.orStatus()
+        try await topics.call(.write) { $0.deleteTopic(request.name, completion: $1) }.orStatus()
         return .init()
     }
 
     func addPartitions(
         request: Strata_V1_AddPartitionsRequest, context: ServerContext
     ) async throws -> Strata_V1_AddPartitionsResponse {
-        try await pending.run(.write) {
-            topics.addPartitions(to: request.name, count: request.count, completion: $0)
+        try await topics.call(.write) {
+            $0.addPartitions(to: request.name, count: request.count, completion: $1)
         }.orStatus()
         return .init()
     }
@@ -51,9 +50,9 @@ package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
         request: Strata_V1_ChangeTopicRequest, context: ServerContext
     ) async throws -> Strata_V1_ChangeTopicResponse {
         let settings = try request.settings.asTopicSettings().orStatus()
-        try await pending.run(.write) {
-            topics.changeTopic(
-                request.name, replicationFactor: request.replicationFactor, settings: settings, completion: $0)
+        try await topics.call(.write) {
+            $0.changeTopic(
+                request.name, replicationFactor: request.replicationFactor, settings: settings, completion: $1)
         }.orStatus()
         return .init()
     }
@@ -61,9 +60,9 @@ package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
     func deleteRecords(
         request: Strata_V1_DeleteRecordsRequest, context: ServerContext
     ) async throws -> Strata_V1_DeleteRecordsResponse {
-        let start = try await pending.run(.write) {
-            topics.deleteRecords(
-                topic: request.topic, partition: request.partition, before: request.beforeOffset, completion: $0)
+        let start = try await topics.call(.write) {
+            $0.deleteRecords(
+                topic: request.topic, partition: request.partition, before: request.beforeOffset, completion: $1)
         }.orStatus()
         return .with { $0.logStartOffset = start }
     }
@@ -83,10 +82,10 @@ package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
     private func place(
         _ request: Strata_V1_PlacePartitionRequest, isDryRun: Bool
     ) async throws -> Strata_V1_PlacePartitionResponse {
-        try await pending.run(.write) {
-            topics.place(
+        try await topics.call(.write) {
+            $0.place(
                 topic: request.topic, partition: request.partition, on: request.nodes, isDryRun: isDryRun,
-                completion: $0)
+                completion: $1)
         }.orStatus()
         return .init()
     }
@@ -94,8 +93,8 @@ package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
     func balanceReplicas(
         request: Strata_V1_BalanceReplicasRequest, context: ServerContext
     ) async throws -> Strata_V1_BalanceReplicasResponse {
-        let moves = try await pending.run(.write) {
-            topics.balance(isDryRun: request.dryRun, completion: $0)
+        let moves = try await topics.call(.write) {
+            $0.balance(isDryRun: request.dryRun, completion: $1)
         }.orStatus()
         return .with { response in
             response.moves = moves.map { move in
@@ -116,7 +115,7 @@ extension AdminGRPCService {
     ) async throws -> Strata_V1_DescribeNodeResponse {
         var configurations: [UInt64: Configuration] = [:]
         if request.withVoters {
-            let overview = try await pending.run(.read) { cluster.overview(completion: $0) }.orStatus()
+            let overview = try await cluster.call(.read) { $0.overview(completion: $1) }.orStatus()
             for group in overview.groups { configurations[group.group.rawValue] = group.configuration }
         }
         let details = node()
@@ -145,7 +144,7 @@ extension AdminGRPCService {
     ) async throws -> Strata_V1_PreviewRecordsResponse {
         do {
             let records = try await RecordPreview.newest(
-                of: request.topic, partition: request.partition, in: broker,
+                of: request.topic, partition: request.partition, in: broker.result.get(),
                 within: PendingRequests.defaultMilliseconds)
             return .with { $0.records = records.map { Strata_V1_RecordPreview($0) } }
         } catch let error as RequestError {

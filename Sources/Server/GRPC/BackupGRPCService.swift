@@ -16,18 +16,16 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
     /// How long a copy may take to begin: the store flushes its memory to files first.
     static let beginMilliseconds: Int64 = 60_000
 
-    let backups: any CutBackupService
-    let transactions: any TransactionService
-    let pending: PendingRequests
+    let backups: ServiceHandle<any CutBackupService>
+    let transactions: ServiceHandle<any TransactionService>
     /// Reads the files.
     private let reading = DispatchQueue(label: "strata-backup", qos: .utility)
 
     package init(
-        backups: any CutBackupService, transactions: any TransactionService, pending: PendingRequests = .shared
+        backups: ServiceHandle<any CutBackupService>, transactions: ServiceHandle<any TransactionService>
     ) {
         self.transactions = transactions
         self.backups = backups
-        self.pending = pending
     }
 
     func copyGroup(
@@ -38,8 +36,8 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
                 code: .invalidArgument,
                 message: "'\(request.group.excerpt)' is not a group; write controller, keyvalue or partition-16")
         }
-        let copy = try await pending.run(.read, within: Self.beginMilliseconds) {
-            backups.backup(group, before: request.cut, completion: $0)
+        let copy = try await backups.call(.read, within: Self.beginMilliseconds) {
+            $0.backup(group, before: request.cut, completion: $1)
         }.orStatus()
         // Releasing the last reference deletes the copy's files, so release it on the I/O queue.
         defer { reading.async { withExtendedLifetime(copy) {} } }
@@ -58,7 +56,7 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
         guard let step = steps[request.step], request.number > 0 else {
             throw RPCError(code: .invalidArgument, message: "a cut needs a step and a number above 0")
         }
-        let result = await pending.run(.write) { transactions.cut(step, number: request.number, completion: $0) }
+        let result = await transactions.call(.write) { $0.cut(step, number: request.number, completion: $1) }
         // The other refusals are temporary, such as that of one backup too many.
         if case .failure(let error) = result, case .invalid(let what, _) = error, let reason = what.transactionRefusal {
             throw RPCError(code: reason == .invalidState ? .aborted : .unavailable, message: "\(error)")

@@ -129,9 +129,9 @@ extension BrokerGRPCService {
         try await withRPCCancellationHandler {
             func currentOffsets() async throws -> PartitionOffsets {
                 try await whenReady(end) {
-                    await pending.run(.read, until: end) {
-                        broker.offsets(
-                            topic: request.topic, partition: request.partition, from: replica, completion: $0)
+                    await broker.call(.read, until: end) {
+                        $0.offsets(
+                            topic: request.topic, partition: request.partition, from: replica, completion: $1)
                     }
                 }
             }
@@ -188,17 +188,18 @@ extension BrokerGRPCService {
     private func fetch(
         _ request: Strata_V1_ConsumeRequest, from offset: UInt64, atMost bytesMax: Int, wait: UInt32, _ end: StreamEnd
     ) async -> Result<FetchedBatches, RequestError> {
-        await pending.run(.read, within: Int64(wait) + PendingRequests.defaultMilliseconds, until: end) {
+        await broker.call(.read, within: Int64(wait) + PendingRequests.defaultMilliseconds, until: end) {
+            broker, done in
             let replica: ReadReplica = request.allowFollower ? .any : .leader
             if request.readUncommitted, let broker = broker as? any IsolatingService {
                 let position = FetchPosition(
                     topic: request.topic, partition: request.partition, offset: offset, maxBytes: bytesMax)
                 return broker.fetch(
-                    position, waitMilliseconds: wait, from: replica, isolation: .uncommitted, completion: $0)
+                    position, waitMilliseconds: wait, from: replica, isolation: .uncommitted, completion: done)
             }
             broker.fetch(
                 topic: request.topic, partition: request.partition, offset: offset, maxBytes: bytesMax,
-                waitMilliseconds: wait, from: replica, completion: $0)
+                waitMilliseconds: wait, from: replica, completion: done)
         }
     }
 
@@ -245,10 +246,10 @@ extension BrokerGRPCService {
         case .startEarliest: return offsets.logStartOffset
         case .startLatest: return request.end(of: offsets)
         case .startTimestamp:
-            let search = TimestampSearch(
-                broker: broker, pending: pending, topic: request.topic, partition: request.partition,
-                from: request.allowFollower ? .any : .leader, isolation: request.isolation, until: end)
             do {
+                let search = try TimestampSearch(
+                    broker: broker.result.get(), topic: request.topic, partition: request.partition,
+                    from: request.allowFollower ? .any : .leader, isolation: request.isolation, until: end)
                 let found = try await besideEventLoops {
                     try await search.first(atOrAfter: request.timestampMs, in: offsets)
                 }

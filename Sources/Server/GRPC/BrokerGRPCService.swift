@@ -12,18 +12,16 @@ import SwiftProtobuf
 
 /// `strata.v1.LogBroker` over a broker.
 package struct BrokerGRPCService: RegistrableRPCService {
-    let broker: any BrokerService
-    let pending: PendingRequests
+    let broker: ServiceHandle<any BrokerService>
     let operations: GRPCOperations
     let batches: ProduceRequests.Service
 
     package init(
-        broker: any BrokerService, inbox: HostInbox? = nil, pending: PendingRequests = .shared,
+        broker: ServiceHandle<any BrokerService>, inbox: HostInbox? = nil,
         operations: GRPCOperations = GRPCOperations()
     ) {
         self.operations = operations
         self.broker = broker
-        self.pending = pending
         batches = ProduceRequests.Service(broker: broker, inbox: inbox, metrics: operations.produce)
     }
 
@@ -46,8 +44,8 @@ package struct BrokerGRPCService: RegistrableRPCService {
             let topic = NewTopic(
                 name: request.name, partitions: request.partitions == 0 ? 1 : request.partitions,
                 replicationFactor: request.replicationFactor, settings: settings)
-            result = await pending.run(.write) {
-                broker.createTopic(topic, ifNotExists: request.ifNotExists, completion: $0)
+            result = await broker.call(.write) {
+                $0.createTopic(topic, ifNotExists: request.ifNotExists, completion: $1)
             }
         case .failure(let error): result = .failure(error)
         }
@@ -90,8 +88,8 @@ package struct BrokerGRPCService: RegistrableRPCService {
     private func addFirstOpen(to topic: inout Strata_V1_TopicMetadata) async {
         for place in topic.partitions.indices where topic.partitions[place].hasOffsets {
             let (name, number) = (topic.name, topic.partitions[place].partition)
-            let result = await pending.run(.read) {
-                broker.offsets(topic: name, partition: number, from: .any, completion: $0)
+            let result = await broker.call(.read) {
+                $0.offsets(topic: name, partition: number, from: .any, completion: $1)
             }
             guard case .success(let offsets) = result else {
                 topic.partitions[place].clearOffsets()
@@ -107,8 +105,8 @@ package struct BrokerGRPCService: RegistrableRPCService {
     /// Returns this node's view of the cluster, with only the topics for which the caller has a permission. Fails with
     /// UNAVAILABLE if the node can't confirm that its view is current.
     private func describe(_ topics: [String]) async throws -> ClusterDescription {
-        var cluster = try await pending.run(.read) {
-            broker.describe(topics: topics, waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $0)
+        var cluster = try await broker.call(.read) {
+            $0.describe(topics: topics, waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $1)
         }.orStatus()
         let grants = try Caller.ofCall.currentGrants()
         cluster.topics.removeAll { !grants.allowsAnyAction(on: .topic($0.name)) }
@@ -118,7 +116,7 @@ package struct BrokerGRPCService: RegistrableRPCService {
     func initProducer(
         request: Strata_V1_InitProducerRequest, context: ServerContext
     ) async throws -> Strata_V1_InitProducerResponse {
-        let result = await pending.run(.write) { broker.initProducer(completion: $0) }
+        let result = await broker.call(.write) { $0.initProducer(completion: $1) }
         // Answer UNIMPLEMENTED, like a server without this call, so that clients handle only one case.
         if case .failure(.invalid(.unsupported, _)) = result { _ = try result.orStatus() }
         return .with { response in

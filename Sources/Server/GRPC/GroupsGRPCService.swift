@@ -14,17 +14,15 @@ import SwiftProtobuf
 
 /// `strata.v1.ConsumerGroups` over a node's coordinators.
 package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
-    let groups: any ConsumerGroupService
-    let pending: PendingRequests
+    let groups: ServiceHandle<any ConsumerGroupService>
     let operations: GRPCOperations
 
     package init(
-        groups: any ConsumerGroupService, pending: PendingRequests = .shared,
+        groups: ServiceHandle<any ConsumerGroupService>,
         operations: GRPCOperations = GRPCOperations()
     ) {
         self.operations = operations
         self.groups = groups
-        self.pending = pending
     }
 
     // MARK: members
@@ -36,7 +34,7 @@ package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol
         let heartbeat = GroupHeartbeat(request, from: context.remotePeer)
         let operation = request.memberEpoch == 0 ? operations.joinGroup : operations.heartbeat
         let span = operation.startSpan()
-        let result = await pending.run(.write) { groups.heartbeat(heartbeat, completion: $0) }
+        let result = await groups.call(.write) { $0.heartbeat(heartbeat, completion: $1) }
         operation.record(since: begun, RequestOutcome(result))
         span?.end(RequestOutcome(result))
         return .with { response in
@@ -55,8 +53,8 @@ package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol
     ) async throws -> Strata_V1_LeaveGroupResponse {
         let member = GroupMemberName(group: request.group, member: request.memberID)
         let instance = request.hasInstanceID ? request.instanceID : nil
-        let result = await pending.run(.write) {
-            groups.leave(member, instanceID: instance, comesBack: request.comesBack, completion: $0)
+        let result = await groups.call(.write) {
+            $0.leave(member, instanceID: instance, comesBack: request.comesBack, completion: $1)
         }
         return .with { response in result.failure.map { response.error = Strata_V1_GroupError($0) } }
     }
@@ -66,7 +64,7 @@ package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol
         var topics: [Strata_V1_TopicPartitions] = []
         for partition in partitions {
             if topics.last?.topicID != partition.topic {
-                guard let name = groups.topicName(partition.topic) else { continue }
+                guard let name = groups.current?.topicName(partition.topic) else { continue }
                 var topic = Strata_V1_TopicPartitions()
                 topic.topic = name
                 topic.topicID = partition.topic
@@ -104,7 +102,7 @@ package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol
     /// One answer for each request.
     private func commit(_ requests: [Strata_V1_CommitOffsetsRequest]) async -> [Strata_V1_CommitOffsetsResponse] {
         guard !requests.isEmpty else { return [] }
-        let result = await pending.run(.write) { completion in
+        let result = await groups.call(.write) { groups, completion in
             groups.commit(requests.map { NamedCommit($0) }) { completion(.success($0)) }
         }
         let answers: [Result<Void, RequestError>] =
@@ -121,13 +119,12 @@ package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol
         request: Strata_V1_FetchOffsetsRequest, context: ServerContext
     ) async throws -> Strata_V1_FetchOffsetsResponse {
         let grants = try Caller.ofCall.currentGrants()
-        let result: Result<StableOffsets, RequestError> =
+        let result: Result<StableOffsets, RequestError> = await groups.call(.read) { groups, done in
             if request.requireStable, let transactions = groups as? any TransactionService {
-                await pending.run(.read) { transactions.stableOffsets(of: request.group, completion: $0) }
-            } else {
-                await pending.run(.read) { groups.offsets(of: request.group, completion: $0) }
-                    .map { StableOffsets(offsets: $0, unstable: []) }
+                return transactions.stableOffsets(of: request.group, completion: done)
             }
+            groups.offsets(of: request.group) { done($0.map { StableOffsets(offsets: $0, unstable: []) }) }
+        }
         return .with { response in
             switch result {
             case .success(let found):
@@ -147,8 +144,8 @@ package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol
     func resetOffsets(
         request: Strata_V1_ResetOffsetsRequest, context: ServerContext
     ) async throws -> Strata_V1_ResetOffsetsResponse {
-        let result = await pending.run(.write) {
-            groups.setOffsets(request.offsets.map { NamedOffset($0) }, of: request.group, completion: $0)
+        let result = await groups.call(.write) {
+            $0.setOffsets(request.offsets.map { NamedOffset($0) }, of: request.group, completion: $1)
         }
         return .with { response in result.failure.map { response.error = Strata_V1_GroupError($0) } }
     }
@@ -159,7 +156,7 @@ package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol
         request: Strata_V1_ListGroupsRequest, context: ServerContext
     ) async throws -> Strata_V1_ListGroupsResponse {
         let grants = try Caller.ofCall.currentGrants()
-        let result = await pending.run(.read) { groups.list(completion: $0) }
+        let result = await groups.call(.read) { $0.list(completion: $1) }
         return .with { response in
             switch result {
             case .success(let listing):
@@ -177,8 +174,8 @@ package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol
         request: Strata_V1_DescribeGroupRequest, context: ServerContext
     ) async throws -> Strata_V1_DescribeGroupResponse {
         let grants = try Caller.ofCall.currentGrants()
-        let described = await pending.run(.read) { groups.describe(request.group, completion: $0) }
-        let offsets = await pending.run(.read) { groups.offsets(of: request.group, completion: $0) }
+        let described = await groups.call(.read) { $0.describe(request.group, completion: $1) }
+        let offsets = await groups.call(.read) { $0.offsets(of: request.group, completion: $1) }
         return .with { response in
             switch (described, offsets) {
             case (.success(let group), .success(let offsets)):
@@ -204,7 +201,7 @@ package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol
     func deleteGroup(
         request: Strata_V1_DeleteGroupRequest, context: ServerContext
     ) async throws -> Strata_V1_DeleteGroupResponse {
-        let result = await pending.run(.write) { groups.delete(request.group, completion: $0) }
+        let result = await groups.call(.write) { $0.delete(request.group, completion: $1) }
         return .with { response in result.failure.map { response.error = Strata_V1_GroupError($0) } }
     }
 }

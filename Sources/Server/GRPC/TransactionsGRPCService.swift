@@ -13,15 +13,14 @@ import SwiftProtobuf
 package struct TransactionsGRPCService: Strata_V1_Transactions.SimpleServiceProtocol {
     private static let timeoutMsDefault: Int32 = 60_000
 
-    private let transactions: any TransactionService
-    private let pending: PendingRequests
+    private let transactions: ServiceHandle<any TransactionService>
     private let operations: GRPCOperations
 
     package init(
-        transactions: any TransactionService, pending: PendingRequests = .shared,
+        transactions: ServiceHandle<any TransactionService>,
         operations: GRPCOperations = GRPCOperations()
     ) {
-        (self.transactions, self.pending, self.operations) = (transactions, pending, operations)
+        (self.transactions, self.operations) = (transactions, operations)
     }
 
     func initTransactions(
@@ -31,8 +30,8 @@ package struct TransactionsGRPCService: Strata_V1_Transactions.SimpleServiceProt
         var former = request.former
         former.transactionalID = request.transactionalID
         let identity = request.hasFormer ? try TransactionalProducer(former) : nil
-        let result = await pending.run(.write) {
-            transactions.initProducer(request.transactionalID, timeoutMs: timeoutMs, former: identity, completion: $0)
+        let result = await transactions.call(.write) {
+            $0.initProducer(request.transactionalID, timeoutMs: timeoutMs, former: identity, completion: $1)
         }
         return try .answering(result) { $0.producer = Strata_V1_TransactionalProducer($1) }
     }
@@ -46,8 +45,8 @@ package struct TransactionsGRPCService: Strata_V1_Transactions.SimpleServiceProt
             let partitions = request.topics.flatMap { topic in
                 topic.partitions.map { NamedPartition(topic: topic.topic, partition: $0) }
             }
-            let result = await pending.run(.write) {
-                transactions.add(partitions, groups: request.groups, to: producer, completion: $0)
+            let result = await transactions.call(.write) {
+                $0.add(partitions, groups: request.groups, to: producer, completion: $1)
             }
             return try .answering(result) { $0.number = $1 }
         }
@@ -59,8 +58,8 @@ package struct TransactionsGRPCService: Strata_V1_Transactions.SimpleServiceProt
     ) async throws {
         try await response.answerEach(of: request, as: operations.commitOffsets, context) { request in
             let producer = try TransactionalProducer(request.producer)
-            let result = await pending.run(.write) {
-                transactions.commit(NamedCommit(request.commit), in: producer, completion: $0)
+            let result = await transactions.call(.write) {
+                $0.commit(NamedCommit(request.commit), in: producer, completion: $1)
             }
             return try .answering(result)
         }
@@ -73,8 +72,8 @@ package struct TransactionsGRPCService: Strata_V1_Transactions.SimpleServiceProt
         try await response.answerEach(of: request, as: operations.endTransaction, context) { request in
             let producer = try TransactionalProducer(request.producer)
             let proof = TransactionProof(number: request.number)
-            let result = await pending.run(.write) {
-                transactions.end(producer, commits: request.commit, proof: proof, completion: $0)
+            let result = await transactions.call(.write) {
+                $0.end(producer, commits: request.commit, proof: proof, completion: $1)
             }
             return try .answering(result)
         }
@@ -84,7 +83,7 @@ package struct TransactionsGRPCService: Strata_V1_Transactions.SimpleServiceProt
         request: Strata_V1_ListTransactionsRequest, context: ServerContext
     ) async throws -> Strata_V1_ListTransactionsResponse {
         let grants = try Caller.ofCall.currentGrants()
-        let result = await pending.run(.read) { transactions.listTransactions(completion: $0) }
+        let result = await transactions.call(.read) { $0.listTransactions(completion: $1) }
         return try .answering(result) { response, listing in
             response.transactions = listing.transactions
                 .filter { grants.allowsAnyAction(on: .group($0.producer.id)) }.map { Strata_V1_TransactionStatus($0) }
@@ -96,8 +95,8 @@ package struct TransactionsGRPCService: Strata_V1_Transactions.SimpleServiceProt
         request: Strata_V1_DescribeTransactionRequest, context: ServerContext
     ) async throws -> Strata_V1_DescribeTransactionResponse {
         let grants = try Caller.ofCall.currentGrants()
-        let result = await pending.run(.read) {
-            transactions.describeTransaction(request.transactionalID, completion: $0)
+        let result = await transactions.call(.read) {
+            $0.describeTransaction(request.transactionalID, completion: $1)
         }
         return try .answering(result) { response, description in
             response.transaction = Strata_V1_TransactionStatus(description)

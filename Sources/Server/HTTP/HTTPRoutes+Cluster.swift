@@ -24,8 +24,7 @@ extension Member {
 extension HTTPRoutes {
     /// Answers `GET /cluster`.
     package func overview() async throws -> Response {
-        let cluster = try administration()
-        let overview = try await pending.run(.read) { cluster.overview(completion: $0) }.get()
+        let overview = try await cluster.overview()
         // Skip silent members: asking them would only delay the answer.
         let heard = overview.membership.members.map(\.member).filter { overview.heard.contains($0.id) }
         let reports = await cluster.reports(from: heard)
@@ -33,7 +32,6 @@ extension HTTPRoutes {
     }
 
     func declareMember(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let cluster = try administration()
         let body = try await HTTPBody(
             of: request, context, known: ["name", "role"], example: #"{"name":"node4","role":"voter"}"#)
         // The permission may have been revoked while the body arrived.
@@ -55,7 +53,6 @@ extension HTTPRoutes {
         try context.caller.require(.manage, .cluster)
         let name = try context.parameters.require("name")
         return try await context.caller.audited("member.remove", "node:" + name, detail: isForced ? "forced" : "") {
-            let cluster = try administration()
             let risk = try await cluster.risk(ofRemoving: name)
             if let harm = risk?.harm, !isForced {
                 throw HTTPProblem(
@@ -70,7 +67,6 @@ extension HTTPRoutes {
     }
 
     func transferLeadership(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let cluster = try administration()
         let body = try await HTTPBody(
             of: request, context, known: ["to", "group"], example: #"{"to":"node2","group":"keyvalue"}"#)
         // The permission may have been revoked while the body arrived.
@@ -86,7 +82,7 @@ extension HTTPRoutes {
         }
         let groups = group?.description ?? "all groups"
         let count = try await context.caller.audited("leader.transfer", "node:" + target, detail: groups) {
-            try await pending.run(.read) { cluster.transfer(group: group, to: target, completion: $0) }.get()
+            try await cluster.administration.call(.read) { $0.transfer(group: group, to: target, completion: $1) }.get()
         }
         let warning = count == 0 ? try await whyNothingMoves(of: group, to: target, cluster) : nil
         return try document(ChangeAnswer(success: true, transfers: count, warning: warning))
@@ -94,9 +90,9 @@ extension HTTPRoutes {
 
     /// Explains why no transfer has started; nil if the target already leads all that it can.
     private func whyNothingMoves(
-        of group: GroupID?, to name: String, _ cluster: any ClusterAdministration & ClusterReports
+        of group: GroupID?, to name: String, _ cluster: any ClusterReports
     ) async throws -> String? {
-        let overview = try await pending.run(.read) { cluster.overview(completion: $0) }.get()
+        let overview = try await cluster.overview()
         guard let target = overview.membership.member(named: name)?.member.id else { return nil }
         let remote = await cluster.reports(from: []).values.flatMap(\.remoteGroups)
         for found in overview.groups + remote where group == nil || found.group == group {
@@ -109,21 +105,13 @@ extension HTTPRoutes {
         return nil
     }
 
-    private func administration() throws(HTTPProblem) -> any ClusterAdministration & ClusterApplicants & ClusterReports
-    {
-        guard let cluster else {
-            throw HTTPProblem(status: .notFound, message: "this server has no cluster to tell of")
-        }
-        return cluster
-    }
-
     private func declare(
-        _ body: MemberRequest, _ cluster: any ClusterAdministration & ClusterApplicants & ClusterReports
+        _ body: MemberRequest, _ cluster: any ClusterReports
     ) async throws -> Response {
         guard let role = MemberRole(body.role ?? "voter") else {
             throw HTTPProblem.badRequest("'\(body.role ?? "")' is not a role; write voter or learner")
         }
-        let overview = try await pending.run(.read) { cluster.overview(completion: $0) }.get()
+        let overview = try await cluster.overview()
         if overview.membership.member(named: body.name) != nil {
             return try await change(.setRole(name: body.name, role), cluster)
         }
@@ -143,7 +131,7 @@ extension HTTPRoutes {
     }
 
     /// Waits up to two seconds for a node to ask to join, because it may have just started.
-    private func applicant(named name: String, in cluster: any ClusterApplicants) async throws -> Member? {
+    private func applicant(named name: String, in cluster: any ClusterReports) async throws -> Member? {
         let deadline = ContinuousClock.now + .seconds(2)
         while true {
             if let applicant = cluster.applicants.first(where: { $0.name == name }) { return applicant }
@@ -153,9 +141,9 @@ extension HTTPRoutes {
     }
 
     private func change(
-        _ command: MembershipCommand, _ cluster: any ClusterAdministration, warning: String? = nil
+        _ command: MembershipCommand, _ cluster: any ClusterReports, warning: String? = nil
     ) async throws -> Response {
-        let version = try await pending.run(.write) { cluster.change(command, completion: $0) }.get()
+        let version = try await cluster.administration.call(.write) { $0.change(command, completion: $1) }.get()
         return try document(ChangeAnswer(success: true, version: version, warning: warning))
     }
 

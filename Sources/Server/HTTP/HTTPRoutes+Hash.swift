@@ -57,9 +57,9 @@ extension HTTPRoutes {
         defer { end.reach() }
         return try await request.body.consumeWithCancellationOnInboundClose { _ in
             try await withTaskCancellationHandler {
-                try await pending.run(.read, until: end) {
-                    hashes.stateHash(
-                        group: group, index: index, from: from, unless: { end.isReached }, completion: $0)
+                try await hashes.call(.read, until: end) {
+                    $0.stateHash(
+                        group: group, index: index, from: from, unless: { end.isReached }, completion: $1)
                 }.get()
             } onCancel: {
                 end.reach()

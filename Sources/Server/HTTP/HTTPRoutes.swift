@@ -28,10 +28,9 @@ package struct HTTPRoutes: Sendable {
 
     let layer: RequestLayer
     package let node: any NodeStatusService
-    let hashes: any StateHashService
-    package let cluster: (any ClusterAdministration & ClusterApplicants & ClusterReports)?
+    let hashes: ServiceHandle<any StateHashService>
+    package let cluster: any ClusterReports
     let metrics: @Sendable () -> String
-    let pending: PendingRequests
     package let operations: HTTPOperations
     let authenticator: Authenticator
     /// Where clients reach this node, by listener.
@@ -40,10 +39,9 @@ package struct HTTPRoutes: Sendable {
     let watchStreams: HTTPWatches
 
     init(
-        layer: RequestLayer, node: any NodeStatusService, hashes: any StateHashService,
-        cluster: (any ClusterAdministration & ClusterApplicants & ClusterReports)? = nil,
-        metrics: @escaping @Sendable () -> String,
-        pending: PendingRequests, operations: HTTPOperations, authenticator: Authenticator,
+        layer: RequestLayer, node: any NodeStatusService, hashes: ServiceHandle<any StateHashService>,
+        cluster: any ClusterReports, metrics: @escaping @Sendable () -> String,
+        operations: HTTPOperations, authenticator: Authenticator,
         addresses: [(listener: String, address: String)] = [], exposure: Exposure? = nil,
         watchStreams: HTTPWatches
     ) {
@@ -55,7 +53,6 @@ package struct HTTPRoutes: Sendable {
         self.hashes = hashes
         self.cluster = cluster
         self.metrics = metrics
-        self.pending = pending
         self.authenticator = authenticator
         self.operations = operations
     }

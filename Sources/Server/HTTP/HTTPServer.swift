@@ -33,8 +33,8 @@ package struct HTTPServer: Service {
     ///   - onListening: called once with the bound port; useful with port 0.
     package init(
         address: ListenAddress, layer: RequestLayer, node: any NodeStatusService,
-        hashes: any StateHashService, cluster: (any ClusterAdministration & ClusterApplicants & ClusterReports)? = nil,
-        pending: PendingRequests, group: any EventLoopGroup, diagnostics: Diagnostics = Diagnostics(), logger: Logger,
+        hashes: ServiceHandle<any StateHashService>, cluster: any ClusterReports,
+        group: any EventLoopGroup, diagnostics: Diagnostics = Diagnostics(), logger: Logger,
         authenticator: Authenticator, routes: [(HTTPRouteTable) -> Void] = [],
         requests: RequestMetrics = RequestMetrics(), addresses: [(listener: String, address: String)] = [],
         connections: ConnectionGate = ConnectionGate(), exposure: Exposure? = nil, etcd: EtcdService? = nil,
@@ -48,7 +48,7 @@ package struct HTTPServer: Service {
         let operations = HTTPOperations(requests)
         watchStreams = HTTPWatches(layer: layer, node: node, budget: connections.output)
         let handlers = HTTPRoutes(
-            layer: layer, node: node, hashes: hashes, cluster: cluster, metrics: metrics, pending: pending,
+            layer: layer, node: node, hashes: hashes, cluster: cluster, metrics: metrics,
             operations: operations, authenticator: authenticator, addresses: addresses, exposure: exposure,
             watchStreams: watchStreams)
         application = Application(

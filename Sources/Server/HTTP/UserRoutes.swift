@@ -31,20 +31,17 @@ package struct UserRoutes: Sendable {
     /// Bytes of the only body that an unauthenticated caller may send.
     static let bootstrapBodyBytesMax = 4096
 
-    let service: any GuardedAccessService
+    let service: ServiceHandle<any GuardedAccessService>
     let authenticator: Authenticator
     /// Nil if authentication is off.
     let bootstrapToken: BootstrapToken?
-    var pending: PendingRequests
 
     package init(
-        service: any GuardedAccessService, authenticator: Authenticator, bootstrapToken: BootstrapToken?,
-        pending: PendingRequests = .shared
+        service: ServiceHandle<any GuardedAccessService>, authenticator: Authenticator, bootstrapToken: BootstrapToken?
     ) {
         self.service = service
         self.authenticator = authenticator
         self.bootstrapToken = bootstrapToken
-        self.pending = pending
     }
 
     package func add(to table: HTTPRouteTable) {
@@ -93,7 +90,7 @@ package struct UserRoutes: Sendable {
     }
 
     private func describe(_ caller: Caller) throws -> Response {
-        let user = caller.user.flatMap { service.accessTable()?.user(named: $0) }
+        let user = caller.user.flatMap { service.current?.accessTable()?.user(named: $0) }
         return try answer(
             CallerDocument(
                 user: caller.user ?? "", roles: user?.roles ?? [],
@@ -193,7 +190,7 @@ package struct UserRoutes: Sendable {
     }
 
     private func current() throws(AccessRefusal) -> AccessTable {
-        guard let table = service.accessTable() else { throw .usersUnknown }
+        guard let table = service.current?.accessTable() else { throw .usersUnknown }
         return table
     }
 
@@ -224,7 +221,8 @@ package struct UserRoutes: Sendable {
             try change.validate()
             let (action, resource, detail) = change.auditFields
             try await caller.audited(action, resource, detail: detail) {
-                let outcome = await pending.run(.write) { done in
+                guard service.current != nil else { throw AccessError(.unavailable, "the node is starting; try again") }
+                let outcome = await service.call(.write) { service, done in
                     guard change.mayLockOut, !isForced else { return service.change(change) { done(.success($0)) } }
                     service.change(change, unless: { lockout(in: $0, by: change, of: caller) }) { done(.success($0)) }
                 }

@@ -65,7 +65,7 @@ final class KafkaContext: Sendable {
     // MARK: Permissions
 
     /// Returns the engine if the caller may do this now.
-    func admit(_ operation: ServiceOperation, _ codes: KafkaCalls.Codes) -> Result<KafkaEngine, KafkaFailure> {
+    func admit(_ operation: ServiceOperation, _ codes: KafkaCalls.Codes) -> Result<KafkaEngine.Handle, KafkaFailure> {
         if let failure = hindrance(codes) { return .failure(failure) }
         do throws(AccessRefusal) {
             return .success(try services.admission.admit(operation, from: caller, rates: .paid))
@@ -142,7 +142,7 @@ final class KafkaContext: Sendable {
     func closeConnectionIfCutOff() {
         let outcome = state.withLock { $0.outcome }
         guard outcome != .ok, outcome != .rejected else { return }
-        guard ClusterView(services.cluster, self).isCutOff || services.isAnyMemberAway && session.keepsMissingLeader()
+        guard ClusterView(services.cluster(), self).isCutOff || services.isAnyMemberAway && session.keepsMissingLeader()
         else { return }
         closeConnection(because: "this node is cut off from the others", sendingAnswer: true)
     }

@@ -12,19 +12,17 @@ package import NIOCore
 package import ServerConfig
 import Synchronization
 
-/// What a handler gets for an operation that is admitted.
-final class KafkaEngine: Sendable {
+/// The services of a running node. A handler gets them for an operation that is admitted.
+package final class KafkaEngine: Sendable {
+    package typealias Handle = ServiceHandle<KafkaEngine>
+
     let broker: any KafkaRecordService
     let groups: any KafkaGroupService
     let topics: any TopicAdministration & TopicValidation
-    let batches: ProduceRequests.Service
 
-    fileprivate init(
-        broker: any KafkaRecordService, groups: any KafkaGroupService,
-        topics: any TopicAdministration & TopicValidation,
-        batches: ProduceRequests.Service
-    ) {
-        (self.broker, self.groups, self.topics, self.batches) = (broker, groups, topics, batches)
+    package init(broker: any KafkaRecordService & TopicAdministration & TopicValidation, groups: any KafkaGroupService)
+    {
+        (self.broker, self.groups, topics) = (broker, groups, broker)
     }
 }
 
@@ -36,15 +34,17 @@ package struct KafkaServices: Sendable {
     let members: @Sendable () -> [MemberAddress]
     let settings: KafkaSettings
     let metrics: RequestMetrics
-    let pending: PendingRequests = .shared
-    let admission: ServiceAdmission<KafkaEngine>
-    private let engine: KafkaEngine
+    /// Returns this node's view of the cluster. Show its topics only to a caller with a permission for them.
+    let cluster: @Sendable () -> ClusterDescription
+    let admission: ServiceAdmission<KafkaEngine.Handle>
+    private let engine: KafkaEngine.Handle
+    private let produceMetrics: OperationMetrics
     private let inbox: HostInbox?
 
     /// - Parameter inbox: of the broker's host; with nil each batch goes alone.
     package init(
-        nodeName: String, members: @escaping @Sendable () -> [MemberAddress], broker: any KafkaRecordService,
-        groups: any KafkaGroupService, topics: any TopicAdministration & TopicValidation, inbox: HostInbox?,
+        nodeName: String, members: @escaping @Sendable () -> [MemberAddress],
+        cluster: @escaping @Sendable () -> ClusterDescription, engine: KafkaEngine.Handle, inbox: HostInbox?,
         settings: KafkaSettings, metrics: RequestMetrics, dataFolder: String = "/"
     ) {
         self.nodeName = nodeName
@@ -53,22 +53,23 @@ package struct KafkaServices: Sendable {
         self.settings = settings
         self.metrics = metrics
         self.inbox = inbox
-        let batches = ProduceRequests.Service(
-            broker: broker, inbox: inbox, metrics: metrics.operation("Produce", of: .kafka))
-        engine = KafkaEngine(broker: broker, groups: groups, topics: topics, batches: batches)
-        admission = ServiceAdmission(to: engine) { groups.topicName($0) }
+        (self.cluster, self.engine) = (cluster, engine)
+        produceMetrics = metrics.operation("Produce", of: .kafka)
+        admission = ServiceAdmission(to: engine) { engine.current?.groups.topicName($0) }
     }
 
-    /// Show its topics only with their permissions.
-    var cluster: ClusterDescription { engine.broker.describe() }
+    /// The way to the broker for a connection whose first batch is admitted.
+    func batches(to admitted: KafkaEngine.Handle) -> ProduceRequests.Service {
+        ProduceRequests.Service(broker: admitted.map { $0.broker }, inbox: inbox, metrics: produceMetrics)
+    }
 
     /// Whether this node did not hear some member at its last check.
     var isAnyMemberAway: Bool { inbox?.counters.missingReplicas.withLock { !$0.silent.isEmpty } ?? false }
 
-    func topicName(_ id: UInt64) -> String? { engine.groups.topicName(id) }
+    func topicName(_ id: UInt64) -> String? { engine.current?.groups.topicName(id) }
 
     func leadership(topic: String, partition: UInt32) -> Leadership? {
-        engine.broker.leadership(topic: topic, partition: partition)
+        engine.current?.broker.leadership(topic: topic, partition: partition)
     }
 }
 

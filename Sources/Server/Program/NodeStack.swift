@@ -39,7 +39,9 @@ struct NodeStack {
         let gate = ServiceGate(directory: directory, needsUsers: configuration.access.mode != .off)
         let authenticator = try Authenticator.ofNode(
             configuration, gate: gate, inbox: runtime.inbox, connections: connections, logger: logger)
-        let layer = RequestLayer(timer: metrics.requests.stages, output: connections.output) { gate.keyValue }
+        let layer = RequestLayer(timer: metrics.requests.stages, output: connections.output) {
+            gate.running.map { $0.keyValue }
+        }
         let etcd = Self.etcd(configuration, gate, layer, runtime.inbox, metrics, authenticator)
         let fatal = FatalSignal(logger: logger)
         let isRejoining = folder.identity.cluster?.members.count ?? 1 > 1
@@ -122,13 +124,13 @@ struct NodeStack {
         let token =
             authenticator.mode == .off
             ? nil : BootstrapToken(data: configuration.data, authenticator: authenticator, logger: logger)
-        let users = UserRoutes(service: gate, authenticator: authenticator, bootstrapToken: token)
+        let users = UserRoutes(service: gate.handle { $0.access }, authenticator: authenticator, bootstrapToken: token)
         // Like the other groups of loops, it runs until the process ends.
         let loops =
             configuration.httpThreads == configuration.threads
             ? .singleton : MultiThreadedEventLoopGroup(numberOfThreads: configuration.httpThreads)
         let server = HTTPServer(
-            address: address, layer: layer, node: gate, hashes: gate, cluster: gate, pending: .shared,
+            address: address, layer: layer, node: gate, hashes: gate.handle { $0.stateHash }, cluster: gate,
             group: loops, diagnostics: inbox.diagnostics, logger: logger,
             authenticator: authenticator, routes: [console.addRoutes, users.add], requests: metrics.requests,
             addresses: configuration.toldAddresses, connections: authenticator.connections,
@@ -156,13 +158,14 @@ struct NodeStack {
             address: configuration.address,
             services: [
                 PeerService(directory: gate.directory, inbox: inbox, connections: connections, logger: logger),
-                BrokerGRPCService(broker: gate, inbox: inbox, operations: operations),
+                BrokerGRPCService(broker: gate.handle { $0.broker }, inbox: inbox, operations: operations),
                 AdminGRPCService(
-                    topics: gate, cluster: gate, broker: gate, requests: requests,
+                    topics: gate.handle { $0.broker }, cluster: gate.administration, broker: gate.handle { $0.broker },
+                    requests: requests,
                     node: { gate.details(of: configuration) }),
-                TransactionsGRPCService(transactions: gate, operations: operations),
-                GroupsGRPCService(groups: gate, operations: operations),
-                BackupGRPCService(backups: gate, transactions: gate),
+                TransactionsGRPCService(transactions: gate.handle { $0.consumerGroups }, operations: operations),
+                GroupsGRPCService(groups: gate.handle { $0.consumerGroups }, operations: operations),
+                BackupGRPCService(backups: gate.handle { $0.backups }, transactions: gate.handle { $0.consumerGroups }),
                 HealthGRPCService(node: gate, services: descriptors.services),
                 ReflectionGRPCService(files: descriptors),
             ],
@@ -180,7 +183,8 @@ struct NodeStack {
         guard configuration.kafka.isEnabled else { return nil }
         let services = KafkaServices(
             nodeName: gate.directory.member.name, members: { gate.directory.view.members.map(\.memberAddress) },
-            broker: gate, groups: gate, topics: gate, inbox: inbox, settings: configuration.kafka, metrics: requests,
+            cluster: gate.describe, engine: gate.handle { KafkaEngine(broker: $0.broker, groups: $0.consumerGroups) },
+            inbox: inbox, settings: configuration.kafka, metrics: requests,
             dataFolder: URL(fileURLWithPath: configuration.data).path)
         return KafkaServer(services: services, authenticator: authenticator, logger: logger)
     }

@@ -52,10 +52,12 @@ package struct EtcdNode: EtcdNodeSource {
     }
 
     package func membersLackingRoom(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {
-        gate.overview { completion($0.map { $0.lackingRoom.map(\.rawValue).sorted() }) }
+        guard let cluster = gate.current?.administration else { return completion(.failure(gate.notYet)) }
+        cluster.overview { completion($0.map { $0.lackingRoom.map(\.rawValue).sorted() }) }
     }
 
     package func moveLeader(to name: String, completion: @escaping @Sendable (Result<Int, RequestError>) -> Void) {
-        gate.transfer(group: .keyValue, to: name, completion: completion)
+        guard let cluster = gate.current?.administration else { return completion(.failure(gate.notYet)) }
+        cluster.transfer(group: .keyValue, to: name, completion: completion)
     }
 }

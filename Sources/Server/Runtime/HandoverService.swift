@@ -22,7 +22,7 @@ package struct HandoverService: Service {
 
     package func run() async throws {
         try? await gracefulShutdown()
-        guard !Task.isCancelled, gate.isOpen else { return }
+        guard !Task.isCancelled, gate.current != nil else { return }
         let isComplete = await runtime.handOver()
         if isComplete {
             logger.info("leads nothing any more")

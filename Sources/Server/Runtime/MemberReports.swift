@@ -119,11 +119,12 @@ extension NodeDetails {
 }
 
 extension ServiceGate: ClusterReports {
-    var ownDetails: NodeDetails { NodeDetails(groups) }
+    package var administration: ServiceHandle<any ClusterAdministration> { handle { $0.administration } }
+    package var applicants: [Member] { directory.applicants }
 
     /// Describes this node, including its listeners and options.
     package func details(of configuration: ServerConfiguration) -> NodeDetails {
-        var details = ownDetails
+        var details = NodeDetails(groups)
         details.listeners = Dictionary(configuration.toldAddresses.map { ($0.listener, $0.address) }) { $1 }
         details.runtimeOptions = Dictionary(configuration.runtimeOptions.labels.map { ($0.name, $0.value) }) { $1 }
         return details
@@ -164,8 +165,8 @@ extension ServiceGate: ClusterReports {
 
     package func risk(ofRemoving name: String) async throws -> RemovalRisk? {
         // A node that has just started may not know all topics.
-        _ = try await PendingRequests.shared.run(.read) {
-            describe(topics: [], waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $0)
+        _ = try await handle { $0.broker }.call(.read) {
+            $0.describe(topics: [], waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $1)
         }.get()
         var risk = try await riskNow(ofRemoving: name)
         for _ in 1..<Self.riskRounds where risk?.harm != nil {
@@ -176,7 +177,7 @@ extension ServiceGate: ClusterReports {
     }
 
     private func riskNow(ofRemoving name: String) async throws -> RemovalRisk? {
-        let overview = try await PendingRequests.shared.run(.read) { self.overview(completion: $0) }.get()
+        let overview = try await overview()
         let membership = overview.membership
         guard let member = membership.member(named: name)?.member else { return nil }
         var own = ownAnswer()

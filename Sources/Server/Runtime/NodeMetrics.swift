@@ -70,11 +70,11 @@ package final class NodeMetrics: Sendable {
         let groups = gate.groups
         write(groups, to: &text)
         writeSums(groups, to: &text)
-        write(gate.outages, to: &text)
+        write(gate.current?.statuses.outages ?? [], to: &text)
         requests.write(to: &text)
         connections?.write(to: &text)
         exposure?.write(to: &text)
-        Self.writeMemory(gate.storeMemory, groups: groups, to: &text)
+        Self.writeMemory(gate.current?.store?.memory, groups: groups, to: &text)
         ProcessMetrics.write(to: &text)
         host.write(to: &text)
         diagnostics.write(to: &text)
@@ -82,17 +82,19 @@ package final class NodeMetrics: Sendable {
         for kind in Eviction.allCases {
             text.sample("strata_evictions_total", [("kind", kind.rawValue)], Double(kind.total))
         }
-        if let snapshots = gate.snapshots { write(snapshots, to: &text) }
-        write(gate.consumerLags, to: &text)
+        if let snapshots = gate.current?.snapshots { write(snapshots, to: &text) }
+        write(gate.current?.consumerGroups.lags ?? [], to: &text)
         if let services = gate.current {
             Self.write(services.brokerStatistics(), to: &text)
-            Self.write(services.removals, to: &text)
+            Self.write(services.topicTable.removals, to: &text)
             Self.write(services.topicTable.cleaning, to: &text)
-            Self.write(gate.transactionStatistics, partitionAgeMs: services.oldestOpenTransactionMs(), to: &text)
+            Self.write(
+                services.consumerGroups.transactionStatistics, partitionAgeMs: services.broker.oldestOpenTransactionMs,
+                to: &text)
             Self.write(services.keyValue.statistics, to: &text)
             if let activity = services.store?.activity { Self.write(activity, to: &text) }
             if let journal = services.journal { Self.write(journal.statistics, to: &text) }
-            if let space = services.disk.space { Self.write(space, to: &text) }
+            if let space = services.broker.disk.space { Self.write(space, to: &text) }
         }
         return registry.exposition() + text.text
     }

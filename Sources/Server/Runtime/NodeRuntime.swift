@@ -1,8 +1,7 @@
 // The threads of a running node: the host's thread, log writers, pools for blocking tasks, and the store's maintenance
 // threads. They connect the engine, which never waits, to the disk, the clock and the peers.
-package import AccessControl
 import Base
-package import Broker
+import Broker
 package import Cluster
 import Dispatch
 package import FileIO
@@ -14,8 +13,8 @@ package import Logging
 import PeerNetworking
 import Raft
 import SegmentedLog
-package import Storage
-package import StrataNode
+import Storage
+import StrataNode
 import Synchronization
 
 package final class NodeRuntime: Sendable {
@@ -80,33 +79,6 @@ package final class NodeRuntime: Sendable {
         }
     }
 
-    /// The parts of a running node that other threads may use.
-    package struct Services: Sendable {
-        var keyValue: ReplicatedKeyValue
-        var broker:
-            any BrokerService & TimeIndexService & LeaderService & RecompressingService & ReplicaInspection
-                & IsolatingService
-        package var topics: any TopicAdministration & TopicValidation
-        var consumerGroups: ReplicatedGroups
-        var administration: any ClusterAdministration
-        package var access: any GuardedAccessService
-        package var status: NodeStatusReader
-        var statuses: StatusTable
-        var topicTable: TopicTable
-        var stateHash: any StateHashService
-        var backups: any CutBackupService
-        /// Nil while the key-value group is out of service because its files can't be opened.
-        package var store: (any KeyValueStore)?
-        var snapshots: SnapshotCounters
-        /// Collects the current statistics of the node's topics.
-        package var brokerStatistics: @Sendable () -> BrokerStatistics
-        /// Returns the age of the oldest open transaction of the node's partitions.
-        var oldestOpenTransactionMs: @Sendable () -> UInt64
-        var removals: RemovalCounters
-        var journal: LogJournal?
-        package var disk: DiskWatermark
-    }
-
     /// Opens a node on its own thread and runs it there until ``stop()``.
     ///
     /// The callbacks run in a turn of the host:
@@ -117,7 +89,7 @@ package final class NodeRuntime: Sendable {
         cluster: FormedCluster, member: Member, options: Node.Options, transport: any PeerTransport,
         fileSystem: any FileSystem, declared: @escaping @Sendable (ClusterMembership) -> Void,
         departed: @escaping @Sendable () -> Void, failed: @escaping @Sendable (String) -> Void
-    ) async throws -> Services {
+    ) async throws -> NodeServices {
         try await withCheckedThrowingContinuation { continuation in
             for thread in storage { thread.answer(over: transport) }
             let host = WorkerThread(name: "strata-host") { [self] in
@@ -149,20 +121,9 @@ package final class NodeRuntime: Sendable {
                     let hashes = NodeStateHash(
                         node: node, inbox: inbox, blocking: hashing, clock: MonotonicClock.now)
                     stateHash.withLock { $0 = hashes }
-                    let (topics, statuses, members) = (node.topics, node.statuses, node.host.members)
+                    let backups = NodeBackup(inbox: inbox, blocking: hashing)
                     continuation.resume(
-                        returning: Services(
-                            keyValue: node.keyValue, broker: node.broker, topics: node.broker,
-                            consumerGroups: node.consumerGroups,
-                            administration: node.administration, access: node.access,
-                            status: status, statuses: node.statuses, topicTable: topics,
-                            stateHash: hashes,
-                            backups: NodeBackup(inbox: inbox, blocking: hashing),
-                            store: node.store, snapshots: node.host.snapshotCounters,
-                            brokerStatistics: {
-                                BrokerStatistics(topics: topics, statuses: statuses, members: members)
-                            }, oldestOpenTransactionMs: { [broker = node.broker] in broker.oldestOpenTransactionMs },
-                            removals: topics.removals, journal: node.journal, disk: node.broker.disk))
+                        returning: NodeServices(of: node, status: status, stateHash: hashes, backups: backups))
                     run(node, status: status, failed: failed)
                 } catch {
                     continuation.resume(throwing: error)

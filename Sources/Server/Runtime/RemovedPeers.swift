@@ -36,8 +36,7 @@ package struct RemovedPeers: Service {
         let connected = connections.peers
         let removed = gate.directory.cluster?.membership.removed.filter { connected.contains($0.id) } ?? []
         guard !removed.isEmpty, let topics = gate.current?.topicTable else { return }
-        let answer = await PendingRequests.shared.run(.read) { [gate] in gate.overview(completion: $0) }
-        guard let overview = try? answer.get() else { return }
+        guard let overview = try? await gate.overview() else { return }
         var needed = Set(overview.groups.flatMap(\.configuration.members))
         // Partitions of other nodes count too: a member that is cut off here dials anew, is refused, and ends.
         for id in topics.ids {

@@ -25,7 +25,7 @@ extension ServiceGate {
             do {
                 if name == own {
                     return try await RecordPreview.newest(
-                        of: topic, partition: partition.partition, in: self, within: milliseconds)
+                        of: topic, partition: partition.partition, in: running.get().broker, within: milliseconds)
                 }
                 guard let member = directory.view.members.first(where: { $0.name == name }) else { continue }
                 let request: Strata_V1_PreviewRecordsRequest = .with {

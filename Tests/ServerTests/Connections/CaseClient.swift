@@ -196,7 +196,8 @@ final class CaseClient {
         let member = Member(name: "n1", incarnation: "a", address: "127.0.0.1:1")
         let node = ServiceGate(directory: PeerDirectory(member: member, expected: 1, formed: nil))
         let services = KafkaServices(
-            nodeName: "n1", members: { [] }, broker: node, groups: node, topics: node, inbox: nil,
+            nodeName: "n1", members: { [] }, cluster: node.describe,
+            engine: node.handle { KafkaEngine(broker: $0.broker, groups: $0.consumerGroups) }, inbox: nil,
             settings: KafkaSettings(), metrics: RequestMetrics())
         let produce = KafkaAPI(pipelined: { (_: consuming ProduceRequest, _, reply) in
             store.confirm(.linearizable, reads: 1) { _ in

@@ -288,8 +288,9 @@ import Testing
         let layer = store.layer
         let (ports, port) = AsyncStream<Int>.makeStream()
         let server = HTTPServer(
-            address: ListenAddress(host: "127.0.0.1", port: 0), layer: layer, node: FakeNode(), hashes: FakeHashes(),
-            pending: PendingRequests(group: group), group: group, logger: logger,
+            address: ListenAddress(host: "127.0.0.1", port: 0), layer: layer, node: FakeNode(),
+            hashes: .running(FakeHashes()),
+            cluster: BusyCluster(), group: group, logger: logger,
             authenticator: Authenticator(AccessSettings()),
             etcd: EtcdService(
                 node: Node(), layer: layer, authenticator: Authenticator(AccessSettings()), metrics: RequestMetrics()),

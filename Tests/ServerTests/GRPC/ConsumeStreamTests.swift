@@ -203,7 +203,7 @@ import Testing
     /// A stopping node ends following streams at once, with a reason. It does not wait for their fetches to time out.
     @Test func followingEndsWithAReasonWhenTheNodeStops() async throws {
         let broker = FakeBroker()
-        let (port, server) = try await bindGRPC([BrokerGRPCService(broker: broker)])
+        let (port, server) = try await bindGRPC([BrokerGRPCService(broker: .running(broker))])
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { try await server.serve() }
             try await withLoopbackClient(port: port) { client in

@@ -44,7 +44,7 @@ func withGRPCServices(
     _ body: @escaping @Sendable (Int) async throws -> Void
 ) async throws {
     let (port, server) = try await bindGRPC(
-        [BrokerGRPCService(broker: broker, operations: operations)] + others, store, operations: operations,
+        [BrokerGRPCService(broker: .running(broker), operations: operations)] + others, store, operations: operations,
         authenticator: authenticator)
     try await withThrowingTaskGroup(of: Void.self) { group in
         group.addTask { try await server.serve() }

@@ -33,7 +33,8 @@ final class GRPCWire {
             layer: layer, authenticator: .off, operations: KeyMetrics(RequestMetrics(), of: .grpc), tracer: nil)
         let accepted = AcceptedConnection(channel, id: 1, listener: .grpc, awaitsAuthentication: isStranger)
         let produce = broker.map {
-            ProduceMethods(batches: BrokerGRPCService(broker: $0).batches, requests: ServiceAdmission { _ in nil })
+            ProduceMethods(
+                batches: BrokerGRPCService(broker: .running($0)).batches, requests: ServiceAdmission { _ in nil })
         }
         connection = GRPCConnection(
             accepted, gate: gate, keys: keys, etcd: etcd, produce: produce, on: channel.eventLoop

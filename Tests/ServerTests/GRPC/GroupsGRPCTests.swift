@@ -100,7 +100,7 @@ private final class FakeGroups: ConsumerGroupService {
     private func withGroups(
         _ groups: FakeGroups = FakeGroups(), _ body: @escaping @Sendable (Groups) async throws -> Void
     ) async throws {
-        let (port, server) = try await bindGRPC([GroupsGRPCService(groups: groups)])
+        let (port, server) = try await bindGRPC([GroupsGRPCService(groups: .running(groups))])
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask { try await server.serve() }
             try await withLoopbackClient(port: port) { try await body(Groups(wrapping: $0)) }

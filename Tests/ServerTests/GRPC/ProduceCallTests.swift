@@ -110,7 +110,7 @@ import Testing
             func accept(_ answer: BatchAnswer, to tag: UInt64) { tags.append(tag) }
         }
         let (loop, client) = (EmbeddedEventLoop(), Client())
-        let requests = ProduceRequests(BrokerGRPCService(broker: broker).batches, on: loop)
+        let requests = ProduceRequests(BrokerGRPCService(broker: .running(broker)).batches, on: loop)
         let batch = BatchRequest([], to: "events", 0, acks: .quorum, milliseconds: 1000)
         let before = MonotonicClock.now()
         requests.submit(batch, from: client, tag: 1)

@@ -53,7 +53,7 @@ import Testing
 
     @Test func shutdownAnswersWhatIsInFlightAndEndsTheStreamAsUnavailable() async throws {
         let broker = FakeBroker(produceMillisecondsMax: 30)
-        let (port, server) = try await bindGRPC([BrokerGRPCService(broker: broker)])
+        let (port, server) = try await bindGRPC([BrokerGRPCService(broker: .running(broker))])
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { try await server.serve() }
             try await withLoopbackClient(port: port) { client in

@@ -25,8 +25,9 @@ import Testing
         let group = MultiThreadedEventLoopGroup.singleton
         let (ports, port) = AsyncStream<Int>.makeStream()
         let server = HTTPServer(
-            address: ListenAddress(host: "127.0.0.1", port: 0), layer: store.layer, node: FakeNode(), hashes: hashes,
-            pending: PendingRequests(group: group), group: group, logger: logger, authenticator: .off,
+            address: ListenAddress(host: "127.0.0.1", port: 0), layer: store.layer, node: FakeNode(),
+            hashes: .running(hashes),
+            cluster: BusyCluster(), group: group, logger: logger, authenticator: .off,
             metrics: { "strata_up 1\n" },
             onListening: { port.yield($0) })
         let services = ServiceGroup(configuration: .init(services: [server], logger: logger))

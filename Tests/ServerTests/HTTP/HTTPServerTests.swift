@@ -3,6 +3,8 @@
 import BuildInfo
 import Cluster
 import Foundation
+import HTTPTypes
+import Hummingbird
 import KeyValue
 import Logging
 import NIOPosix
@@ -23,44 +25,20 @@ import Testing
         var body: String
     }
 
-    /// Answers everything with 503, so that a test sees whether a request got this far.
-    private final class BusyCluster: ClusterAdministration, ClusterApplicants, ClusterReports {
-        var applicants: [Member] { [] }
-
-        func reports(from members: [Member]) async -> [NodeID: MemberReport] { [:] }
-
-        func risk(ofRemoving name: String) async throws -> RemovalRisk? { nil }
-
-        func overview(completion: @escaping @Sendable (Result<ClusterOverview, RequestError>) -> Void) {
-            completion(.failure(.unavailable("busy")))
-        }
-
-        func change(
-            _ command: MembershipCommand, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
-        ) {
-            completion(.failure(.unavailable("busy")))
-        }
-
-        func transfer(
-            group: GroupID?, to name: String, completion: @escaping @Sendable (Result<Int, RequestError>) -> Void
-        ) {
-            completion(.failure(.unavailable("busy")))
-        }
-    }
-
     /// Runs a test against a listener of its own.
     private func withServer(
         _ store: FakeStore = FakeStore(), node: FakeNode = FakeNode(), requests: RequestMetrics = RequestMetrics(),
-        cluster: BusyCluster? = nil, _ body: (Int) async throws -> Void
+        routes: [(HTTPRouteTable) -> Void] = [], _ body: (Int) async throws -> Void
     ) async throws {
         var logger = Logger(label: "test")
         logger.logLevel = .critical
         let group = MultiThreadedEventLoopGroup.singleton
         let (ports, port) = AsyncStream<Int>.makeStream()
         let server = HTTPServer(
-            address: ListenAddress(host: "127.0.0.1", port: 0), layer: store.layer, node: node, hashes: FakeHashes(),
-            cluster: cluster, pending: PendingRequests(group: group), group: group, logger: logger,
-            authenticator: .off, requests: requests, metrics: { "strata_up 1\n" },
+            address: ListenAddress(host: "127.0.0.1", port: 0), layer: store.layer, node: node,
+            hashes: .running(FakeHashes()),
+            cluster: BusyCluster(), group: group, logger: logger,
+            authenticator: .off, routes: routes, requests: requests, metrics: { "strata_up 1\n" },
             onListening: { port.yield($0) })
         let services = ServiceGroup(configuration: .init(services: [server], logger: logger))
         try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -292,8 +270,8 @@ import Testing
             let group = MultiThreadedEventLoopGroup.singleton
             let second = HTTPServer(
                 address: ListenAddress(host: "127.0.0.1", port: port), layer: FakeStore().layer, node: FakeNode(),
-                hashes: FakeHashes(),
-                pending: PendingRequests(group: group), group: group, logger: Logger(label: "test"),
+                hashes: .running(FakeHashes()),
+                cluster: BusyCluster(), group: group, logger: Logger(label: "test"),
                 authenticator: .off, metrics: { "" })
             let error = await #expect(throws: CommandError.self) { try await second.run() }
             #expect(error?.description.contains("127.0.0.1:\(port): Address already in use") == true)
@@ -361,7 +339,7 @@ import Testing
     func inputIsUsedOrRefused(_ method: String, _ path: String, _ body: String, _ status: Int, _ words: String)
         async throws
     {
-        try await withServer(cluster: BusyCluster()) { port in
+        try await withServer { port in
             let answer = try await ask(port, method, path, body)
             #expect(answer.status == status && answer.body.contains(words), "\(answer)")
         }
@@ -369,8 +347,10 @@ import Testing
 
     @Test func aMissingResourceIsCountedAsRejected() async throws {
         let requests = RequestMetrics()
-        try await withServer(requests: requests) { port in
-            let answer = try await ask(port, "GET", "/cluster")
+        let missing: HTTPRoutes.Answer = { _, _ in throw HTTPProblem(status: .notFound, message: "no such thing") }
+        let route: (HTTPRouteTable) -> Void = { $0.add("/thing", $0.operations.admin, [([.get], .anybody, missing)]) }
+        try await withServer(requests: requests, routes: [route]) { port in
+            let answer = try await ask(port, "GET", "/thing")
             #expect(answer.status == 404)
         }
         var text = PrometheusText()

@@ -27,7 +27,8 @@ private final class Stage: Sendable {
         let member = Member(name: "n1", incarnation: "a", address: "127.0.0.1:1")
         let gate = ServiceGate(directory: PeerDirectory(member: member, expected: 1, formed: nil))
         let services = KafkaServices(
-            nodeName: "n1", members: { [] }, broker: gate, groups: gate, topics: gate, inbox: nil,
+            nodeName: "n1", members: { [] }, cluster: gate.describe,
+            engine: gate.handle { KafkaEngine(broker: $0.broker, groups: $0.consumerGroups) }, inbox: nil,
             settings: KafkaSettings(), metrics: RequestMetrics())
         let produce = KafkaAPI(pipelined: { (_: consuming ProduceRequest, context, reply) in
             self.started.withLock { $0.append((context, reply)) }

@@ -216,7 +216,8 @@ import Testing
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         let server = HTTPServer(
             address: ListenAddress(host: "127.0.0.1", port: 0), layer: store.layer, node: FakeNode(),
-            hashes: FakeHashes(), pending: .shared, group: MultiThreadedEventLoopGroup.singleton, logger: logger,
+            hashes: .running(FakeHashes()), cluster: BusyCluster(), group: MultiThreadedEventLoopGroup.singleton,
+            logger: logger,
             authenticator: authenticator, connections: authenticator.connections, metrics: { "" },
             onListening: { port.yield($0) })
         let services = ServiceGroup(configuration: .init(services: [server], logger: logger))

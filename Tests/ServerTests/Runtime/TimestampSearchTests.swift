@@ -18,7 +18,7 @@ import Testing
             broker.store(batch.encoded(), count: UInt64(times.count), in: "t")
         }
         return TimestampSearch(
-            broker: broker, pending: .shared, topic: "t", partition: 0, from: .leader, until: StreamEnd())
+            broker: broker, topic: "t", partition: 0, from: .leader, until: StreamEnd())
     }
 
     private func offsets(from start: UInt64) -> PartitionOffsets {

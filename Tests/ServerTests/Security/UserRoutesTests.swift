@@ -50,7 +50,7 @@ import Testing
             clock: AccessClock(now: { 1 }, seconds: { 100 }, sleep: { _ in }), table: { users.accessTable() })
         folder = try TemporaryFolder()
         token = BootstrapToken(data: folder.path, authenticator: authenticator, logger: logger)
-        routes = UserRoutes(service: users, authenticator: authenticator, bootstrapToken: token)
+        routes = UserRoutes(service: .running(users), authenticator: authenticator, bootstrapToken: token)
     }
 
     private func secret() throws -> String {
@@ -76,7 +76,8 @@ import Testing
         let (ports, port) = AsyncStream<Int>.makeStream()
         let server = HTTPServer(
             address: ListenAddress(host: "127.0.0.1", port: 0), layer: FakeStore().layer, node: FakeNode(),
-            hashes: FakeHashes(), pending: .shared, group: MultiThreadedEventLoopGroup.singleton, logger: logger,
+            hashes: .running(FakeHashes()), cluster: BusyCluster(), group: MultiThreadedEventLoopGroup.singleton,
+            logger: logger,
             authenticator: routes.authenticator, routes: [routes.add], connections: routes.authenticator.connections,
             metrics: { "" }, onListening: { port.yield($0) })
         let services = ServiceGroup(configuration: .init(services: [server], logger: logger))

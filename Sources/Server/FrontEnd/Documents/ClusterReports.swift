@@ -19,16 +19,23 @@ package struct MemberReport: Hashable, Sendable {
     }
 }
 
-/// Knows which nodes have asked to be added.
-package protocol ClusterApplicants: Sendable {
-    var applicants: [Member] { get }
-}
-
-/// Queries the status of members.
+/// The members of the cluster, as an operator sees and changes them.
 package protocol ClusterReports: Sendable {
+    var administration: ServiceHandle<any ClusterAdministration> { get }
+
+    /// The nodes that have asked to be added.
+    var applicants: [Member] { get }
+
     /// Returns the reports of the members that answer.
     func reports(from members: [Member]) async -> [NodeID: MemberReport]
 
     /// Asks the members what the removal of one of them would destroy; nil if no member has this name.
     func risk(ofRemoving name: String) async throws -> RemovalRisk?
+}
+
+extension ClusterReports {
+    /// Returns the members and the groups as this node knows them.
+    package func overview() async throws(RequestError) -> ClusterOverview {
+        try await administration.call(.read) { $0.overview(completion: $1) }.get()
+    }
 }

@@ -131,30 +131,24 @@ package final class PendingRequests: Sendable {
     }
 
     /// Runs `start`, which must hand its callback to the engine, and waits for the answer or the deadline.
+    /// - Parameter end: fails the request at once when it is reached.
     package func run<Value: Sendable>(
         _ kind: Kind, within milliseconds: Int64 = PendingRequests.defaultMilliseconds,
-        start: (@escaping @Sendable (Result<Value, RequestError>) -> Void) -> Void
+        until end: StreamEnd? = nil, start: (@escaping @Sendable (Result<Value, RequestError>) -> Void) -> Void
     ) async -> Result<Value, RequestError> {
         // The span covers the engine's time: for a write, until it is committed and applied, here or at the leader.
         let span = InstrumentationContext.startPart(kind == .write ? "commit" : "read")
-        defer { span?.end() }
+        defer {
+            span?.end()
+            end?.forget()
+        }
         return await withCheckedContinuation { continuation in
             let request = begin(kind, within: milliseconds) { (answer: Result<Value, RequestError>) in
                 continuation.resume(returning: answer)
             }
-            if let request { start { request.resolve($0) } }
-        }
-    }
-
-    /// Like `run(_:within:start:)`, but fails at once when `end` is reached.
-    package func run<Value: Sendable>(
-        _ kind: Kind, within milliseconds: Int64 = PendingRequests.defaultMilliseconds, until end: StreamEnd,
-        start: (@escaping @Sendable (Result<Value, RequestError>) -> Void) -> Void
-    ) async -> Result<Value, RequestError> {
-        defer { end.forget() }
-        return await run(kind, within: milliseconds) { answer in
-            end.whenReached { answer(.failure(.unavailable("the call is over"))) }
-            start(answer)
+            guard let request else { return }
+            end?.whenReached { request.resolve(.failure(.unavailable("the call is over"))) }
+            start { request.resolve($0) }
         }
     }
 

@@ -46,15 +46,15 @@ package protocol ProduceClient: AnyObject {
 package final class ProduceRequests: @unchecked Sendable {
     /// What all connections of a front end share.
     package struct Service: Sendable {
-        fileprivate let broker: any BrokerService
-        fileprivate let codecs: (any RecompressingService)?
+        fileprivate let broker: ServiceHandle<any BrokerService>
+        fileprivate let codecs: ServiceHandle<(any RecompressingService)?>
         fileprivate let inbox: HostInbox?
         fileprivate let metrics: OperationMetrics
 
         /// - Parameter inbox: of the broker's host; with nil each batch goes alone.
-        package init(broker: any BrokerService, inbox: HostInbox?, metrics: OperationMetrics) {
+        package init(broker: ServiceHandle<any BrokerService>, inbox: HostInbox?, metrics: OperationMetrics) {
             (self.broker, self.inbox, self.metrics) = (broker, inbox, metrics)
-            codecs = broker as? any RecompressingService
+            codecs = broker.map { $0 as? any RecompressingService }
         }
     }
 
@@ -113,7 +113,8 @@ package final class ProduceRequests: @unchecked Sendable {
             client: client, tag: tag, byteCount: batch.bytes.count, span: span, begun: now)
         scheduleSweep()
         let isCompressed =
-            RecordBatchView.isCompressed(batch.bytes) || service.codecs?.recompresses(topic: batch.topic) == true
+            RecordBatchView.isCompressed(batch.bytes)
+            || service.codecs.current??.recompresses(topic: batch.topic) == true
         if !isOrdered, isCompressed || batch.bytes.count > Self.largeBytes {
             return sendInOwnTask(batch, as: begin(batch, open, now: now))
         }
@@ -157,22 +158,28 @@ package final class ProduceRequests: @unchecked Sendable {
         }
     }
 
-    /// On any thread.
+    /// Hands a batch to the broker. Any thread may call it.
     private func send(_ batch: BatchRequest, as number: UInt64) {
         // Stop waiting for a leader before the client's time-out, so that the client gets a definite "not written".
         let wait = min(batch.milliseconds - batch.milliseconds / 4, Int64(BrokerLimits.readyWaitMilliseconds))
         let isTimed = batch.acks != .none
-        service.broker.produce(
-            topic: batch.topic, partition: batch.partition, batch: batch.bytes, acks: batch.acks,
-            waitMilliseconds: UInt32(wait)
-        ) { [self] result in
-            let outcome = Outcome(number: number, result: result, time: isTimed ? MonotonicClock.now() : nil)
-            let isFirst = results.withLock { results in
-                results.append(outcome)
-                return results.count == 1
-            }
-            if isFirst { loop.execute { self.collectResults() } }
+        switch service.broker.result {
+        case .failure(let error): post(Outcome(number: number, result: .failure(error)))
+        case .success(let broker):
+            broker.produce(
+                topic: batch.topic, partition: batch.partition, batch: batch.bytes, acks: batch.acks,
+                waitMilliseconds: UInt32(wait)
+            ) { self.post(Outcome(number: number, result: $0, time: isTimed ? MonotonicClock.now() : nil)) }
         }
+    }
+
+    /// Carries a result from any thread to the event loop. Results that arrive before it runs share one wake-up.
+    private func post(_ outcome: Outcome) {
+        let isFirst = results.withLock { results in
+            results.append(outcome)
+            return results.count == 1
+        }
+        if isFirst { loop.execute { self.collectResults() } }
     }
 
     private func collectResults() {

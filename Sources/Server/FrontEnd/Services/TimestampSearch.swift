@@ -20,7 +20,6 @@ package struct TimestampSearch: Sendable {
     private static let marginsMilliseconds: [Int64] = [0, 1000, 60_000, 3_600_000]
 
     private let broker: any BrokerService
-    private let pending: PendingRequests
     private let topic: String
     private let partition: UInt32
     private let replica: ReadReplica
@@ -31,10 +30,10 @@ package struct TimestampSearch: Sendable {
     ///   - isolation: `uncommitted` needs a broker that is an `IsolatingService`.
     ///   - end: stops the search.
     package init(
-        broker: any BrokerService, pending: PendingRequests, topic: String, partition: UInt32,
+        broker: any BrokerService, topic: String, partition: UInt32,
         from replica: ReadReplica, isolation: Isolation = .committed, until end: StreamEnd
     ) {
-        (self.broker, self.pending, self.topic, self.partition) = (broker, pending, topic, partition)
+        (self.broker, self.topic, self.partition) = (broker, topic, partition)
         (self.replica, self.isolation, self.end) = (replica, isolation, end)
     }
 
@@ -90,7 +89,7 @@ package struct TimestampSearch: Sendable {
         var next = offset
         while next < limit {
             let from = next
-            next = try await pending.run(.read, until: end) {
+            next = try await PendingRequests.shared.run(.read, until: end) {
                 index.skipRecords(olderThan: time, topic: topic, partition: partition, from: from, completion: $0)
             }.get()
             if next == from { break }
@@ -100,7 +99,7 @@ package struct TimestampSearch: Sendable {
 
     /// Returns at least one batch, or none and the offset after the holes that compaction and transactions leave.
     private func batches(at offset: UInt64) async throws -> (batches: [RecordBatchView], holesEnd: UInt64) {
-        let fetched: FetchedBatches = try await pending.run(.read, until: end) {
+        let fetched: FetchedBatches = try await PendingRequests.shared.run(.read, until: end) {
             if isolation == .uncommitted, let broker = broker as? any IsolatingService {
                 let position = FetchPosition(
                     topic: topic, partition: partition, offset: offset, maxBytes: Self.fetchBytes)

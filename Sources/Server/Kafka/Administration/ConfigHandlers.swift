@@ -96,7 +96,7 @@ enum ConfigHandlers {
             Config("transaction.partition.verification.enable", "true", .boolean, from: .builtIn),
             Config("transactional.id.expiration.ms", "\(TransactionLimits.idRetentionMs)", .int, from: .builtIn),
         ]
-        let rack = brokers[Int32(name) ?? -1].flatMap { calls.context.services.cluster.racks[$0.name] }
+        let rack = brokers[Int32(name) ?? -1].flatMap { calls.context.services.cluster().racks[$0.name] }
         let place = rack.map { [Config("broker.rack", $0, .string, from: .brokerFile)] } ?? []
         return .success((own + place + defaults(calls.context).values).sorted { $0.name < $1.name })
     }

@@ -64,7 +64,7 @@ struct KafkaCalls: Sendable {
                 context.note(.invalid(.invalidSetting, problem.message))
                 return (.failure(problem), .failed)
             }
-            switch await run(.write, until: nil, { start(engine, $0) }) as Result<Value, RequestError> {
+            switch await run(.write, on: engine, until: nil, start) {
             case .success(let value): return (.success(value), .ok)
             case .failure(let error): return (.failure(failure(error)), AuditEvent.Outcome(error))
             }
@@ -78,13 +78,13 @@ struct KafkaCalls: Sendable {
         _ operation: ServiceOperation, until end: StreamEnd? = nil,
         _ start: (KafkaEngine, @escaping Completion<Value>) -> Void
     ) async -> Result<Value, KafkaFailure> {
-        await read(operation) { engine in await run(.read, until: end) { start(engine, $0) }.mapError(failure) }
+        await read(operation) { engine in await run(.read, on: engine, until: end, start).mapError(failure) }
     }
 
     /// The same for a read that keeps its own deadline.
     @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func read<Value: Sendable>(
-        _ operation: ServiceOperation, by body: (KafkaEngine) async -> Result<Value, KafkaFailure>
+        _ operation: ServiceOperation, by body: (KafkaEngine.Handle) async -> Result<Value, KafkaFailure>
     ) async -> Result<Value, KafkaFailure> {
         await perform(operation, isCheckedAgain: true, detail: nil) { (await body($0), .ok) }
     }
@@ -92,7 +92,7 @@ struct KafkaCalls: Sendable {
     @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     private func perform<Value: Sendable>(
         _ operation: ServiceOperation, isCheckedAgain: Bool, detail: String?,
-        _ body: (KafkaEngine) async -> (result: Result<Value, KafkaFailure>, outcome: AuditEvent.Outcome)
+        _ body: (KafkaEngine.Handle) async -> (result: Result<Value, KafkaFailure>, outcome: AuditEvent.Outcome)
     ) async -> Result<Value, KafkaFailure> {
         while context.isInDoubt, await pauseBeforeRetry() { await context.confirm() }
         if let failure = context.hindrance(codes) { return .failure(failure) }
@@ -153,10 +153,11 @@ struct KafkaCalls: Sendable {
 
     @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     private func run<Value: Sendable>(
-        _ kind: PendingRequests.Kind, until end: StreamEnd?, _ start: (@escaping Completion<Value>) -> Void
+        _ kind: PendingRequests.Kind, on engine: KafkaEngine.Handle, until end: StreamEnd?,
+        _ start: (KafkaEngine, @escaping Completion<Value>) -> Void
     ) async -> Result<Value, RequestError> {
         while true {
-            let result = await attempt(kind, until: end, start)
+            let result = await attempt(kind, on: engine, until: end, start)
             guard case .failure(let error) = result else { return result }
             switch error {
             case .notLeader, .unavailable: if await pauseBeforeRetry() { continue }
@@ -168,20 +169,15 @@ struct KafkaCalls: Sendable {
     }
 
     private func attempt<Value: Sendable>(
-        _ kind: PendingRequests.Kind, until end: StreamEnd?, _ start: (@escaping Completion<Value>) -> Void
+        _ kind: PendingRequests.Kind, on engine: KafkaEngine.Handle, until end: StreamEnd?,
+        _ start: (KafkaEngine, @escaping Completion<Value>) -> Void
     ) async -> Result<Value, RequestError> {
         let spent = begun.duration(to: ContinuousClock.now)
         let left = limitMilliseconds - Int64(spent / Duration.milliseconds(1))
-        let pending = context.services.pending
-        let result: Result<Value, RequestError>
         if left < 0 || spent > Self.abandonedTimeMax && context.end.isReached {
-            result = .failure(.unavailable("the request's time is over; name fewer things in one request"))
-        } else if let end {
-            result = await pending.run(kind, within: left, until: end, start: start)
-        } else {
-            result = await pending.run(kind, within: left, start: start)
+            return .failure(.unavailable("the request's time is over; name fewer things in one request"))
         }
-        return result
+        return await engine.call(kind, within: left, until: end, start)
     }
 
     func failure(_ error: RequestError) -> KafkaFailure {

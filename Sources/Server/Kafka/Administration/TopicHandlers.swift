@@ -28,7 +28,7 @@ enum TopicHandlers {
         // The topics exist even if this node can't describe them; the answer then lacks their ids.
         let made =
             request.validateOnly || context.version < 7 ? [:] : (try? await calls.topics(named: names).get()) ?? [:]
-        let cluster = context.services.cluster
+        let cluster = context.services.cluster()
         let factor = Int16(clamping: min(Int(BrokerLimits.replicationFactorDefault), cluster.members.count))
         for place in response.topics.indices where response.topics[place].errorCode == .none {
             if response.topics[place].replicationFactor < 0 { response.topics[place].replicationFactor = factor }

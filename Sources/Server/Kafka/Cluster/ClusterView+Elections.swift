@@ -23,9 +23,9 @@ extension ClusterView {
         else { return .failure(.unavailable("the caller's credentials no longer hold; connect again")) }
         var pause = pauses.lowerBound
         while true {
-            let described = await context.services.pending.run(.read) {
-                engine.broker.describe(
-                    topics: names, waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $0)
+            let described = await engine.call(.read) {
+                $0.broker.describe(
+                    topics: names, waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $1)
             }
             let result = described.map { ClusterView($0, context) }
             guard case .success(let view) = result, ContinuousClock.now + pause < deadline, !context.end.isReached

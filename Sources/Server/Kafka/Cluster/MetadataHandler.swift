@@ -36,7 +36,7 @@ struct MetadataHandler {
             response.errorMessage = "every node is a broker; give it as a bootstrap server, not as a controller"
             return response
         }
-        let view = ClusterView(context.services.cluster, context)
+        let view = ClusterView(context.services.cluster(), context)
         (response.clusterID, response.controllerID) = (view.clusterID ?? "", view.controllerID)
         response.brokers = view.present.map { broker in
             var entry = DescribeClusterResponse.Broker()
@@ -54,7 +54,7 @@ struct MetadataHandler {
         guard let asked = request.topics, !asked.isEmpty || context.version > 0 else {
             return await allTopics()
         }
-        if asked.isEmpty { return response(ClusterView(context.services.cluster, context), []) }
+        if asked.isEmpty { return response(ClusterView(context.services.cluster(), context), []) }
         var refusals: [String: KafkaErrorCode] = [:]
         var (seen, names, ids): (Set<String>, [String], [KafkaUUID]) = ([], [], [])
         for topic in asked {
@@ -111,7 +111,7 @@ struct MetadataHandler {
         case .success(let view): return (view, true)
         case .failure(let error):
             context.note(error)
-            return (ClusterView(context.services.cluster, context), false)
+            return (ClusterView(context.services.cluster(), context), false)
         }
     }
 

@@ -28,7 +28,7 @@ struct FetchHandler {
     /// For each topic of the request, why it may not be read.
     private let refusals: [KafkaFailure?]
     /// Nil if no topic may be read.
-    private let engine: KafkaEngine?
+    private let engine: KafkaEngine.Handle?
     /// The partitions of the other topics, in the request's order.
     private var positions: [FetchPosition] = []
     private var leaderEpochs: [Int32] = []
@@ -100,7 +100,7 @@ struct FetchHandler {
             return FetchedPartitions(failing: positions.count, with: .unavailable("unread answers fill the memory"))
         }
         defer { output.endReservation(of: Self.reservedBytes) }
-        let result = await context.services.pending.run(.read) { done in
+        let result = await engine.call(.read) { engine, done in
             engine.broker.fetch(positions, maxBytes: maxBytes, isolation: isolation) { done(.success($0)) }
         }
         switch result {
@@ -138,14 +138,12 @@ struct FetchHandler {
         } while left > 0 && !context.end.isReached && servesAll
     }
 
-    private var servesAll: Bool { engine.map { positions.allSatisfy($0.broker.serves) } ?? false }
+    private var servesAll: Bool { engine?.current.map { positions.allSatisfy($0.broker.serves) } ?? false }
 
     private func hasArrived(bytes: Int, after fetched: FetchedPartitions, within milliseconds: Int64) async -> Bool {
         var wait: RecordWait?
         var timer: Scheduled<Void>?
-        let result = await context.services.pending.run(
-            .read, within: milliseconds, until: context.end
-        ) { done in
+        let result = await PendingRequests.shared.run(.read, within: milliseconds, until: context.end) { done in
             wait = fetched.wait(forBytes: bytes) { done(.success(true)) }
             guard milliseconds < Self.coarseWaitMillisecondsMin else { return }
             let loop = MultiThreadedEventLoopGroup.currentEventLoop ?? MultiThreadedEventLoopGroup.singleton.next()

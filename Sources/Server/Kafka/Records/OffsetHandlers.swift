@@ -62,15 +62,15 @@ enum OffsetHandlers {
 
     /// Returns nil if no record has such a time.
     private static func position(
-        for question: Question<Int64>, _ isolation: Isolation, from replica: ReadReplica, _ engine: KafkaEngine,
+        for question: Question<Int64>, _ isolation: Isolation, from replica: ReadReplica, _ engine: KafkaEngine.Handle,
         _ context: KafkaContext
     ) async throws -> Position? {
-        let (services, time): (KafkaServices, Int64) = (context.services, question.value)
+        let time = question.value
         guard time >= (context.version >= 7 ? ListOffsetsRequest.maxTimestamp : ListOffsetsRequest.earliest) else {
             throw KafkaFailure(.unsupportedVersion, "this version of ListOffsets has no timestamp \(time)")
         }
-        let offsets = try await services.pending.run(.read) {
-            engine.broker.offsets(topic: question.topic, partition: question.partition, from: replica, completion: $0)
+        let offsets = try await engine.call(.read) {
+            $0.broker.offsets(topic: question.topic, partition: question.partition, from: replica, completion: $1)
         }.get()
         let term = replica == .leader ? try term(for: question, context) : try? term(for: question, context)
         if time == ListOffsetsRequest.latest {
@@ -79,8 +79,8 @@ enum OffsetHandlers {
         }
         // The first record's epoch would cost a read, and clients do without it.
         if time == ListOffsetsRequest.earliest { return (Int64(clamping: offsets.logStartOffset), -1, -1) }
-        let search = TimestampSearch(
-            broker: engine.broker, pending: services.pending, topic: question.topic, partition: question.partition,
+        let search = try TimestampSearch(
+            broker: engine.result.get().broker, topic: question.topic, partition: question.partition,
             from: replica, isolation: isolation, until: context.end)
         do {
             let found = try await besideEventLoops {
@@ -127,13 +127,14 @@ enum OffsetHandlers {
     }
 
     /// Returns nil for an epoch that the log does not reach, and for a negative one.
-    private static func end(for question: Question<Int32>, _ engine: KafkaEngine, _ context: KafkaContext) async throws
+    private static func end(for question: Question<Int32>, _ engine: KafkaEngine.Handle, _ context: KafkaContext)
+        async throws
         -> TermEnd?
     {
-        let found = try await context.services.pending.run(.read) {
-            engine.broker.end(
+        let found = try await engine.call(.read) {
+            $0.broker.end(
                 ofTerm: UInt64(exactly: question.value) ?? .max, topic: question.topic, partition: question.partition,
-                completion: $0)
+                completion: $1)
         }.get()
         _ = try term(for: question, context)
         return found
@@ -152,7 +153,7 @@ enum OffsetHandlers {
     /// - Parameter answer: throws `RequestError` or ``KafkaFailure``.
     private static func ask<Value: Sendable, Answer: Sendable>(
         _ questions: [Question<Value>], atOnce width: Int, _ context: KafkaContext,
-        _ answer: @escaping @Sendable (Question<Value>, KafkaEngine) async throws -> Answer
+        _ answer: @escaping @Sendable (Question<Value>, KafkaEngine.Handle) async throws -> Answer
     ) async -> ArraySlice<Result<Answer, KafkaFailure>> {
         let deadline: ContinuousClock.Instant = .now + timeMax
         let late = KafkaFailure(.notLeaderOrFollower, "the node did not answer in time; try again")
@@ -173,7 +174,7 @@ enum OffsetHandlers {
 
     private static func ask<Value: Sendable, Answer: Sendable>(
         _ question: Question<Value>, _ context: KafkaContext,
-        _ answer: (Question<Value>, KafkaEngine) async throws -> Answer
+        _ answer: (Question<Value>, KafkaEngine.Handle) async throws -> Answer
     ) async -> Result<Answer, KafkaFailure> {
         await KafkaCalls(context, .partitions).read(.describeTopics([question.topic])) { engine in
             do {

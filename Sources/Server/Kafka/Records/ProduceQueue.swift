@@ -21,7 +21,7 @@ final class ProduceQueue: ProduceClient {
         let request: BatchRequest
         let place: Place
         /// A refusal fails the batch in its turn, so that the batches behind it are not stored without it.
-        let engine: Result<KafkaEngine, RequestError>
+        let engine: Result<KafkaEngine.Handle, RequestError>
     }
 
     private typealias Order = ProduceOrder<Batch>
@@ -68,7 +68,7 @@ final class ProduceQueue: ProduceClient {
         switch batch.engine {
         case .failure(let refusal): finish(ticket, with: .failure(refusal), at: batch.place)
         case .success(let engine):
-            if requests == nil { requests = ProduceRequests(engine.batches, on: loop) }
+            if requests == nil { requests = ProduceRequests(server.services.batches(to: engine), on: loop) }
             requests?.submit(batch.request, from: self, tag: sent.insert((batch.place, ticket)))
         }
     }

@@ -17,7 +17,7 @@ enum ReplicaHandlers {
         // Before version 3, an answer without folders means that the permission is missing.
         if response.errorCode == .clusterAuthorizationFailed { return response }
         var folder = DescribeLogDirsResponse.Folder()
-        if case .success(let engine) = admitted, let stored = engine.broker.storedReplicas() {
+        if case .success(let engine) = admitted, let stored = engine.current?.broker.storedReplicas() {
             folder = DescribeLogDirsResponse.Folder(stored, of: request.topics)
             folder.path = context.services.dataFolder
         } else {
