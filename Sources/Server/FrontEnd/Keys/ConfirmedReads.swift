@@ -52,9 +52,8 @@ final class ConfirmedReads {
         else {
             return
         }
-        // A batch whose reads have all expired is no longer watched.
         if forDisk.last.map({ $0.isDone || $0.count >= Self.diskBatchKeysMax }) ?? true {
-            forDisk.append(open.beginBatch())
+            forDisk.append(RequestBatch(of: open))
         }
         forDisk.last?.append(read, key: key)
         startDiskTasks()
@@ -91,7 +90,7 @@ final class ConfirmedReads {
 
     private func startDiskTasks() {
         while diskTasks < Self.diskTasksMax, !forDisk.isEmpty {
-            let batch = open.beginBatch()
+            let batch = RequestBatch(of: open)
             var keys: [[UInt8]] = []
             let share = (forDisk.count + Self.diskTasksMax - 1) / Self.diskTasksMax
             for _ in 0..<min(share, Self.diskTaskKeysMax / Self.diskBatchKeysMax) {
@@ -128,7 +127,7 @@ final class ConfirmedReads {
         guard findsCapacity(read, key: .noKey) else { return }
         if let answer = store.answerInMemory(request) { return release(answer, to: read, request) }
         let client = read.request.client
-        let batch = open.beginBatch()
+        let batch = RequestBatch(of: open)
         batch.append(read)
         guard evaluations[ObjectIdentifier(client)]?.running ?? 0 < Self.evaluationsMax else {
             evaluations[ObjectIdentifier(client)]?.waiting.append(batch)

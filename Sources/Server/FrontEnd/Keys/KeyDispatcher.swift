@@ -315,7 +315,7 @@ package final class KeyDispatcher {
             // NIO runs tasks once it has handled every socket that was ready.
             loop.assumeIsolatedUnsafeUnchecked().execute { self.handOver() }
         }
-        return open.beginBatch()
+        return RequestBatch(of: open)
     }
 
     private func handOver() {

@@ -20,7 +20,7 @@ final class LargeReads {
 
     /// The key is copied.
     func enqueue(_ read: consuming OpenRequest, key: UnsafeRawBufferPointer, bytes: Int, for reads: ConfirmedReads) {
-        let (batch, isRepeated) = (open.beginBatch(), exchange(&read.hasWaitedForMemory, with: true))
+        let (batch, isRepeated) = (RequestBatch(of: open), exchange(&read.hasWaitedForMemory, with: true))
         batch.append(read, key: key)
         if isRepeated { waiting.prepend((batch, bytes)) } else { waiting.append((batch, bytes)) }
         scheduleResume(for: reads)

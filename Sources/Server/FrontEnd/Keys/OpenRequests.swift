@@ -44,22 +44,31 @@ struct OpenRequest {
 }
 
 /// Requests that wait for the same event. Each is taken out once: by that event, or by its deadline.
-final class RequestBatch {
+/// The batch stands in its loop's table of deadlines for as long as any of its requests waits.
+final class RequestBatch: Expiring {
+    private let open: OpenRequests
+    /// The batch's number in that table.
+    private var number: UInt64 = 0
     private var requests: [OpenRequest?] = []
     /// The keys of reads, back to back.
     private var keys: [UInt8] = []
     private var keyEnds: [Int] = []
     private var waiting = 0
 
+    init(of open: OpenRequests) { self.open = open }
+
     var count: Int { requests.count }
     var isDone: Bool { waiting == 0 }
+    var deadline: UInt64 { requests.indices.reduce(.max) { min($0, requests[$1]?.deadline ?? .max) } }
 
     func append(_ request: consuming OpenRequest) {
         requests.append(request)
         waiting += 1
+        if waiting == 1 { number = open.startTiming(self) }
     }
 
     func append(_ request: consuming OpenRequest, key: UnsafeRawBufferPointer) {
+        assert(keyEnds.count == requests.count, "each read of a batch has a key")
         keys.append(contentsOf: key)
         keyEnds.append(keys.count)
         append(request)
@@ -69,6 +78,7 @@ final class RequestBatch {
     func take(_ place: Int) -> OpenRequest? {
         guard let request = requests[place].take() else { return nil }
         waiting -= 1
+        if waiting == 0 { open.stopTiming(number) }
         return request
     }
 
@@ -83,8 +93,10 @@ final class RequestBatch {
         }
     }
 
+    /// Takes out the requests whose time is over, after a sweep has removed the batch. The others go on waiting.
     fileprivate func drainExpired(now: UInt64) -> [OpenRequest] {
-        requests.indices.filter { requests[$0]?.deadline ?? .max <= now }.compactMap(take)
+        defer { if !isDone { number = open.startTiming(self) } }
+        return requests.indices.filter { requests[$0]?.deadline ?? .max <= now }.compactMap(take)
     }
 }
 
@@ -97,9 +109,7 @@ final class OpenRequests {
     private let output: OutputBudget
     private(set) lazy var mailbox = Mailbox(of: self, on: loop)
     private var count = 0
-    /// Oldest first.
-    private var batches = CircularBuffer<RequestBatch>()
-    private var isSweepDue = false
+    private var batches: DeadlineTable<RequestBatch> = DeadlineTable()
     /// The clients that have answers to send; nil while answers are given inside a client's own call.
     private var answered: [any KeyClient]?
     /// The bytes of those answers, which the node's budget does not know yet.
@@ -160,6 +170,7 @@ final class OpenRequests {
     func abandon(_ open: OpenRequest) { end(open, .rejected, sent: 0) }
 
     private func end(_ open: OpenRequest, _ outcome: RequestOutcome, sent: Int) {
+        assert(count > 0, "a request ends once")
         count -= 1
         if let spans = open.spans {
             spans.part?.end()
@@ -204,28 +215,23 @@ final class OpenRequests {
 
     // MARK: Deadlines
 
-    /// A batch whose requests are answered at their deadlines, if nothing takes them out before. Fill it at once.
-    func beginBatch() -> RequestBatch {
-        while batches.first?.isDone == true { batches.removeFirst() }
-        let batch = RequestBatch()
-        batches.append(batch)
-        scheduleSweep()
-        return batch
+    fileprivate func startTiming(_ batch: RequestBatch) -> UInt64 {
+        defer { scheduleSweep() }
+        return batches.insert(batch)
     }
 
+    fileprivate func stopTiming(_ number: UInt64) { _ = batches.remove(number) }
+
     private func scheduleSweep() {
-        guard !isSweepDue else { return }
-        isSweepDue = true
+        guard batches.claimSweep() else { return }
         loop.assumeIsolated().scheduleTask(in: .milliseconds(PendingRequests.sweepMilliseconds)) {
-            self.isSweepDue = false
             self.sweep(now: MonotonicClock.now())
         }
     }
 
     private func sweep(now: UInt64) {
-        let expired = batches.flatMap { $0.drainExpired(now: now) }
-        batches = CircularBuffer(batches.filter { !$0.isDone })
-        if !batches.isEmpty { scheduleSweep() }
+        let expired = batches.sweep(now: now).flatMap { $0.drainExpired(now: now) }
+        scheduleSweep()
         deliver {
             for open in expired {
                 answer(open, with: .failed((open.isWrite ? PendingRequests.Kind.write : .read).timeout))

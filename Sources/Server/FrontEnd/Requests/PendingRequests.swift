@@ -1,13 +1,13 @@
-// Requests that wait for the engine, each with a deadline, so that no client waits forever. The engine answers through
-// a callback on its own thread. The answer or the deadline, whichever is first, resolves a request exactly once. All
-// requests share one table and one timer, which saves scheduling a timer for each.
+// The deadlines of the requests that tasks make. Keys and record batches have theirs on their event loops, which need
+// no lock. The engine answers through a callback on its own thread.
+import Base
 package import Cluster
 import NIOCore
 import NIOPosix
 import Synchronization
 import Tracing
 
-/// The requests in flight of the HTTP and gRPC front ends, other than those for keys and record batches.
+/// The requests in flight of all front ends. The answer or the deadline resolves each exactly once.
 package final class PendingRequests: Sendable {
     /// Requests in flight; one more is refused as unavailable.
     package static let requestsMax = 65_536
@@ -33,99 +33,60 @@ package final class PendingRequests: Sendable {
         }
     }
 
-    /// One request, resolved once. It is Sendable because its own fields are constant or behind a lock.
-    package final class Request<Value: Sendable>: Expiring, @unchecked Sendable {
-        package typealias Answer = Result<Value, RequestError>
+    /// The way to answer one request.
+    package struct Request<Value: Sendable>: Sendable {
+        fileprivate let owner: PendingRequests
+        fileprivate let number: UInt64
 
-        private let owner: PendingRequests
-        private let kind: Kind
-        private let answer: Mutex<(@Sendable (Answer) -> Void)?>
-
-        fileprivate init(
-            owner: PendingRequests, kind: Kind, deadline: NIODeadline, answer: @escaping @Sendable (Answer) -> Void
-        ) {
-            self.owner = owner
-            self.kind = kind
-            self.answer = Mutex(answer)
-            super.init(deadline: deadline)
-        }
-
-        /// Passes the answer on, unless the deadline was first. Any thread.
-        package func resolve(_ result: Answer) {
-            guard let answer = takeAnswer() else { return }
-            owner.remove(self)
-            answer(result)
-        }
-
-        override func expire() {
-            takeAnswer()?(.failure(kind.timeout))
-        }
-
-        private func takeAnswer() -> (@Sendable (Answer) -> Void)? {
-            answer.withLock { answer in
-                defer { answer = nil }
-                return answer
-            }
+        /// Passes the answer on, unless the request is resolved already. Any thread may call it.
+        package func resolve(_ result: Result<Value, RequestError>) {
+            guard let entry = owner.table.withLock({ $0.remove(number) }) else { return }
+            let waiter = entry.waiter as AnyObject as? Callback<Value>
+            assert(waiter != nil, "a number belongs to one request")
+            waiter?.answer(result)
         }
     }
 
-    /// The type-erased part of a request that the table stores.
-    package class Expiring: @unchecked Sendable {
-        // Sendable because `deadline` is constant and `slot` is written and read under the table's lock only.
-        fileprivate let deadline: NIODeadline
-        fileprivate var slot = -1
+    /// Lets one table hold requests whose answers have different types.
+    private protocol Waiter: AnyObject, Sendable {
+        func fail(_ error: RequestError)
+    }
 
-        fileprivate init(deadline: NIODeadline) {
-            self.deadline = deadline
-        }
+    private final class Callback<Value>: Waiter {
+        let answer: @Sendable (Result<Value, RequestError>) -> Void
 
-        /// Fails the request because its time is over.
-        func expire() {}
+        init(_ answer: @escaping @Sendable (Result<Value, RequestError>) -> Void) { self.answer = answer }
+
+        func fail(_ error: RequestError) { answer(.failure(error)) }
+    }
+
+    private struct Entry: Expiring {
+        let deadline: UInt64
+        let kind: Kind
+        let waiter: any Waiter
     }
 
     /// The table of this process's listeners.
     package static let shared = PendingRequests(group: MultiThreadedEventLoopGroup.singleton)
 
-    private struct Table {
-        var slots: [Expiring?] = []
-        var free: [Int] = []
-    }
+    private let table: Mutex<DeadlineTable<Entry>> = Mutex(DeadlineTable())
+    /// Runs the sweeps.
+    private let loop: any EventLoop
 
-    private let table = Mutex(Table())
-    private let timer = Mutex<RepeatedTask?>(nil)
-
-    init(group: any EventLoopGroup) {
-        let period = TimeAmount.milliseconds(Self.sweepMilliseconds)
-        let task = group.next().scheduleRepeatedTask(initialDelay: period, delay: period) { [weak self] task in
-            guard let self else { return task.cancel() }
-            self.sweep(now: .now())
-        }
-        timer.withLock { $0 = task }
-    }
-
-    deinit {
-        timer.withLock { $0?.cancel() }
-    }
+    init(group: any EventLoopGroup) { loop = group.next() }
 
     /// Registers a request. If too many are in flight, calls `answer` with a failure and returns nil.
     package func begin<Value: Sendable>(
         _ kind: Kind, within milliseconds: Int64 = PendingRequests.defaultMilliseconds,
         answer: @escaping @Sendable (Result<Value, RequestError>) -> Void
     ) -> Request<Value>? {
-        let deadline = NIODeadline.now() + .milliseconds(min(milliseconds, Self.millisecondsMax))
-        let request = Request(owner: self, kind: kind, deadline: deadline, answer: answer)
-        let isAdmitted = table.withLock { table in
-            if let slot = table.free.popLast() {
-                request.slot = slot
-                table.slots[slot] = request
-                return true
-            }
-            guard table.slots.count < Self.requestsMax else { return false }
-            request.slot = table.slots.count
-            table.slots.append(request)
-            return true
+        let timeout = UInt64(clamping: min(milliseconds, Self.millisecondsMax)) * 1_000_000
+        let entry = Entry(deadline: MonotonicClock.now() + timeout, kind: kind, waiter: Callback(answer))
+        let (number, mustSweep) = table.withLock { table in
+            (table.count < Self.requestsMax ? table.insert(entry) : nil, table.claimSweep())
         }
-        if isAdmitted { return request }
+        if mustSweep { scheduleSweep() }
+        if let number { return Request(owner: self, number: number) }
         answer(.failure(.unavailable("\(Self.requestsMax) requests are in flight already; try again")))
         return nil
     }
@@ -152,29 +113,12 @@ package final class PendingRequests: Sendable {
         }
     }
 
-    private func remove(_ request: Expiring) {
-        table.withLock { table in
-            guard request.slot >= 0 else { return }
-            table.slots[request.slot] = nil
-            table.free.append(request.slot)
-            request.slot = -1
+    private func scheduleSweep() {
+        loop.scheduleTask(in: .milliseconds(Self.sweepMilliseconds)) { [weak self] in
+            guard let self else { return }
+            let (expired, mustSweep) = table.withLock { ($0.sweep(now: MonotonicClock.now()), $0.claimSweep()) }
+            if mustSweep { scheduleSweep() }
+            for entry in expired { entry.waiter.fail(entry.kind.timeout) }
         }
-    }
-
-    /// Fails the requests whose deadlines have passed.
-    /// - Complexity: O(n), where n is the peak number of requests in flight.
-    private func sweep(now: NIODeadline) {
-        let expired = table.withLock { table -> [Expiring] in
-            guard table.free.count < table.slots.count else { return [] }
-            var expired: [Expiring] = []
-            for case let request? in table.slots where request.deadline <= now {
-                table.slots[request.slot] = nil
-                table.free.append(request.slot)
-                request.slot = -1
-                expired.append(request)
-            }
-            return expired
-        }
-        for request in expired { request.expire() }
     }
 }

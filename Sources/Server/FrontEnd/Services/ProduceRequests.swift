@@ -58,7 +58,7 @@ package final class ProduceRequests: @unchecked Sendable {
         }
     }
 
-    private struct Open {
+    private struct Open: Expiring {
         let client: any ProduceClient
         let tag: UInt64
         let byteCount: Int
@@ -86,12 +86,11 @@ package final class ProduceRequests: @unchecked Sendable {
     private let loop: any EventLoop
     private let isOrdered: Bool
     private let results: Mutex<[Outcome]> = Mutex([])
-    private var sent: SlotTable<Open> = SlotTable()
+    private var sent: DeadlineTable<Open> = DeadlineTable()
     private var waiting: CircularBuffer<(batch: BatchRequest, open: Open)> = CircularBuffer(initialCapacity: 1)
     /// A task hands batches over, and later ones must not overtake them.
     private var hasTask: Bool = false
     private var taskBytes: Int = 0
-    private var isSweepDue: Bool = false
 
     /// - Parameter isOrdered: whether the broker must get the batches in the order in which they are submitted.
     package init(_ service: Service, on loop: any EventLoop, isOrdered: Bool = true) {
@@ -111,7 +110,6 @@ package final class ProduceRequests: @unchecked Sendable {
         let now = MonotonicClock.now()
         let open = Open(
             client: client, tag: tag, byteCount: batch.bytes.count, span: span, begun: now)
-        scheduleSweep()
         let isCompressed =
             RecordBatchView.isCompressed(batch.bytes)
             || service.codecs.current??.recompresses(topic: batch.topic) == true
@@ -129,6 +127,8 @@ package final class ProduceRequests: @unchecked Sendable {
     /// A batch's time runs from when the broker gets it.
     private func begin(_ batch: BatchRequest, _ open: consuming Open, now: UInt64) -> UInt64 {
         open.deadline = now + UInt64(batch.milliseconds) * 1_000_000
+        assert(!isOrdered || sent.count < Self.sentMax, "the broker has too many batches of one connection")
+        defer { scheduleSweep() }
         return sent.insert(open)
     }
 
@@ -152,6 +152,7 @@ package final class ProduceRequests: @unchecked Sendable {
         Task.detached { [self, due] in
             for (batch, number) in due { send(batch, as: number) }
             loop.execute { [self] in
+                assert(hasTask, "one task at a time hands ordered batches over")
                 hasTask = false
                 sendWaiting()
             }
@@ -183,16 +184,17 @@ package final class ProduceRequests: @unchecked Sendable {
     }
 
     private func collectResults() {
-        for outcome in results.withLock({ exchange(&$0, with: []) }) { answer(outcome) }
+        for outcome in results.withLock({ exchange(&$0, with: []) }) {
+            // A batch that is gone was answered at its deadline.
+            if let open = sent.remove(outcome.number) { answer(open, with: outcome.result, givenAt: outcome.time) }
+        }
         sendWaiting()
     }
 
-    /// Does nothing if the batch has had its answer.
-    private func answer(_ end: Outcome) {
-        guard let open = sent.remove(end.number) else { return }
-        let (result, outcome, now) = (end.result, RequestOutcome(end.result), MonotonicClock.now())
+    private func answer(_ open: Open, with result: Result<ProduceReceipt, RequestError>, givenAt time: UInt64? = nil) {
+        let (outcome, now) = (RequestOutcome(result), MonotonicClock.now())
         service.metrics.record(since: open.begun, outcome, now: now)
-        if outcome == .ok, let time = end.time {
+        if outcome == .ok, let time {
             service.inbox?.timer?.record(.answer, of: .records, nanoseconds: now - time, writes: 1)
         }
         service.metrics.count(received: open.byteCount, sent: 0)
@@ -205,19 +207,16 @@ package final class ProduceRequests: @unchecked Sendable {
     // MARK: Deadlines
 
     private func scheduleSweep() {
-        guard !exchange(&isSweepDue, with: true) else { return }
-        loop.scheduleTask(in: .milliseconds(PendingRequests.sweepMilliseconds)) { [self] in
-            isSweepDue = false
-            sweep(now: MonotonicClock.now())
+        guard sent.claimSweep() else { return }
+        loop.scheduleTask(in: .milliseconds(PendingRequests.sweepMilliseconds)) {
+            self.sweep(now: MonotonicClock.now())
         }
     }
 
     /// Answers the batches whose time is over.
     func sweep(now: UInt64) {
-        for number in sent.numbers(where: { $0.deadline <= now }) {
-            answer(Outcome(number: number, result: .failure(PendingRequests.Kind.write.timeout)))
-        }
+        for open in sent.sweep(now: now) { answer(open, with: .failure(PendingRequests.Kind.write.timeout)) }
         sendWaiting()
-        if sent.count + waiting.count > 0 { scheduleSweep() }
+        scheduleSweep()
     }
 }
