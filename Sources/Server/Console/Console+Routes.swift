@@ -14,7 +14,7 @@ import ServerRuntime
 extension Console {
     /// All these routes count as `Status`, so that they stay out of the console's own request charts.
     package func addRoutes(to table: HTTPRouteTable) {
-        let (status, monitor) = (table.operations.status, HTTPAccess.permission(.read, .cluster))
+        let (status, monitor) = (table.operations.status, HTTPAccess.operation(.describeCluster))
         table.add("/", status, [([.get, .head], .page, { [page] _, _ in page.response })])
         table.add("/console/events", status, [([.get], monitor, streamEvents)])
         table.add(

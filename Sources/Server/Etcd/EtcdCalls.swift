@@ -278,7 +278,7 @@ extension EtcdCalls: KeyClient {
         call.enter(.submitted(operation))
         let request = KeyTicket(
             from: self, tag: call.tag, caller: call.caller,
-            operation: call.joined == nil ? service.operations.of(operation) : nil,
+            counting: call.joined == nil ? .request(service.operations.of(operation)) : .paid,
             receivedBytes: call.receivedBytes, begun: begun)
         (request.sender.id, request.sender.trace) = (call.headers.requestID, call.trace)
         // A client may allow a long read more than the default.

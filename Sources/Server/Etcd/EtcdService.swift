@@ -11,7 +11,7 @@ package final class EtcdService: Sendable {
     package let authenticator: Authenticator
     let settings: EtcdSettings
     let layer: RequestLayer
-    let admission: ServiceAdmission<Void> = ServiceAdmission { _ in nil }
+    let admission: ServiceAdmission<Void> = ServiceAdmission()
     let watches: LoopLocal<EtcdWatches>
     let operations: KeyMetrics
     let tracer: TraceFile?

@@ -60,7 +60,7 @@ package struct AccessInterceptor: ServerInterceptor {
         // The request is the audit log's detail. No administrative request holds a secret.
         let (response, _) = try await requests.perform(
             operation, from: caller, rates: .request(bytes: caller.countedBytes(of: message)),
-            detail: (try? (message as? any SwiftProtobuf.Message)?.jsonString()) ?? "", outcome: { $0.1 }
+            audit: .detail((try? (message as? any SwiftProtobuf.Message)?.jsonString()) ?? ""), outcome: { $0.1 }
         ) { _ -> (StreamingServerResponse<Output>, AuditEvent.Outcome) in
             for part in rule.parts(message) { try requests.admit(part, from: caller, rates: .paid) }
             let response = try await Caller.$ofCall.withValue(caller) {

@@ -2,7 +2,6 @@
 // that does not coordinate the group is answered with the one that does. Lists show only the groups and topics for
 // which the caller has a permission.
 import AccessControl
-import Base
 import Broker
 import Cluster
 import ConsumerGroups
@@ -30,13 +29,10 @@ package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol
     func heartbeat(
         request: Strata_V1_GroupHeartbeatRequest, context: ServerContext
     ) async throws -> Strata_V1_GroupHeartbeatResponse {
-        let begun = MonotonicClock.now()
         let heartbeat = GroupHeartbeat(request, from: context.remotePeer)
-        let operation = request.memberEpoch == 0 ? operations.joinGroup : operations.heartbeat
-        let span = operation.startSpan()
+        let observation = RequestObservation(request.memberEpoch == 0 ? operations.joinGroup : operations.heartbeat)
         let result = await groups.call(.write) { $0.heartbeat(heartbeat, completion: $1) }
-        operation.record(since: begun, RequestOutcome(result))
-        span?.end(RequestOutcome(result))
+        observation.end(RequestOutcome(result))
         return .with { response in
             switch result {
             case .success(let answer):

@@ -23,19 +23,18 @@ extension Authenticator {
             throw AccessRefusal(.denied, "the connection is closed; open a new one")
         }
         let caller = try await identify(request.headers[.authorization], on: connection).get()
-        var isUrgent = false
+        let bytes = request.head.path?.utf8.count ?? 0
         switch access {
         case .page, .anybody, .authenticated: try caller.requireAuthenticated()
         case .someOf(let action, let kind): try caller.require(action, some: kind)
         case .leaseHolder:
             try caller.require(.write, some: .key)
             return caller
-        case .administrator: try caller.requireAdministrator()
-        case .permission(let action, let resource):
-            try caller.require(action, resource)
-            isUrgent = resource == .cluster || resource == .users
+        case .operation(let operation):
+            try ServiceAdmission().admit(operation, from: caller, rates: .request(bytes: bytes))
+            return caller
         }
-        try caller.admit(bytes: request.head.path?.utf8.count ?? 0, isUrgent: isUrgent)
+        try caller.charge(bytes: bytes)
         return caller
     }
 

@@ -110,7 +110,8 @@ extension DirectKeyRoutes {
         (arrival, running) = (nil, operation)
         let metrics = route.metrics(in: operations)
         let request = KeyTicket(
-            from: self, tag: 0, caller: whole.caller, operation: metrics, receivedBytes: body?.readableBytes ?? 0)
+            from: self, tag: 0, caller: whole.caller, counting: .request(metrics),
+            receivedBytes: body?.readableBytes ?? 0)
         request.sender.id = head.headerFields[HTTPProblem.requestID]
         request.sender.trace = metrics.tracer?.caller(head.headerFields, HTTPTraceExtractor())
         requests.submit(operation, request)

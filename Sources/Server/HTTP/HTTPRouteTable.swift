@@ -19,8 +19,8 @@ package enum HTTPAccess: Sendable {
     case someOf(Action, Permission.Kind)
     /// A caller who may write some key. No rate refuses the request, because its lease would end.
     case leaseHolder
-    case permission(Action, Resource)
-    case administrator
+    /// A caller who is admitted to this operation, which also says which rates apply.
+    case operation(ServiceOperation)
 }
 
 /// The routes of the HTTP front end while they are collected.

@@ -6,12 +6,11 @@
 //   POST    /cluster/transfer       {"to","group"?}    sends leadership to a member
 //
 // Any node answers. A change of members returns once the desired membership is stored; the groups reconcile later.
-import AccessControl
 import Cluster
 import Foundation
 import FrontEndKit
 import HTTPTypes
-package import Hummingbird
+import Hummingbird
 import NIOCore
 import Raft
 import ServerConfig
@@ -23,7 +22,8 @@ extension Member {
 
 extension HTTPRoutes {
     /// Answers `GET /cluster`.
-    package func overview() async throws -> Response {
+    func overview(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
+        let cluster = try cluster.admit(.describeCluster, from: context.caller, rates: .paid)
         let overview = try await cluster.overview()
         // Skip silent members: asking them would only delay the answer.
         let heard = overview.membership.members.map(\.member).filter { overview.heard.contains($0.id) }
@@ -34,11 +34,9 @@ extension HTTPRoutes {
     func declareMember(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
         let body = try await HTTPBody(
             of: request, context, known: ["name", "role"], example: #"{"name":"node4","role":"voter"}"#)
-        // The permission may have been revoked while the body arrived.
-        try await context.caller.confirm()
-        try context.caller.require(.manage, .cluster)
+        _ = try await admitAfterBody(context)
         let member = MemberRequest(name: try body.required("name"), role: try body.word("role"))
-        return try await context.caller.audited("member.add", "node:" + member.name, detail: member.role ?? "voter") {
+        return try await perform(.declareMember(member.name), context, detail: member.role ?? "voter") { cluster in
             try await declare(member, cluster)
         }
     }
@@ -49,10 +47,8 @@ extension HTTPRoutes {
             throw HTTPProblem.badRequest("this request takes no query but force=true")
         }
         try await HTTPBody.refuseInput(of: request, context, beside: QueryParameters(request.uri.query))
-        try await context.caller.confirm()
-        try context.caller.require(.manage, .cluster)
         let name = try context.parameters.require("name")
-        return try await context.caller.audited("member.remove", "node:" + name, detail: isForced ? "forced" : "") {
+        return try await perform(.removeMember(name), context, detail: isForced ? "forced" : "") { cluster in
             let risk = try await cluster.risk(ofRemoving: name)
             if let harm = risk?.harm, !isForced {
                 throw HTTPProblem(
@@ -61,7 +57,7 @@ extension HTTPRoutes {
                         + "with --force (over HTTP, ?force=true)")
             }
             // The permission may have been revoked while the members were asked.
-            try context.caller.require(.manage, .cluster)
+            _ = try self.cluster.admit(.removeMember(name), from: context.caller, rates: .paid)
             return try await change(.remove(name: name), cluster, warning: risk?.warning)
         }
     }
@@ -69,9 +65,7 @@ extension HTTPRoutes {
     func transferLeadership(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
         let body = try await HTTPBody(
             of: request, context, known: ["to", "group"], example: #"{"to":"node2","group":"keyvalue"}"#)
-        // The permission may have been revoked while the body arrived.
-        try await context.caller.confirm()
-        try context.caller.require(.manage, .cluster)
+        let cluster = try await admitAfterBody(context)
         let target = try body.required("to")
         let group = try body.word("group").map { text in
             guard let group = GroupID(parsing: text) else {
@@ -81,11 +75,24 @@ extension HTTPRoutes {
             return group
         }
         let groups = group?.description ?? "all groups"
-        let count = try await context.caller.audited("leader.transfer", "node:" + target, detail: groups) {
+        let count = try await perform(.transferLeadership(to: target), context, detail: groups) { cluster in
             try await cluster.administration.call(.read) { $0.transfer(group: group, to: target, completion: $1) }.get()
         }
         let warning = count == 0 ? try await whyNothingMoves(of: group, to: target, cluster) : nil
         return try document(ChangeAnswer(success: true, transfers: count, warning: warning))
+    }
+
+    /// The permission may have been revoked while the body arrived. Such a caller learns nothing about its fields.
+    private func admitAfterBody(_ context: HTTPRequestContext) async throws -> any ClusterReports {
+        try await perform(.manageCluster, context) { $0 }
+    }
+
+    /// The route table has counted the request against the rates.
+    private func perform<Value>(
+        _ operation: ServiceOperation, _ context: HTTPRequestContext, detail: String = "",
+        _ body: (any ClusterReports) async throws -> Value
+    ) async throws -> Value {
+        try await cluster.perform(operation, from: context.caller, rates: .paid, audit: .detail(detail), body)
     }
 
     /// Explains why no transfer has started; nil if the target already leads all that it can.

@@ -11,7 +11,8 @@ import ServerConfig
 import StrataNode
 
 extension HTTPRoutes {
-    func stateHash(_ request: Request) async throws -> Response {
+    func stateHash(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
+        let hashes = try hashes.admit(.hashState, from: context.caller, rates: .paid)
         let parameters = try QueryParameters(request.uri.query, known: ["group", "index", "from"])
         let name = parameters.first("group").map { String(decoding: $0, as: UTF8.self) } ?? "kv"
         guard let group = Self.group(named: name) else {
@@ -22,7 +23,7 @@ extension HTTPRoutes {
         // Hummingbird closes a connection whose input a route has watched, and does not tell the client.
         let found: GroupStateHash
         do {
-            found = try await hash(request, group, index, from)
+            found = try await hash(request, group, index, from, by: hashes)
         } catch let error as RequestError {
             var problem = HTTPProblem(error)
             problem.headers[.connection] = "close"
@@ -51,7 +52,8 @@ extension HTTPRoutes {
 
     /// Computes the hash. Cancels the computation if the client disconnects or the request times out.
     private func hash(
-        _ request: Request, _ group: GroupID, _ index: UInt64?, _ from: UInt64?
+        _ request: Request, _ group: GroupID, _ index: UInt64?, _ from: UInt64?,
+        by hashes: ServiceHandle<any StateHashService>
     ) async throws -> GroupStateHash {
         let end = StreamEnd()
         defer { end.reach() }

@@ -6,7 +6,6 @@ import HTTPTypes
 import Hummingbird
 import KeyValue
 import NIOCore
-import Tracing
 
 extension HTTPRoutes {
     func addKeyRoutes(to table: HTTPRouteTable) {
@@ -24,36 +23,9 @@ extension HTTPRoutes {
         let query = try route.parameters(request.uri.query)
         let body = route.readsBody(by: request.method) ? try await HTTPBody.bytes(of: request, context) : nil
         let operation = try route.operation(query, body)
-        let (loop, caller, trace) = (context.channel.eventLoop, context.caller, InstrumentationContext.current)
-        let answer = try await withCheckedThrowingContinuation { continuation in
-            loop.execute { [layer] in
-                let waiter = WaitingRoute(operation: operation, continuation: continuation)
-                let request = KeyTicket(from: waiter, tag: 0, caller: caller, operation: nil, receivedBytes: 0)
-                request.sender.trace = trace
-                layer.requests(on: loop).submit(operation, request)
-            }
+        let answer = try await layer.perform(operation, caller: context.caller, on: context.channel.eventLoop) {
+            try JSONAnswer($0, to: operation)
         }
         return .json(answer.status, answer.body)
     }
-}
-
-/// A task that waits for the request layer.
-private final class WaitingRoute: KeyClient {
-    private let operation: KeyOperation
-    private let continuation: CheckedContinuation<JSONAnswer, any Error>
-
-    init(operation: KeyOperation, continuation: CheckedContinuation<JSONAnswer, any Error>) {
-        self.operation = operation
-        self.continuation = continuation
-    }
-
-    /// Hummingbird runs one request of a connection at a time.
-    func capacity(for tag: UInt64) -> AnswerCapacity { .free }
-
-    func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
-        continuation.resume(with: Result { try JSONAnswer(answer, to: operation) })
-        return 0
-    }
-
-    func sendAnswers() {}
 }

@@ -1,6 +1,6 @@
 // Maps paths and methods to handlers and permissions. A route that names a key must check that key in its handler: the
 // table knows only the kind of resource.
-import AccessControl
+import FrontEndKit
 import HTTPTypes
 package import Hummingbird
 
@@ -11,8 +11,8 @@ extension HTTPRoutes {
     /// - Parameter more: adds the routes of other parts of the server.
     func responder(adding more: (HTTPRouteTable) -> Void = { _ in }) -> RouterResponder<HTTPRequestContext> {
         let table = HTTPRouteTable(operations: operations, authenticator: authenticator)
-        let monitor = HTTPAccess.permission(.read, .cluster)
-        let manager = HTTPAccess.permission(.manage, .cluster)
+        let monitor = HTTPAccess.operation(.describeCluster)
+        let manager = HTTPAccess.operation(.manageCluster)
         addKeyRoutes(to: table)
         KeyspaceRoutes(layer: layer, operations: operations.keys, streams: watchStreams).add(to: table)
         table.add("/status", operations.status, [([.get, .head], monitor, { _, _ in status() })])
@@ -20,11 +20,8 @@ extension HTTPRoutes {
         table.add("/readyz", operations.status, [([.get, .head], .anybody, readiness)])
         table.add("/healthz", operations.status, [([.get, .head], .anybody, { _, _ in liveness() })])
         table.add("/metrics", operations.status, [([.get, .head], monitor, { _, _ in exposition() })])
-        // Administrators only: a hash reads all data of a group, and can confirm a guess of its content.
-        table.add(
-            "/hash", operations.admin,
-            [([.get, .head], .administrator, { request, _ in try await stateHash(request) })])
-        table.add("/cluster", operations.admin, [([.get, .head], monitor, { _, _ in try await overview() })])
+        table.add("/hash", operations.admin, [([.get, .head], .operation(.hashState), stateHash)])
+        table.add("/cluster", operations.admin, [([.get, .head], monitor, overview)])
         table.add("/cluster/members", operations.admin, [([.post], manager, declareMember)])
         table.add("/cluster/members/{name}", operations.admin, [([.delete], manager, removeMember)])
         table.add("/cluster/transfer", operations.admin, [([.post], manager, transferLeadership)])

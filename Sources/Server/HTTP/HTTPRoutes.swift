@@ -15,7 +15,7 @@
 import BuildInfo
 package import Cluster
 import Foundation
-package import FrontEndKit
+import FrontEndKit
 import HTTPTypes
 package import Hummingbird
 import NIOCore
@@ -28,8 +28,8 @@ package struct HTTPRoutes: Sendable {
 
     let layer: RequestLayer
     package let node: any NodeStatusService
-    let hashes: ServiceHandle<any StateHashService>
-    package let cluster: any ClusterReports
+    let hashes: ServiceAdmission<ServiceHandle<any StateHashService>>
+    let cluster: ServiceAdmission<any ClusterReports>
     let metrics: @Sendable () -> String
     package let operations: HTTPOperations
     let authenticator: Authenticator
@@ -50,8 +50,8 @@ package struct HTTPRoutes: Sendable {
         self.exposure = exposure
         self.layer = layer
         self.node = node
-        self.hashes = hashes
-        self.cluster = cluster
+        self.hashes = ServiceAdmission(to: hashes)
+        self.cluster = ServiceAdmission(to: cluster)
         self.metrics = metrics
         self.authenticator = authenticator
         self.operations = operations

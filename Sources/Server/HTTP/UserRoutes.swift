@@ -31,7 +31,7 @@ package struct UserRoutes: Sendable {
     /// Bytes of the only body that an unauthenticated caller may send.
     static let bootstrapBodyBytesMax = 4096
 
-    let service: ServiceHandle<any GuardedAccessService>
+    private let admission: ServiceAdmission<ServiceHandle<any GuardedAccessService>>
     let authenticator: Authenticator
     /// Nil if authentication is off.
     let bootstrapToken: BootstrapToken?
@@ -39,13 +39,13 @@ package struct UserRoutes: Sendable {
     package init(
         service: ServiceHandle<any GuardedAccessService>, authenticator: Authenticator, bootstrapToken: BootstrapToken?
     ) {
-        self.service = service
+        admission = ServiceAdmission(to: service)
         self.authenticator = authenticator
         self.bootstrapToken = bootstrapToken
     }
 
     package func add(to table: HTTPRouteTable) {
-        let (admin, manager) = (table.operations.admin, HTTPAccess.permission(.manage, .users))
+        let (admin, manager) = (table.operations.admin, HTTPAccess.operation(.manageUsers))
         table.add("/bootstrap", admin, [([.post], .anybody, bootstrap)])
         table.add("/whoami", admin, [([.get, .head], .authenticated, { _, context in try describe(context.caller) })])
         table.add(
@@ -86,11 +86,11 @@ package struct UserRoutes: Sendable {
         }
         let name = try body.required("name")
         guard let password = try await password(in: body) else { throw body.missing("password") }
-        return try await commit(.bootstrap(name: name, password: password), by: caller)
+        return try await manage(.bootstrap(name: name, password: password), context)
     }
 
     private func describe(_ caller: Caller) throws -> Response {
-        let user = caller.user.flatMap { service.current?.accessTable()?.user(named: $0) }
+        let user = caller.user.flatMap { authenticator.table()?.user(named: $0) }
         return try answer(
             CallerDocument(
                 user: caller.user ?? "", roles: user?.roles ?? [],
@@ -190,7 +190,7 @@ package struct UserRoutes: Sendable {
     }
 
     private func current() throws(AccessRefusal) -> AccessTable {
-        guard let table = service.current?.accessTable() else { throw .usersUnknown }
+        guard let table = authenticator.table() else { throw .usersUnknown }
         return table
     }
 
@@ -204,23 +204,16 @@ package struct UserRoutes: Sendable {
         return try await authenticator.hasher.hash(password)
     }
 
-    /// Checks the permission again: a caller could hold a body back until after its own removal.
+    /// Makes a change. It is admitted here again, because a caller could hold a body back until after its own removal.
     private func manage(_ change: AccessChange, _ context: HTTPRequestContext, isForced: Bool = false) async throws
         -> Response
     {
-        try await context.caller.confirm()
-        try context.caller.require(.manage, .users)
-        let response = try await commit(change, by: context.caller, isForced: isForced)
-        if change.mayEndRights { await authenticator.lease?.outlastOthers() }
-        return response
-    }
-
-    private func commit(_ change: AccessChange, by caller: Caller, isForced: Bool = false) async throws -> Response {
+        let caller = context.caller
         do {
-            // A malformed name stays out of the audit log: it may be a whole token in the place of its id.
-            try change.validate()
-            let (action, resource, detail) = change.auditFields
-            try await caller.audited(action, resource, detail: detail) {
+            try await admission.perform(
+                .changeUsers(change), from: caller, rates: .paid, audit: .detail(change.auditDetail)
+            ) { service in
+                try change.validate()
                 guard service.current != nil else { throw AccessError(.unavailable, "the node is starting; try again") }
                 let outcome = await service.call(.write) { service, done in
                     guard change.mayLockOut, !isForced else { return service.change(change) { done(.success($0)) } }
@@ -231,6 +224,7 @@ package struct UserRoutes: Sendable {
         } catch let error as AccessError {
             throw HTTPProblem(access: error)
         }
+        if change.mayEndRights { await authenticator.lease?.outlastOthers() }
         return try answer(ChangeAnswer(success: true))
     }
 
@@ -267,22 +261,19 @@ extension AccessChange {
         }
     }
 
-    fileprivate var auditFields: (action: String, resource: String, detail: String) {
+    fileprivate var auditDetail: String {
         func detail(_ password: PasswordHash?, _ roles: [String]?) -> String {
             var parts = password == nil ? [] : ["new password"]
             if let roles { parts.append("roles [\(roles.joined(separator: " "))]") }
             return parts.joined(separator: ", ")
         }
-        switch self {
-        case .bootstrap(let name, _): return ("user.bootstrap", "user:\(name)", "")
-        case .addUser(let name, let hash, let roles): return ("user.add", "user:\(name)", detail(hash, roles))
-        case .changeUser(let name, let hash, let roles): return ("user.change", "user:\(name)", detail(hash, roles))
-        case .removeUser(let name): return ("user.remove", "user:\(name)", "")
-        case .addToken(let name, let token, _): return ("token.add", "user:\(name)", token.id)
-        case .revokeToken(let name, let id): return ("token.revoke", "user:\(name)", id)
-        case .setRole(let role):
-            return ("role.set", "role:\(role.name)", role.permissions.map(\.description).joined(separator: " "))
-        case .removeRole(let name): return ("role.remove", "role:\(name)", "")
+        return switch self {
+        case .addUser(_, let hash, let roles): detail(hash, roles)
+        case .changeUser(_, let hash, let roles): detail(hash, roles)
+        case .addToken(_, let token, _): token.id
+        case .revokeToken(_, let id): id
+        case .setRole(let role): role.permissions.map(\.description).joined(separator: " ")
+        case .bootstrap, .removeUser, .removeRole: ""
         }
     }
 }

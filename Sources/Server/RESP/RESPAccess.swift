@@ -90,7 +90,7 @@ struct RESPAccess {
             .scriptControl:
             try caller.requireAuthenticated()
         }
-        try caller.admit(bytes: bytes)
+        try caller.charge(bytes: bytes)
     }
 
     /// As in Redis without a password: there is the user `default`, and any password is right.

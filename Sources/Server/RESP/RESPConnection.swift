@@ -331,7 +331,7 @@ extension RESPConnection {
     }
 
     private func keyRequest(_ tag: UInt64, _ operation: OperationMetrics, bytes: Int) -> KeyTicket {
-        KeyTicket(from: currentSender(), tag: tag, operation: operation, receivedBytes: bytes, begun: now)
+        KeyTicket(from: currentSender(), tag: tag, counting: .request(operation), receivedBytes: bytes, begun: now)
     }
 
     private func currentSender() -> KeySender {

@@ -92,7 +92,7 @@ private final class Client: KeyClient {
 
         func submit(_ operation: KeyOperation, _ client: Client, _ tag: Int, timeout: UInt64 = 1 << 50) {
             let request = KeyTicket(
-                from: client, tag: UInt64(tag), caller: .unchecked, operation: nil, receivedBytes: 0)
+                from: client, tag: UInt64(tag), caller: .unchecked, counting: .paid, receivedBytes: 0)
             request.sender.timeout = timeout
             requests.submit(operation, request)
         }
@@ -224,7 +224,7 @@ private final class Client: KeyClient {
         for tag in 0..<5 as Range<UInt64> {
             run.requests.submit(
                 .write(.put(key: [1], value: value), session: nil),
-                KeyTicket(from: client, tag: tag, caller: caller, operation: nil, receivedBytes: 0))
+                KeyTicket(from: client, tag: tag, caller: caller, counting: .paid, receivedBytes: 0))
         }
         #expect(client.answers == [4: "unavailable"])
         for answer in questions.withLock({ $0 }) { answer(false) }

@@ -106,7 +106,7 @@ private final class Desk {
         defer { tag += 1 }
         let request = KeyTicket(
             from: other ?? client, tag: tag, caller: caller,
-            operation: counted ? RequestMetrics().operation("Test", of: .resp) : nil, receivedBytes: 0)
+            counting: counted ? .request(RequestMetrics().operation("Test", of: .resp)) : .paid, receivedBytes: 0)
         request.sender.timeout = 1 << 50
         return request
     }

@@ -112,7 +112,7 @@ extension Authenticator {
         let limits = users.authenticator(AccessSettings(clientRate: .init(requests: 2), userRate: .init(bytes: 10)))
             .limits
         func admits(_ host: String, _ user: String? = nil) -> Bool {
-            limits.admit(requests: 1, bytes: 15, host: host, user: user) == nil
+            limits.admit(requests: 1, bytes: .limited(15), host: host, user: user) == nil
         }
         #expect([admits("a"), admits("a"), admits("a")] == [true, true, false])
         #expect([admits("b", "ada"), admits("c", "ada"), admits("c", "bob")] == [true, false, true])

@@ -1,5 +1,4 @@
 // The calls of an operator, MoveLeader and Defragment. Both need the permission to manage the cluster.
-import AccessControl
 import Base
 import Cluster
 import FrontEndKit
@@ -11,11 +10,9 @@ extension EtcdService {
     /// Answers MoveLeader or Defragment.
     func manage(_ method: EtcdMethod, _ message: [UInt8], for caller: Caller) async -> Reply {
         do {
-            try await caller.confirm()
-            try caller.require(.manage, .cluster)
-            try caller.admit(isUrgent: true)
-            // Defragment has no work to do: the store has no free pages, and compacts after deletes by itself.
-            if method == .moveLeader {
+            try await admission.perform(.manageCluster, from: caller, rates: .request(bytes: 0)) { _ in
+                // Defragment has no work to do: the store has no free pages, and compacts after deletes by itself.
+                guard method == .moveLeader else { return }
                 let target = try EtcdMethod.numbers(in: RequestFields(message)).first
                 try await moveLeader(to: UInt64(bitPattern: target), for: caller)
             }
@@ -40,7 +37,8 @@ extension EtcdService {
         let members = node.etcdStatus().members
         guard let name = members.first(where: { $0.member.id.rawValue == id && $0.role == .voter })?.member.name
         else { throw EtcdError.badTransferee }
-        try await caller.audited("leader.transfer", "node:" + name, detail: GroupID.keyValue.description) {
+        let note = AuditNote.detail(GroupID.keyValue.description)
+        try await admission.perform(.transferLeadership(to: name), from: caller, rates: .paid, audit: note) { _ in
             _ = try await PendingRequests.shared.run(.read) { node.moveLeader(to: name, completion: $0) }.get()
             let deadline = MonotonicClock.now() + EtcdLimits.holdNanoseconds
             while node.etcdState().leader != id {

@@ -46,7 +46,7 @@ final class LeaseRenewals: KeyClient {
     func receive(_ message: [UInt8]) throws(RPCError) {
         let lease = try EtcdMethod.numbers(in: RequestFields(message)).first
         let request = KeyTicket(
-            from: self, tag: answered + UInt64(open.count), caller: caller, operation: metrics,
+            from: self, tag: answered + UInt64(open.count), caller: caller, counting: .request(metrics),
             receivedBytes: message.count)
         open.append((lease, nil))
         requests.submit(.keyspace(.renewLease(id: lease), session: nil, consistency: .linearizable), request)

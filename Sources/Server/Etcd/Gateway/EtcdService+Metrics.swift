@@ -1,6 +1,5 @@
 // `GET /metrics` on the gRPC port, where etcd has it. It needs the same permission as on the HTTP port, because metrics
 // name topics and groups.
-import AccessControl
 import Base
 import FrontEndKit
 import GRPCCore
@@ -17,8 +16,7 @@ extension EtcdService {
             if authenticator.isActive {
                 caller = try await authenticator.identify(headers.authorization, on: connection).get()
             }
-            try caller.require(.read, .cluster)
-            try caller.admit(isUrgent: true)
+            try admission.admit(.describeCluster, from: caller, rates: .request(bytes: 0))
             let text = exposition()
             caller.count(bytes: text.utf8.count)
             counts.record(since: begun, .ok)

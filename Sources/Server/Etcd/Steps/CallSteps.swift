@@ -136,7 +136,8 @@ final class CallSteps: KeyClient {
         stepTag += 1
         let first = uncounted.take()
         let ticket = KeyTicket(
-            from: self, tag: stepTag, caller: caller, operation: first?.metrics, receivedBytes: first?.bytes ?? 0)
+            from: self, tag: stepTag, caller: caller, counting: first.map { .request($0.metrics) } ?? .paid,
+            receivedBytes: first?.bytes ?? 0)
         ticket.sender.id = requestID
         requests.submit(.keyspace(new.request, session: nil, consistency: new.consistency), ticket)
     }

@@ -13,9 +13,8 @@ struct KeysHash {
 
     /// - Parameter revision: 0 for the member's newest.
     func start(at revision: UInt64) {
-        // A hash reads all keys, and can confirm a guess of their content.
         do throws(AccessRefusal) {
-            try steps.caller.requireAdministrator()
+            try ServiceAdmission().admit(.hashState, from: steps.caller, rates: .paid)
         } catch {
             return steps.fail(EtcdError.status(of: error))
         }

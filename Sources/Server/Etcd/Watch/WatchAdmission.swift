@@ -31,7 +31,7 @@ final class WatchAdmission {
     func close() { waiting = [] }
 
     private func admit() {
-        while !waiting.isEmpty, caller.admitIfWithinRates(bytes: nil, isUrgent: false) || waited >= Self.waitMax {
+        while !waiting.isEmpty, caller.admitIfWithinRates(bytes: .exempt, isUrgent: false) || waited >= Self.waitMax {
             waited = .zero
             waiting.removeFirst()()
         }

@@ -145,22 +145,6 @@ package final class Caller: Sendable {
 
     // MARK: Rates
 
-    /// Counts a request, or throws because a rate is reached.
-    /// - Parameter isUrgent: only the limits of the client and of the user apply.
-    package func admit(bytes: Int? = 0, isUrgent: Bool = false) throws(AccessRefusal) {
-        let limits = authenticator.limits
-        guard limits.hasRates,
-            let refusal = limits.admit(requests: 1, bytes: bytes, host: origin.host, user: user, isUrgent: isUrgent)
-        else { return }
-        throw refuse(refusal, "request", "")
-    }
-
-    /// Counts a request unless a rate is reached. For a protocol that delays such a request instead of refusing it.
-    /// - Parameter bytes: nil if no rate of bytes applies.
-    package func admitIfWithinRates(bytes: Int?, isUrgent: Bool) -> Bool {
-        authenticator.limits.admit(requests: 1, bytes: bytes, host: origin.host, user: user, isUrgent: isUrgent) == nil
-    }
-
     /// How long the caller must pause until the rates have room; 0 if they have.
     package func pauseNanoseconds(withBytes: Bool = true) -> UInt64 {
         authenticator.limits.timeUntilWithinRates(host: origin.host, user: user, withBytes: withBytes)
@@ -189,24 +173,10 @@ package final class Caller: Sendable {
     /// - Parameters:
     ///   - action: such as `user.add`.
     ///   - resource: such as `user:ada`.
-    package func record(_ action: String, _ resource: String, _ outcome: AuditEvent.Outcome, detail: String = "") {
+    func record(_ action: String, _ resource: String, _ outcome: AuditEvent.Outcome, detail: String = "") {
         guard let audit = authenticator.audit else { return }
         let event = AuditEvent(origin, user: user, action: action, resource: resource, outcome.rawValue, detail: detail)
         // Failures are cheap to cause, so they must not rotate real changes out of the log.
         if outcome == .failed { audit.record(refusal: event, from: origin.host) } else { audit.record(change: event) }
-    }
-
-    /// Makes an administrative change, and records it with its outcome.
-    package func audited<Value>(
-        _ action: String, _ resource: String, detail: String = "", _ change: () async throws -> Value
-    ) async throws -> Value {
-        do {
-            let value = try await change()
-            record(action, resource, .ok, detail: detail)
-            return value
-        } catch {
-            record(action, resource, AuditEvent.Outcome(error), detail: detail)
-            throw error
-        }
     }
 }

@@ -4,6 +4,14 @@ import Base
 import ServerConfig
 import Synchronization
 
+/// How a request counts against the rates of bytes.
+package enum ByteCharge: Sendable {
+    /// It has this many bytes, and is refused while such a rate is used up.
+    case limited(Int)
+    /// No rate of bytes refuses it.
+    case exempt
+}
+
 /// The quotas of one node.
 package final class RequestLimits: Sendable {
     private struct Buckets {
@@ -69,22 +77,23 @@ package final class RequestLimits: Sendable {
         state = Mutex(State(client: Buckets(rates[0]), user: Buckets(rates[1]), node: Buckets(rates[2])))
     }
 
-    /// Counts requests and bytes if every bucket has room. With nil for `bytes`, no rate of bytes applies.
+    /// Counts requests and bytes if every bucket has room.
     /// - Parameter isUrgent: the node's own limit does not apply, so that operators can see and end an overload.
     /// - Returns: the refusal, or nil.
-    package func admit(requests: Int, bytes: Int?, host: String, user: String?, isUrgent: Bool = false)
+    package func admit(requests: Int, bytes charge: ByteCharge, host: String, user: String?, isUrgent: Bool = false)
         -> AccessRefusal?
     {
         guard hasRates else { return nil }
         let now = now()
+        let (bytes, withBytes) = if case .limited(let bytes) = charge { (bytes, true) } else { (0, false) }
         let limit: String? = state.withLock { state in
             func exhausted(_ buckets: Buckets, _ name: String?) -> String? {
-                buckets.exhausted(name, requests: requests, withBytes: bytes != nil, now: now)
+                buckets.exhausted(name, requests: requests, withBytes: withBytes, now: now)
             }
             if let unit = exhausted(state.client, host) { return "client-" + unit }
             if let unit = exhausted(state.user, user) { return "user-" + unit }
             if !isUrgent, let unit = exhausted(state.node, "") { return unit }
-            state.add(requests: requests, bytes: bytes ?? 0, host: host, user: user, now: now)
+            state.add(requests: requests, bytes: bytes, host: host, user: user, now: now)
             return nil
         }
         return limit.map {

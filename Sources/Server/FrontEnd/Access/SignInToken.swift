@@ -66,7 +66,7 @@ extension Authenticator {
         do throws(AccessRefusal) {
             let caller = try result.get()
             // etcd's clients sign in for each new stream, and give up their watches if that is refused.
-            _ = caller.admitIfWithinRates(bytes: nil, isUrgent: false)
+            _ = caller.admitIfWithinRates(bytes: .exempt, isUrgent: false)
             guard case .user(_, _, .password(let hash)) = caller.identity,
                 let token = SignInToken(user: user, password: password, hash: hash, atSeconds: clock.seconds())
             else { return .failure(.wrongCredentials) }

@@ -167,18 +167,12 @@ package final class KeyDispatcher {
         send(operation, opened, in: order, reads.store)
     }
 
-    /// The one admission of operations on keys: permissions, rates, and the owner of the session.
+    /// Passes an operation through the admission, and checks that its session is the caller's own.
     /// - Returns: the operation as the store may get it; nil if it is refused, and so answered.
     private func admit(_ operation: KeyOperation, bytes: Int, _ opened: OpenRequest) -> KeyOperation? {
-        let (request, caller) = (opened.request, opened.request.caller)
+        let caller = opened.request.caller
         do throws(AccessRefusal) {
-            let permitted = try caller.permitted(operation)
-            if case .keyspace(.renewLease, _, _) = operation {
-                // A rate must not cost a client its leases.
-                caller.count(bytes: request.receivedBytes)
-            } else if request.operation != nil {
-                try caller.admit(bytes: max(bytes, request.receivedBytes))
-            }
+            let permitted = try caller.admit(operation, bytes: bytes, for: opened.request)
             guard let failure = caller.failure(usingSession: operation.sessionClient) else { return permitted }
             open.answer(opened, with: .failed(failure))
         } catch {

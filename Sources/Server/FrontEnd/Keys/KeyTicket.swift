@@ -69,37 +69,44 @@ package final class KeySender {
 
 /// What goes with one operation through the request layer.
 package struct KeyTicket {
+    /// How an operation counts in the metrics and against the rates. Permissions are checked in either case.
+    package enum Counting {
+        /// It is a client's request, and the layer counts it.
+        case request(OperationMetrics)
+        /// It is a part of a request that is counted elsewhere, such as a script's write or a later page of a range.
+        case paid
+    }
+
     package let sender: KeySender
     let tag: UInt64
-    let operation: OperationMetrics?
+    let counting: Counting
     let receivedBytes: Int
     let begun: UInt64
 
     /// - Parameters:
     ///   - tag: tells the client which request an answer belongs to.
-    ///   - operation: nil if the front end counts this request itself, in the metrics and against the rates.
-    ///     Permissions are checked in any case.
     ///   - begun: when the request arrived, on the monotonic clock.
-    package init(from sender: KeySender, tag: UInt64, operation: OperationMetrics?, receivedBytes: Int, begun: UInt64) {
+    package init(from sender: KeySender, tag: UInt64, counting: Counting, receivedBytes: Int, begun: UInt64) {
         self.sender = sender
         self.tag = tag
-        self.operation = operation
+        self.counting = counting
         self.receivedBytes = receivedBytes
         self.begun = begun
     }
 
     /// A request with a sender of its own.
     package init(
-        from client: any KeyClient, tag: UInt64, caller: Caller, operation: OperationMetrics?, receivedBytes: Int,
+        from client: any KeyClient, tag: UInt64, caller: Caller, counting: Counting, receivedBytes: Int,
         begun: UInt64 = MonotonicClock.now()
     ) {
         self.init(
-            from: KeySender(client, caller: caller), tag: tag, operation: operation, receivedBytes: receivedBytes,
+            from: KeySender(client, caller: caller), tag: tag, counting: counting, receivedBytes: receivedBytes,
             begun: begun)
     }
 
     var client: any KeyClient { sender.client }
     var caller: Caller { sender.caller }
+    var metrics: OperationMetrics? { if case .request(let metrics) = counting { metrics } else { nil } }
 }
 
 /// The metrics of one front end's operations on keys.

@@ -16,8 +16,8 @@ struct OpenRequest {
         let part: RecordedSpan?
 
         init?(_ request: KeyTicket, isWrite: Bool) {
-            whole = request.operation?.startSpan(below: request.sender.trace)
-            let parent = request.operation == nil ? request.sender.trace : whole?.context
+            whole = request.metrics?.startSpan(below: request.sender.trace)
+            let parent = request.metrics == nil ? request.sender.trace : whole?.context
             part = parent?.startPart(isWrite ? "commit" : "read")
             if whole == nil, part == nil { return nil }
         }
@@ -144,12 +144,12 @@ final class OpenRequests {
         case .number, .value: break
         case .keyspace(let answer): if case .refused = answer.outcome { outcome = .rejected }
         case .failed(let error, _):
-            outcome = request.operation?.outcome(of: error) ?? RequestOutcome(error)
+            outcome = request.metrics?.outcome(of: error) ?? RequestOutcome(error)
             answer = .failed(
-                error, id: request.operation?.nameFailure(outcome, why: "\(error)", given: request.sender.id))
+                error, id: request.metrics?.nameFailure(outcome, why: "\(error)", given: request.sender.id))
         case .refused(let refusal, _):
             outcome = refusal.reason == .unavailable ? .unavailable : .rejected
-            let id = request.operation?.nameFailure(outcome, why: refusal.message, given: request.sender.id)
+            let id = request.metrics?.nameFailure(outcome, why: refusal.message, given: request.sender.id)
             answer = .refused(refusal, id: id)
         }
         if open.isWrite, let change = open.keyspace?.request { request.caller.record(change, answer) }
@@ -158,7 +158,9 @@ final class OpenRequests {
             answeredBytes += sent
             if answered?.last !== request.client { answered?.append(request.client) }
         }
-        if request.caller.isChecked, request.operation != nil, outcome == .ok { request.caller.count(bytes: sent) }
+        if request.caller.isChecked, case .request = request.counting, outcome == .ok {
+            request.caller.count(bytes: sent)
+        }
         end(open, outcome, sent: sent)
     }
 
@@ -176,7 +178,7 @@ final class OpenRequests {
             spans.part?.end()
             spans.whole?.end(outcome)
         }
-        guard let operation = open.request.operation else { return }
+        guard let operation = open.request.metrics else { return }
         guard isTallying, outcome == .ok else {
             operation.record(since: open.request.begun, outcome)
             return operation.count(received: open.request.receivedBytes, sent: sent)

@@ -6,27 +6,35 @@ package import NIOCore
 import Tracing
 
 extension RequestLayer {
-    /// Performs a request about keys with revisions. What the store refuses is an answer.
-    /// - Parameters:
-    ///   - operation: nil if the front end counts this request itself, in the metrics and against the rates.
-    ///   - timeout: in nanoseconds.
-    /// - Throws: `RequestError` or ``AccessRefusal``.
-    package func perform(
-        _ request: KeyspaceRequest, session: WriteSequence? = nil, consistency: ReadConsistency = .linearizable,
-        caller: Caller, operation: OperationMetrics? = nil, receivedBytes: Int = 0, timeout: UInt64? = nil,
-        on loop: any EventLoop
-    ) async throws -> KeyspaceAnswer {
+    /// Performs an operation for a request that the front end has counted, in the metrics and against the rates.
+    /// - Parameter read: runs on the loop, while the bytes of the answer are valid.
+    package func perform<Value: Sendable>(
+        _ operation: KeyOperation, caller: Caller, on loop: any EventLoop,
+        read: @escaping @Sendable (KeyAnswer) throws -> Value
+    ) async throws -> Value {
         let trace = InstrumentationContext.current
         return try await withCheckedThrowingContinuation { continuation in
             loop.execute { [self] in
-                let asked = KeyTicket(
-                    from: WaitingTask(continuation), tag: 0, caller: caller, operation: operation,
-                    receivedBytes: receivedBytes)
-                asked.sender.trace = trace
-                if let timeout {
-                    asked.sender.timeout = min(timeout, UInt64(PendingRequests.millisecondsMax) * 1_000_000)
-                }
-                requests(on: loop).submit(.keyspace(request, session: session, consistency: consistency), asked)
+                let task = WaitingTask { answer in continuation.resume(with: Result { try read(answer) }) }
+                let ticket = KeyTicket(from: task, tag: 0, caller: caller, counting: .paid, receivedBytes: 0)
+                ticket.sender.trace = trace
+                requests(on: loop).submit(operation, ticket)
+            }
+        }
+    }
+
+    /// Does the same for a request about keys with revisions. A refusal of the store is an answer.
+    /// - Throws: `RequestError` or ``AccessRefusal``.
+    package func perform(
+        _ request: KeyspaceRequest, session: WriteSequence?, consistency: ReadConsistency, caller: Caller,
+        on loop: any EventLoop
+    ) async throws -> KeyspaceAnswer {
+        try await perform(.keyspace(request, session: session, consistency: consistency), caller: caller, on: loop) {
+            switch $0 {
+            case .keyspace(let answer): return answer
+            case .failed(let error, _): throw error
+            case .refused(let refusal, _): throw refusal
+            case .number, .value: throw RequestError.unknown("the answer is of another kind")
             }
         }
     }
@@ -48,19 +56,14 @@ extension RequestLayer {
 
 /// A task that waits for one answer.
 private final class WaitingTask: KeyClient {
-    private let continuation: CheckedContinuation<KeyspaceAnswer, any Error>
+    private let resume: (KeyAnswer) -> Void
 
-    init(_ continuation: CheckedContinuation<KeyspaceAnswer, any Error>) { self.continuation = continuation }
+    init(resume: @escaping (KeyAnswer) -> Void) { self.resume = resume }
 
     func capacity(for tag: UInt64) -> AnswerCapacity { .free }
 
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
-        switch answer {
-        case .keyspace(let answer): continuation.resume(returning: answer)
-        case .failed(let error, _): continuation.resume(throwing: error)
-        case .refused(let refusal, _): continuation.resume(throwing: refusal)
-        case .number, .value: continuation.resume(throwing: RequestError.unknown("the answer is of another kind"))
-        }
+        resume(answer)
         return 0
     }
 

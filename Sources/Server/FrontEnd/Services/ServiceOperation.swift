@@ -1,7 +1,7 @@
-// What a client can ask of topics, groups and the cluster, in no protocol's terms, and what each asks of its caller.
-// The rules for topics and groups follow Kafka's: a member of a group needs `read` on the group and on its topics. A
-// refusal must never depend on whether a topic or a group exists. No switch has a default, so that a new operation
-// needs decisions.
+// What a client can ask of topics, groups, users and the cluster, in no protocol's terms, and what each operation asks
+// of its caller. The rules for topics and groups follow Kafka's: a member of a group needs `read` on the group and on
+// its topics. A refusal must never depend on whether a topic or a group exists. No switch has a default, so that a new
+// operation needs decisions.
 package import AccessControl
 import Broker
 
@@ -39,6 +39,14 @@ package enum ServiceOperation: Sendable {
     case checkHealth
     /// The users and what their roles allow.
     case describeUsers
+    /// The status, the metrics, and who leads what.
+    case describeCluster
+    case hashState
+    /// Any request of an operator, before its details are read. A change is then admitted again under its own name.
+    case manageCluster, manageUsers
+    case declareMember(String), removeMember(String), transferLeadership(to: String)
+    /// It is indirect so that the operation of every Produce stays small.
+    indirect case changeUsers(AccessChange)
 
     /// What an operation does, which decides when the node must be sure that its users are up to date.
     package enum Effect {
@@ -54,68 +62,74 @@ package enum ServiceOperation: Sendable {
         switch self {
         case .describeGroup, .listGroups, .previewRecords, .describeUsers, .describeTransaction, .listTransactions:
             .reads
-        case .describeTopics, .describeNode, .describeMembers, .previewKeys, .describeService, .checkHealth:
+        case .describeTopics, .describeNode, .describeMembers, .previewKeys, .describeService, .checkHealth,
+            .describeCluster, .hashState:
             .showsOwnView
         case .createTopic, .deleteTopic, .growTopic, .changeTopic, .trimTopic, .initProducer, .produce, .consume,
             .heartbeat, .leaveGroup, .commitOffsets, .commitMany, .resetOffsets, .deleteGroup, .placeReplicas,
-            .checkPlacement, .balanceReplicas, .copyGroup, .transact:
+            .checkPlacement, .balanceReplicas, .copyGroup, .transact, .manageCluster, .declareMember, .removeMember,
+            .transferLeadership, .manageUsers, .changeUsers:
             .changes
         }
     }
 
     /// Whether an operator may need it while clients use up the node's rate.
-    package var isUrgent: Bool {
-        switch self {
-        case .deleteTopic, .growTopic, .changeTopic, .trimTopic, .placeReplicas, .checkPlacement, .balanceReplicas,
-            .describeNode, .describeMembers:
-            true
-        case .describeTopics, .createTopic, .initProducer, .produce, .consume, .heartbeat, .leaveGroup, .commitOffsets,
-            .commitMany, .resetOffsets, .describeGroup, .listGroups, .deleteGroup, .copyGroup, .describeService,
-            .previewRecords, .previewKeys, .checkHealth, .describeUsers, .transact, .describeTransaction,
-            .listTransactions:
-            false
-        }
-    }
+    package var isUrgent: Bool { rates == .urgent }
 
-    /// The rates that can refuse an operation.
-    enum Rates {
-        case all
-        /// A consumer needs the operation while its streams use up the rate of bytes.
-        case requests
-        /// A refusal would cost a group its member or its progress, or make a probe take the node for dead.
-        case exempt
-    }
-
-    var rates: Rates {
+    var rates: RateRule {
         switch self {
         case .heartbeat, .leaveGroup, .checkHealth: .exempt
         case .describeTopics, .commitOffsets, .commitMany, .describeGroup, .transact: .requests
-        case .createTopic, .deleteTopic, .growTopic, .changeTopic, .trimTopic, .initProducer, .produce, .consume,
-            .previewRecords, .resetOffsets, .listGroups, .deleteGroup, .placeReplicas, .checkPlacement,
-            .balanceReplicas, .describeNode, .describeMembers, .previewKeys, .copyGroup, .describeService,
-            .describeUsers, .describeTransaction, .listTransactions:
+        case .deleteTopic, .growTopic, .changeTopic, .trimTopic, .placeReplicas, .checkPlacement, .balanceReplicas,
+            .describeNode, .describeMembers, .describeCluster, .manageCluster, .declareMember, .removeMember,
+            .transferLeadership, .manageUsers, .changeUsers:
+            .urgent
+        case .createTopic, .initProducer, .produce, .consume, .previewRecords, .resetOffsets, .listGroups, .deleteGroup,
+            .previewKeys, .copyGroup, .describeService, .describeUsers, .describeTransaction, .listTransactions,
+            .hashState:
             .all
         }
     }
 
     /// The entry in the audit log; nil if the operation is not administrative.
-    package var audit: (action: String, subject: Resource)? {
+    package var audit: (action: String, subject: String)? {
         switch self {
-        case .createTopic(let name): ("topic.create", .topic(name))
-        case .deleteTopic(let name): ("topic.delete", .topic(name))
-        case .growTopic(let name): ("topic.grow", .topic(name))
-        case .changeTopic(let name): ("topic.change", .topic(name))
-        case .trimTopic(let name): ("topic.trim", .topic(name))
-        case .deleteGroup(let name): ("group.delete", .group(name))
-        case .resetOffsets(let offsets): ("group.reset", .group(offsets.group))
-        case .placeReplicas: ("replicas.place", .cluster)
-        case .balanceReplicas: ("replicas.balance", .cluster)
-        case .copyGroup: ("backup.begin", .cluster)
+        case .createTopic(let name): ("topic.create", Resource.topic(name).auditName)
+        case .deleteTopic(let name): ("topic.delete", Resource.topic(name).auditName)
+        case .growTopic(let name): ("topic.grow", Resource.topic(name).auditName)
+        case .changeTopic(let name): ("topic.change", Resource.topic(name).auditName)
+        case .trimTopic(let name): ("topic.trim", Resource.topic(name).auditName)
+        case .deleteGroup(let name): ("group.delete", Resource.group(name).auditName)
+        case .resetOffsets(let offsets): ("group.reset", Resource.group(offsets.group).auditName)
+        case .placeReplicas: ("replicas.place", Resource.cluster.auditName)
+        case .balanceReplicas: ("replicas.balance", Resource.cluster.auditName)
+        case .copyGroup: ("backup.begin", Resource.cluster.auditName)
+        case .declareMember(let name): ("member.add", "node:" + name)
+        case .removeMember(let name): ("member.remove", "node:" + name)
+        case .transferLeadership(let name): ("leader.transfer", "node:" + name)
+        case .changeUsers(let change): change.audit
         case .describeTopics, .initProducer, .produce, .consume, .heartbeat, .leaveGroup, .commitOffsets, .commitMany,
             .describeGroup, .listGroups, .checkPlacement, .describeNode, .describeService, .previewRecords,
             .describeMembers, .previewKeys, .checkHealth, .describeUsers, .transact, .describeTransaction,
-            .listTransactions:
+            .listTransactions, .describeCluster, .hashState, .manageCluster, .manageUsers:
             nil
+        }
+    }
+}
+
+extension AccessChange {
+    fileprivate var audit: (action: String, subject: String)? {
+        // A malformed name stays out of the audit log: it may be a whole token in the place of its id.
+        guard (try? validate()) != nil else { return nil }
+        return switch self {
+        case .bootstrap(let name, _): ("user.bootstrap", "user:" + name)
+        case .addUser(let name, _, _): ("user.add", "user:" + name)
+        case .changeUser(let name, _, _): ("user.change", "user:" + name)
+        case .removeUser(let name): ("user.remove", "user:" + name)
+        case .addToken(let name, _, _): ("token.add", "user:" + name)
+        case .revokeToken(let name, _): ("token.revoke", "user:" + name)
+        case .setRole(let role): ("role.set", "role:" + role.name)
+        case .removeRole(let name): ("role.remove", "role:" + name)
         }
     }
 }
@@ -158,12 +172,19 @@ extension Caller {
             try requireAuthenticated()
         // A permission for the prefix as a key covers either all keys below it, or this one key.
         case .previewKeys(let prefix): try require(.read, .key(prefix))
-        case .placeReplicas, .checkPlacement, .balanceReplicas: try require(.manage, .cluster)
+        case .placeReplicas, .checkPlacement, .balanceReplicas, .manageCluster, .declareMember, .removeMember,
+            .transferLeadership:
+            try require(.manage, .cluster)
+        case .describeCluster: try require(.read, .cluster)
         case .describeNode:
             // Members ask each other for `/cluster`.
             if case .node = identity { return }
             try require(.read, .cluster)
-        case .describeUsers: try require(.manage, .users)
+        // No user exists yet who could have a permission. The route has checked the one-time token instead.
+        case .changeUsers(.bootstrap): return
+        case .describeUsers, .manageUsers, .changeUsers: try require(.manage, .users)
+        // A hash reads all data of a group, and can confirm a guess of its content.
+        case .hashState: try requireAdministrator()
         // A copy of the controller holds the hashes of all passwords.
         case .copyGroup: try requireAdministrator()
         }

@@ -75,7 +75,7 @@ package final class KeyWatch: Sendable {
         let last = batch.events.last?.record.modRevision ?? 0
         guard limits.countsBytes, last > paid, !isClosed.load(ordering: .relaxed),
             let refusal: AccessRefusal = limits.admit(
-                requests: 0, bytes: batch.byteCount(after: paid), host: caller.origin.host, user: caller.user)
+                requests: 0, bytes: .limited(batch.byteCount(after: paid)), host: caller.origin.host, user: caller.user)
         else {
             counted.store(max(paid, last), ordering: .relaxed)
             return confirm(batch, completion)

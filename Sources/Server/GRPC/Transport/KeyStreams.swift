@@ -73,7 +73,7 @@ final class KeyStreams {
 
     private func submit(_ operation: KeyOperation, of call: KeyCall, from caller: Caller, _ tag: Tag) {
         let request = KeyTicket(
-            from: self, tag: tag.number, caller: caller, operation: keys.operations.of(operation),
+            from: self, tag: tag.number, caller: caller, counting: .request(keys.operations.of(operation)),
             receivedBytes: operation.byteCount, begun: call.begun)
         (request.sender.id, request.sender.trace) = (call.requestID, call.trace)
         // The server's own limit counts from here, because the request may have been long on its way.

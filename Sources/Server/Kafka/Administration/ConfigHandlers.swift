@@ -189,7 +189,7 @@ enum ConfigHandlers {
                 let problem =
                     repeated.contains(Array(resource.key.utf8)) ? .repeatedTopic : resource.changes.refusal
                 result = await calls.change(
-                    .changeTopic(resource.name), unless: problem, detail: isDryRun ? nil : resource.detail
+                    .changeTopic(resource.name), unless: problem, audit: isDryRun ? .dryRun : .detail(resource.detail)
                 ) { engine, completion in
                     if isDryRun || changes.isEmpty {
                         return engine.topics.validate(changes, of: resource.name, completion: completion)

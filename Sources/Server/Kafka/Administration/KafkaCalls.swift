@@ -51,15 +51,13 @@ struct KafkaCalls: Sendable {
     }
 
     /// Makes a change if the caller may, and records it if it is administrative.
-    /// - Parameters:
-    ///   - problem: what is wrong with the request. Only a caller with the permission learns of it.
-    ///   - detail: for the audit log; nil for a dry run, which is not recorded.
+    /// - Parameter problem: what is wrong with the request. Only a caller with the permission learns of it.
     @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func change<Value: Sendable>(
-        _ operation: ServiceOperation, unless problem: KafkaFailure? = nil, detail: String? = "",
+        _ operation: ServiceOperation, unless problem: KafkaFailure? = nil, audit: AuditNote = .detail(""),
         _ start: (KafkaEngine, @escaping Completion<Value>) -> Void
     ) async -> Result<Value, KafkaFailure> {
-        await perform(operation, isCheckedAgain: false, detail: detail) { engine in
+        await perform(operation, isCheckedAgain: false, audit: audit) { engine in
             if let problem {
                 context.note(.invalid(.invalidSetting, problem.message))
                 return (.failure(problem), .failed)
@@ -86,19 +84,20 @@ struct KafkaCalls: Sendable {
     func read<Value: Sendable>(
         _ operation: ServiceOperation, by body: (KafkaEngine.Handle) async -> Result<Value, KafkaFailure>
     ) async -> Result<Value, KafkaFailure> {
-        await perform(operation, isCheckedAgain: true, detail: nil) { (await body($0), .ok) }
+        assert(operation.audit == nil, "an administrative operation is a change")
+        return await perform(operation, isCheckedAgain: true, audit: .dryRun) { (await body($0), .ok) }
     }
 
     @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     private func perform<Value: Sendable>(
-        _ operation: ServiceOperation, isCheckedAgain: Bool, detail: String?,
+        _ operation: ServiceOperation, isCheckedAgain: Bool, audit: AuditNote,
         _ body: (KafkaEngine.Handle) async -> (result: Result<Value, KafkaFailure>, outcome: AuditEvent.Outcome)
     ) async -> Result<Value, KafkaFailure> {
         while context.isInDoubt, await pauseBeforeRetry() { await context.confirm() }
         if let failure = context.hindrance(codes) { return .failure(failure) }
         do {
             return try await context.services.admission.perform(
-                operation, from: context.caller, rates: .paid, isCheckedAgain: isCheckedAgain, detail: detail,
+                operation, from: context.caller, rates: .paid, isCheckedAgain: isCheckedAgain, audit: audit,
                 outcome: { $0.outcome }, body
             ).result
         } catch {

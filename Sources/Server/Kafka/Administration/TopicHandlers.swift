@@ -52,7 +52,7 @@ enum TopicHandlers {
             + "settings [\(TopicConfigs.text(of: wanted.configs))]"
         let result = await calls.change(
             .createTopic(topic.name), unless: isRepeated ? .repeatedTopic : problem(of: wanted) ?? settings.refusal,
-            detail: isDryRun ? nil : detail
+            audit: isDryRun ? .dryRun : .detail(detail)
         ) { engine, completion in
             if isDryRun { return engine.topics.validate(topic, completion: completion) }
             engine.broker.createTopic(topic, ifNotExists: false, completion: completion)
@@ -142,7 +142,8 @@ enum TopicHandlers {
             var problem = topic.assignments?.isEmpty == false ? placed : nil
             if repeated.contains(Array(topic.name.utf8)) { problem = .repeatedTopic }
             let result = await calls.change(
-                .growTopic(topic.name), unless: problem, detail: request.validateOnly ? nil : "partitions \(count)"
+                .growTopic(topic.name), unless: problem,
+                audit: request.validateOnly ? .dryRun : .detail("partitions \(count)")
             ) { engine, completion in
                 if request.validateOnly {
                     engine.topics.validate(partitions: count, of: topic.name, completion: completion)
@@ -187,7 +188,8 @@ enum TopicHandlers {
         let problem =
             partition.offset < -1 ? KafkaFailure(.offsetOutOfRange, "give an offset, or -1 for the end") : nil
         let result = await calls.change(
-            .trimTopic(topic), unless: problem, detail: "partition \(partition.index), before \(partition.offset)"
+            .trimTopic(topic), unless: problem,
+            audit: .detail("partition \(partition.index), before \(partition.offset)")
         ) { engine, completion in
             if let offset = UInt64(exactly: partition.offset) {
                 return engine.topics.deleteRecords(

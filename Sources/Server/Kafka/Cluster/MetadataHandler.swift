@@ -126,7 +126,7 @@ struct MetadataHandler {
                 continue
             }
             let topic = NewTopic(name: name, partitions: context.services.settings.defaultPartitions)
-            let code = await calls.change(.createTopic(name), detail: "on first use") {
+            let code = await calls.change(.createTopic(name), audit: .detail("on first use")) {
                 $0.broker.createTopic(topic, ifNotExists: true, completion: $1)
             }.errorCode
             if code != Self.codes.denied { creationsLeft = code == Self.codes.unavailable ? 0 : creationsLeft - 1 }

@@ -55,7 +55,8 @@ struct KafkaThrottle {
         var terms = Terms(countsBytes: api.key == .produce || api.key == .fetch || bytes > Self.smallRequestBytesMax)
         let isVital = api.key.isVital && !terms.countsBytes
         if isVital, api.key == .heartbeat { return .start(terms) }
-        let hasCapacity = caller.admitIfWithinRates(bytes: terms.countsBytes ? bytes : nil, isUrgent: api.isUrgent)
+        let hasCapacity = caller.admitIfWithinRates(
+            bytes: terms.countsBytes ? .limited(bytes) : .exempt, isUrgent: api.isUrgent)
         terms.pauseNanoseconds = caller.pauseNanoseconds(withBytes: terms.countsBytes)
         if !hasCapacity {
             terms.pauseNanoseconds = max(terms.pauseNanoseconds, 1_000_000)

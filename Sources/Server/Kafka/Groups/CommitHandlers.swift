@@ -288,7 +288,8 @@ enum CommitHandlers {
         var code = KafkaErrorCode.none
         if !names.isEmpty || subscribed.isEmpty || resolved.refusal != nil {
             code = await calls.change(
-                operation, unless: resolved.refusal, detail: "delete offsets in " + names.joined(separator: ", ")
+                operation, unless: resolved.refusal,
+                audit: .detail("delete offsets in " + names.joined(separator: ", "))
             ) { $0.groups.deleteOffsets((try? resolved.get()) ?? [], of: group, completion: $1) }.errorCode
         }
         if code == .none {

@@ -177,7 +177,7 @@ final class ScriptBatch {
         let sender = KeySender(self, caller: groups[0].caller, timeout: Self.timeout)
         scheduler.requests.submit(
             .keyspace(.transaction(transaction), session: nil, consistency: .linearizable),
-            KeyTicket(from: sender, tag: 0, operation: nil, receivedBytes: 0, begun: MonotonicClock.now()))
+            KeyTicket(from: sender, tag: 0, counting: .paid, receivedBytes: 0, begun: MonotonicClock.now()))
         sendAnswers()
     }
 
