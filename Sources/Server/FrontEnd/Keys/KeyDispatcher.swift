@@ -1,8 +1,13 @@
-// Checks the requests of one event loop, and collects them. What the loop reads in one pass, from all its connections,
-// goes to the engine together when the pass ends: the writes as few proposals, the reads under one confirmation.
+// Takes the operations on keys of one event loop to the engine. In one *pass*, the loop reads every socket that is
+// ready. The dispatcher admits each request as it is parsed, and collects it. When the pass ends, the writes of all
+// connections become a few proposals, and the reads share one confirmation that this node's state is current.
 //
-// Writes reach the log in the order of their submission. A refused request must never reach the store.
-// A write that an entry defers is proposed again; its client never learns of that.
+//   a plain SET       submit(BorrowedPut) - addWriter - handOver - propose - OpenRequests.answer
+//   any other write   submit(KeyOperation) - start - addToPass - addWriter, and on as above
+//   a GET             get - confirm - handOver - ConfirmedReads.serve
+//
+// Writes reach the log in the order of their submission. A refused request must never reach the store. A write that an
+// entry defers is proposed again (see ``WriteChains``), and its client never learns of that.
 import AccessControl
 import Base
 import Cluster
@@ -19,18 +24,13 @@ package final class KeyDispatcher {
     /// Nil until the node has started.
     private var reads: ConfirmedReads?
 
+    /// The encoded writes of this pass, and their requests in the same order.
     private var writes = KeyValueWrites()
     private var writers: RequestBatch?
-    /// The sum of the writers' times of arrival. Integers would overflow.
+    /// The sum of the writers' times of arrival, whose mean goes to the metrics. An integer would overflow.
     private var arrivalSum: Double = 0
-    /// Those of `writes` that an entry may defer.
-    private var deferrable: [DeferrableWrite] = []
-    /// The connections that have such writes in flight.
-    private var busyOrders: Int = 0
-    /// Loops and nodes begin at different slots, so that their chains rarely share one.
-    private var chainSlot: UInt8 = .random(in: 0...UInt8.max)
-    private var knownBreak: UInt64 = 0
-    /// Nearly always one.
+    private var chains: WriteChains = WriteChains()
+    /// The reads of this pass, by their consistency. Nearly always they all have the same.
     private var readers: [(consistency: ReadConsistency, batch: RequestBatch)] = []
     private var isHandOverDue = false
     private var traffic: PassTraffic = PassTraffic()
@@ -49,12 +49,12 @@ package final class KeyDispatcher {
     /// Nil until the node has started.
     package var store: (any KeyValueBatchService)? { reads?.store ?? (try? findStore().get()) }
 
-    /// A function for any thread, which makes `body` run on this loop. Calls that come together share one wake-up.
+    /// Returns a function that any thread may call to run `body` on this loop. Calls close in time share one wake-up.
     package func callback<Value: Sendable>(_ body: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
         open.mailbox.callback(body)
     }
 
-    /// Runs `body`, which submits a connection's requests. That makes their metrics cheaper.
+    /// Runs `body`, which submits a connection's requests. Those that end inside it update the metrics only once.
     package func together(_ body: () -> Void) { open.tallying(body) }
 
     /// Submits any operation.
@@ -71,8 +71,9 @@ package final class KeyDispatcher {
     /// Submits a put. It is answered by a number or by a ``KeyspaceAnswer``; always by the latter if it has a
     /// condition.
     package func submit(_ put: BorrowedPut, _ request: KeyTicket) {
-        let order = busyOrders > 0 || put.isConditional ? request.client.writeOrder : nil
-        // A put that must wait needs bytes of its own. Only a transaction has the words for refusing one.
+        let order = !chains.isIdle || put.isConditional ? request.client.writeOrder : nil
+        // A put that must wait outlives the socket's buffer, so it is copied. A conditional put that is too large goes
+        // the same way, to be refused with the message of a transaction.
         if mustWaitForUsers(request.caller) || order?.mustWait == true || put.isConditional && !put.isWithinLimits {
             return submit(put.owned, request)
         }
@@ -92,10 +93,14 @@ package final class KeyDispatcher {
         if put.isConditional, request.caller.isUser, case .keyspace(let reading, _, _) = put.withoutValues.owned {
             write.keyspace = OpenRequest.Keyspace(reading)
         }
-        let isConditional = put.isConditional
-        add(write, in: order, reads.store, isDeferrable: isConditional, isKeyspace: isConditional, hasSession: false) {
-            (chain, countsNet) throws(RequestError) in try writes.append(put, in: chain, countsNet: countsNet)
+        let placement = chains.place(put.isConditional ? .keyspace : .plain, in: order, reads.store)
+        do throws(RequestError) {
+            try writes.append(put, in: placement.chain, countsNet: placement.countsNet)
+        } catch {
+            return open.answer(write, with: .failed(error))
         }
+        addWriter(write)
+        chains.add(placement, in: order)
     }
 
     /// Submits a read. The buffer is read only during the call.
@@ -164,7 +169,7 @@ package final class KeyDispatcher {
         }
         let order = opened.request.client.writeOrder
         if let order, order.mustWait { return order.enqueue(WriteOrder.Waiter(write: operation, open: opened)) }
-        send(operation, opened, in: order, reads.store)
+        addToPass(operation, opened, in: order, reads.store)
     }
 
     /// Passes an operation through the admission, and checks that its session is the caller's own.
@@ -182,7 +187,7 @@ package final class KeyDispatcher {
     }
 
     /// Serves a read, at once or under the confirmation of this pass.
-    @inline(__always)  // a call would copy the request of every GET
+    @inline(__always)  // A call would copy the request of every GET.
     private func confirm(
         _ read: consuming OpenRequest, key: UnsafeRawBufferPointer, _ consistency: ReadConsistency,
         _ reads: ConfirmedReads
@@ -200,7 +205,7 @@ package final class KeyDispatcher {
     /// Serves the reads that found no room in this client. The client then sends the answers.
     package func resume(_ client: any KeyClient) { reads?.resume(client) }
 
-    /// While earlier writes wait, later ones must not overtake them.
+    /// Whether a write waits until the node's users are up to date. It must not overtake those that wait already.
     private func mustWaitForUsers(_ caller: Caller) -> Bool { caller.isUser && (!users.isEmpty || !caller.isConfirmed) }
 
     private func addWriter(_ write: consuming OpenRequest) {
@@ -210,7 +215,7 @@ package final class KeyDispatcher {
         writers?.append(write)
     }
 
-    /// Answers the request if the node has not started yet.
+    /// Returns the way to the store. If the node has not started yet, it answers the request and returns nil.
     private func started(for request: OpenRequest) -> ConfirmedReads? {
         if let reads { return reads }
         switch findStore() {
@@ -222,43 +227,19 @@ package final class KeyDispatcher {
 
     // MARK: Writes
 
-    private func send(
+    /// Adds a write whose turn has come to the pass's writes, in its connection's chain if it needs one.
+    private func addToPass(
         _ operation: KeyOperation, _ write: consuming OpenRequest, in order: WriteOrder?,
         _ store: any KeyValueBatchService
     ) {
-        let isDeferrable = operation.mayBeDeferred(
-            guardsHistory: order != nil && store.allowsChains && store.keepsHistory)
-        let (isKeyspace, hasSession) =
-            if case .keyspace(_, let session, _) = operation { (true, session != nil) } else { (false, false) }
-        add(write, in: order, store, isDeferrable: isDeferrable, isKeyspace: isKeyspace, hasSession: hasSession) {
-            (chain, countsNet) throws(RequestError) in try writes.append(operation, in: chain, countsNet: countsNet)
-        }
-    }
-
-    /// Adds a write whose turn has come to the pass's writes, in its connection's chain if it needs one.
-    private func add(
-        _ write: consuming OpenRequest, in order: WriteOrder?, _ store: any KeyValueBatchService, isDeferrable: Bool,
-        isKeyspace: Bool, hasSession: Bool, append: (ChainID?, _ countsNet: Bool) throws(RequestError) -> Void
-    ) {
-        let isBehind = order?.isBusy == true
-        let allowsChains = (isBehind || isDeferrable) && store.allowsChains
-        var chain = isBehind ? order?.chain : nil
-        if order != nil, allowsChains, !isBehind {
-            chainSlot &+= 1
-            chain = ChainID(slot: chainSlot, knownBreak: knownBreak)
-        }
+        let placement = chains.place(WriteChains.Kind(operation, in: order, store), in: order, store)
         do throws(RequestError) {
-            try append(chain, allowsChains)
+            try writes.append(operation, in: placement.chain, countsNet: placement.countsNet)
         } catch {
             return open.answer(write, with: .failed(error))
         }
         addWriter(write)
-        guard isBehind || isDeferrable else { return }
-        if order != nil, !isBehind { busyOrders += 1 }
-        let number = order?.send(in: chain, isPlain: !isDeferrable) ?? 0
-        deferrable.append(
-            DeferrableWrite(
-                order: order, number: number, isKeyspace: isKeyspace, mayUseNetSizes: !allowsChains && !hasSession))
+        chains.add(placement, in: order)
     }
 
     /// Answers a write, or proposes it again.
@@ -270,12 +251,10 @@ package final class KeyDispatcher {
         _ store: any KeyValueBatchService, operation: () -> KeyOperation?
     ) {
         let deferral = applied.deferral
-        knownBreak = max(knownBreak, deferral ?? 0)
+        if let deferral { chains.noteBreak(deferral) }
         var isApplied = false
         if let admitted {
-            let isRepeated =
-                deferral != nil || sent.mayUseNetSizes && store.allowsChains && sent.mayFitNet(after: applied)
-            if !isRepeated {
+            if deferral == nil, !sent.mayFitNet(after: applied, store) {
                 if case .success = applied.result { isApplied = true }
                 open.answer(
                     admitted, with: sent.isKeyspace ? admitted.answer(from: applied) : KeyAnswer(applied.result))
@@ -283,20 +262,20 @@ package final class KeyDispatcher {
                 if let order = sent.order {
                     order.takeBack(WriteOrder.Waiter(write: write, open: admitted), number: sent.number)
                 } else {
-                    send(write, admitted, in: nil, store)
+                    addToPass(write, admitted, in: nil, store)
                 }
             } else {
                 open.answer(admitted, with: .failed(CommandAnswer.crowdedOut))
             }
         }
         guard let order = sent.order else { return }
-        order.end(isApplied: isApplied)
+        chains.end(in: order, isApplied: isApplied)
         guard !order.isBusy else { return }
-        busyOrders -= 1
         while let waiter = order.dequeue(now: MonotonicClock.now) {
             if waiter.open.deadline > MonotonicClock.now() {
-                send(waiter.write, waiter.open, in: order, store)
+                addToPass(waiter.write, waiter.open, in: order, store)
             } else {
+                // The write was not applied, so its client may try again, as after a read.
                 open.answer(waiter.open, with: .failed(PendingRequests.Kind.read.timeout))
             }
         }
@@ -314,7 +293,7 @@ package final class KeyDispatcher {
 
     private func handOver() {
         isHandOverDue = false
-        guard let reads else { return }
+        guard let reads else { return assertionFailure("a pass collects requests only once the node runs") }
         if let batch = writers.take() {
             propose(batch, to: reads.store)
             if traffic.endPass() { reads.store.finishShortWrite() }
@@ -327,18 +306,19 @@ package final class KeyDispatcher {
         }
     }
 
+    /// Proposes the writes of a pass. Each *run* of similar writes is one proposal, and is answered as a whole.
     private func propose(_ batch: RequestBatch, to store: any KeyValueBatchService) {
         var runs = writes.drain()
         let arrival = UInt64(exchange(&arrivalSum, with: 0) / Double(max(1, batch.count)))
         for place in runs.indices { runs[place].arrival = arrival }
-        let sent = exchange(&deferrable, with: [])
-        deferrable.reserveCapacity(sent.count)
+        let sent = chains.drain()
         // Where each run begins in `batch` and in `sent`.
         var starts = [(batch: 0, sent: 0)]
         for run in runs {
             let last = starts[starts.count - 1]
             starts.append((last.batch + run.count, last.sent + (run.isAnsweredEach ? run.count : 0)))
         }
+        assert(starts[runs.count] == (batch.count, sent.count), "answers find their requests by their places")
         let answered = open.mailbox.callback {
             [self, runs, starts] (run: Int, result: Result<RunAnswer, RequestError>, applied: UInt64) in
             let (start, end) = (starts[run], starts[run + 1])
@@ -364,11 +344,11 @@ package final class KeyDispatcher {
     }
 }
 
-/// The requests of an event loop since it last proposed writes.
+/// Watches the requests of each pass, to decide whether the loop waits for its log write (decision 31).
 private struct PassTraffic {
     /// With fewer connections, a wait saves fewer wake-ups than its timer costs.
     private static var writersMin: Int { 4 }
-    /// After a pass with many connections, so many smaller ones wait too. Once a loop stops waiting its passes stay
+    /// After a pass with many connections, this many smaller passes wait too. Once a loop stops waiting its passes stay
     /// small, because each request wakes it.
     private static var smallPassesMax: Int { 7 }
 

@@ -15,7 +15,7 @@ final class UsersWait {
     }
 
     private let open: OpenRequests
-    /// Those for whom a confirmation is under way.
+    /// The requests whose confirmation is under way. Those that arrive meanwhile wait in `later` for the next one.
     private var asked: [Waiter] = []
     private var later: [Waiter] = []
     private var bytes = 0
@@ -61,6 +61,7 @@ final class UsersWait {
             }
         }
         asked = []
+        assert(bytes == later.reduce(0) { $0 + $1.bytes }, "only waiting requests hold bytes")
         ask()
     }
 }

@@ -18,7 +18,7 @@ package final class WriteOrder {
     /// After this many plain writes in a row the chain ends, because they are cheaper outside.
     static let plainWritesMax: Int = 1024
 
-    /// That of the writes in flight. Nil while the cluster has no chains; only one write is in flight then.
+    /// The chain of the writes in flight. Nil while the cluster has no chains; only one write is in flight then.
     private(set) var chain: ChainID?
     private var inFlight: Int = 0
     private var sentCount: UInt64 = 0
@@ -40,10 +40,14 @@ package final class WriteOrder {
 
     private var takesMore: Bool { chain != nil && deferred.isEmpty && plainWrites < Self.plainWritesMax }
 
-    func enqueue(_ waiter: Waiter) { waiting.append(waiter) }
+    func enqueue(_ waiter: Waiter) {
+        assert(isBusy, "only the answer to a write in flight wakes the waiters")
+        waiting.append(waiter)
+    }
 
     /// Counts a proposed write, and returns its number.
-    func send(in chain: ChainID?, isPlain: Bool) -> UInt64 {
+    func begin(in chain: ChainID?, isPlain: Bool) -> UInt64 {
+        assert(!isBusy || takesMore && chain == self.chain, "the writes in flight form one unbroken chain")
         self.chain = chain
         inFlight += 1
         sentCount += 1
@@ -56,6 +60,7 @@ package final class WriteOrder {
 
     /// Notes that the store has answered a write.
     func end(isApplied: Bool) {
+        assert(isBusy, "each write is answered once")
         inFlight -= 1
         hasProgressed = hasProgressed || isApplied
         guard inFlight == 0 else { return }

@@ -1,0 +1,114 @@
+// A log entry may change only so many bytes of the store, and how many a transaction changes shows only when it is
+// applied. A write for which its entry has no room left is *deferred*: it changes nothing, and is proposed again. Later
+// writes of its connection must not overtake it, so they are proposed in the same *chain*, and the store defers the
+// rest of a chain that is broken. Decision 21 has the details.
+import Cluster
+import KeyValue
+
+/// Gives the writes of one event loop their chains, and collects those of a pass that an entry may defer.
+struct WriteChains {
+    /// What can happen to a write in its entry.
+    enum Kind {
+        /// It is deferred only behind another write of its chain.
+        case plain
+        /// It may be deferred, because the history must keep the values that it deletes.
+        case deleteWithHistory
+        /// It may be deferred, and is answered by a ``KeyspaceAnswer``.
+        case keyspace, keyspaceInSession
+
+        init(_ operation: KeyOperation, in order: WriteOrder?, _ store: any KeyValueBatchService) {
+            if case .keyspace(_, let session, _) = operation {
+                self = session == nil ? .keyspace : .keyspaceInSession
+            } else if operation.mayBeDeferred(guardsHistory: order != nil && store.allowsChains && store.keepsHistory) {
+                self = .deleteWithHistory
+            } else {
+                self = .plain
+            }
+        }
+    }
+
+    /// How a write goes into the log.
+    struct Placement {
+        let kind: Kind
+        let chain: ChainID?
+        /// Whether the entry counts the write by its net size, which needs the same feature level as chains do.
+        let countsNet: Bool
+    }
+
+    private var deferrable: [DeferrableWrite] = []
+    /// The number of connections that have such writes in flight.
+    private var busyOrders: Int = 0
+    /// Loops and nodes begin at different slots, so that their chains rarely share one.
+    private var slot: UInt8 = .random(in: 0...UInt8.max)
+    /// The newest break that an answer has reported. A new chain names it, so that older breaks don't stop the chain.
+    private var knownBreak: UInt64 = 0
+
+    /// While this holds, a plain put need not look at its connection's order.
+    var isIdle: Bool { busyOrders == 0 }
+
+    /// Places a write behind those that its connection has in flight, or begins a chain if it may be deferred.
+    mutating func place(_ kind: Kind, in order: WriteOrder?, _ store: any KeyValueBatchService) -> Placement {
+        if let order, order.isBusy { return Placement(kind: kind, chain: order.chain, countsNet: store.allowsChains) }
+        let countsNet = kind != .plain && store.allowsChains
+        guard countsNet, order != nil else { return Placement(kind: kind, chain: nil, countsNet: countsNet) }
+        slot &+= 1
+        return Placement(kind: kind, chain: ChainID(slot: slot, knownBreak: knownBreak), countsNet: true)
+    }
+
+    /// Notes that a write has joined the pass.
+    mutating func add(_ write: Placement, in order: WriteOrder?) {
+        let isBehind = order?.isBusy == true
+        guard isBehind || write.kind != .plain else { return }
+        if order != nil, !isBehind { busyOrders += 1 }
+        let number = order?.begin(in: write.chain, isPlain: write.kind == .plain) ?? 0
+        deferrable.append(DeferrableWrite(order: order, number: number, kind: write.kind, countsNet: write.countsNet))
+    }
+
+    /// Ends the pass, and returns its writes that an entry may defer.
+    mutating func drain() -> [DeferrableWrite] {
+        let drained = exchange(&deferrable, with: [])
+        deferrable.reserveCapacity(drained.count)
+        return drained
+    }
+
+    mutating func noteBreak(_ number: UInt64) { knownBreak = max(knownBreak, number) }
+
+    /// Notes that the store has answered a write of this connection.
+    mutating func end(in order: WriteOrder, isApplied: Bool) {
+        assert(busyOrders > 0, "a connection with a write in flight is counted")
+        order.end(isApplied: isApplied)
+        if !order.isBusy { busyOrders -= 1 }
+    }
+}
+
+/// A write in flight that an entry may defer. Its keys and values are not kept, because that would cost each write a
+/// copy: a deferral is rare, and the proposal has the same bytes.
+struct DeferrableWrite {
+    let order: WriteOrder?
+    /// Its place in `order`.
+    let number: UInt64
+    fileprivate let kind: WriteChains.Kind
+    fileprivate let countsNet: Bool
+
+    /// Whether it is answered by a ``KeyspaceAnswer``.
+    var isKeyspace: Bool { kind == .keyspace || kind == .keyspaceInSession }
+
+    /// Whether the answer is a refusal that net sizes may avoid. A node proposes without them until it knows the
+    /// cluster's feature level. A session would only repeat the refusal.
+    func mayFitNet(after applied: CommandAnswer, _ store: any KeyValueBatchService) -> Bool {
+        guard kind == .keyspace, !countsNet, store.allowsChains, case .success(let answer) = applied.keyspaceAnswer,
+            case .refused(.tooLarge) = answer.outcome
+        else { return false }
+        return true
+    }
+}
+
+extension KeyAnswer {
+    /// The answer to a write that gives a number.
+    init(_ result: Result<UInt64, RequestError>) {
+        switch result {
+        case .success(let number): self = .number(number)
+        case .failure(let error): self = .failed(error)
+        }
+    }
+}
