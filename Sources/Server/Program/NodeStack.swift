@@ -71,8 +71,8 @@ struct NodeStack {
         }
         var services: [any Service] = [
             NodeService(
-                configuration: configuration, folder: folder, starts: starts, directory: directory, runtime: runtime,
-                transport: transport, gate: gate, fileSystem: fileSystem, runtimeOptions: runtimeOptions, fatal: fatal,
+                configuration: configuration, folder: folder, starts: starts, runtime: runtime,
+                transport: transport, gate: gate, fileSystem: fileSystem, fatal: fatal, isRejoining: isRejoining,
                 late: resp, logger: logger),
             try Self.grpc(configuration, gate, layer, etcd, runtime.inbox, metrics.requests, authenticator, logger),
         ]

@@ -1,4 +1,4 @@
-// The RESP front end as a service: binds, serves, and on shutdown lets every connection answer what is in flight.
+// The RESP listener: binds, serves, and on shutdown lets every connection answer what is in flight.
 package import Cluster
 package import FrontEndKit
 package import Logging
@@ -6,16 +6,16 @@ package import NIOCore
 package import ServerConfig
 import ServiceLifecycle
 
-package struct RESPListener: Service {
-    package let address: ListenAddress
-    let layer: RequestLayer
-    let status: any NodeStatusService
-    let group: any EventLoopGroup
-    package let requests: RequestMetrics
-    package let diagnostics: Diagnostics
-    package var connections: ConnectionGate
-    var authenticator: Authenticator
-    let logger: Logger
+package struct RESPListener: Sendable {
+    private let address: ListenAddress
+    private let layer: RequestLayer
+    private let status: any NodeStatusService
+    private let group: any EventLoopGroup
+    private let requests: RequestMetrics
+    private let diagnostics: Diagnostics
+    private let connections: ConnectionGate
+    private let authenticator: Authenticator
+    private let logger: Logger
 
     package init(
         address: ListenAddress, layer: RequestLayer, status: any NodeStatusService, group: any EventLoopGroup,
@@ -32,8 +32,6 @@ package struct RESPListener: Service {
         self.authenticator = authenticator
         self.logger = logger
     }
-
-    package func run() async throws { try await run {} }
 
     /// - Parameter listening: called once the port is bound.
     package func run(listening: () -> Void) async throws {

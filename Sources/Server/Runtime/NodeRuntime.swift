@@ -17,9 +17,11 @@ import Storage
 import StrataNode
 import Synchronization
 
+/// Owns the threads of one node. Each kind of slow work has its own, so that it can't delay another kind: a scan never
+/// holds up a point read, and a client's read never holds up a follower. Docs/Architecture.md lists them all.
 package final class NodeRuntime: Sendable {
-    /// Log writers. The first takes all groups' small appends once the journal exists. The groups' other requests are
-    /// spread over the rest, so that a vote, a seal or a large append holds up no small one.
+    /// The number of log writers. The first takes all groups' small appends once the journal exists. The groups' other
+    /// requests are spread over the rest, so that a vote, a seal or a large append holds up no small one.
     static let storageThreads = 3
     static let readThreads = 2
     /// The interval between checks for expired waiters, in nanoseconds.
@@ -27,9 +29,11 @@ package final class NodeRuntime: Sendable {
     /// Nanoseconds for which changes are collected before they are matched with watches.
     static let watchLinger: UInt64 = 3_000_000
 
+    /// Other threads reach the host only by posting to its inbox.
     package let inbox: HostInbox
-    let blocking = BlockingPool(name: "strata-read", threads: NodeRuntime.readThreads)
-    /// Reads that walk many keys, so that point reads don't wait behind them.
+    /// Reads partitions for clients, and keys that are not in memory.
+    private let blocking = BlockingPool(name: "strata-read", threads: NodeRuntime.readThreads)
+    /// Runs the reads that walk many keys, so that point reads don't wait behind them.
     private let scanning: BlockingPool = BlockingPool(name: "strata-scan", threads: NodeRuntime.readThreads)
     /// Matches changes of keys with watches.
     private let watching: BlockingPool = BlockingPool(name: "strata-watch", threads: 1)
@@ -39,7 +43,7 @@ package final class NodeRuntime: Sendable {
     private let applying = BlockingPool(name: "strata-apply", threads: 1)
     /// Opens partitions and writes the node's own files.
     let opening = BlockingPool(name: "strata-open", threads: 1)
-    /// Makes the journal, and syncs the logs that it holds bytes of.
+    /// Makes the journal, and frees its space by syncing the logs whose newest bytes it holds.
     private let journaling: BlockingPool = BlockingPool(name: "strata-journal", threads: 1)
     private let journal: Mutex<LogJournal?> = Mutex(nil)
     /// Hashes whole stores and logs, and prepares backups: one at a time, at low priority.
@@ -90,7 +94,8 @@ package final class NodeRuntime: Sendable {
         fileSystem: any FileSystem, declared: @escaping @Sendable (ClusterMembership) -> Void,
         departed: @escaping @Sendable () -> Void, failed: @escaping @Sendable (String) -> Void
     ) async throws -> NodeServices {
-        try await withCheckedThrowingContinuation { continuation in
+        assert(threads.withLock { $0.isEmpty }, "a runtime runs one node")
+        return try await withCheckedThrowingContinuation { continuation in
             for thread in storage { thread.answer(over: transport) }
             let host = WorkerThread(name: "strata-host") { [self] in
                 let environment = RuntimeEnvironment(
@@ -133,7 +138,8 @@ package final class NodeRuntime: Sendable {
         }
     }
 
-    /// Tells the runtime's threads to stop, and waits a limited time for them.
+    /// Tells the runtime's threads to stop, and waits a limited time for them. The host stops before the log writers,
+    /// because its last act is to ask them to seal the logs.
     package func stop() {
         stopping.store(true, ordering: .sequentiallyConsistent)
         runner.stop()
@@ -156,7 +162,7 @@ package final class NodeRuntime: Sendable {
         }
     }
 
-    /// Runs a step of cleaning, and then leaves the machine to the clients for as long as they write.
+    /// Runs a step of cleaning, and then rests while clients write, so that their writes get the disk first.
     private static func restAfter(_ step: () -> Void, _ load: () -> LogCleaner.Load) {
         let (begun, activity) = (MonotonicClock.now(), load().activity)
         step()
@@ -168,6 +174,7 @@ package final class NodeRuntime: Sendable {
         }
     }
 
+    /// Runs the host's turns until the runtime stops, and then closes the node.
     private func run(_ node: Node, status: NodeStatusReader, failed: @escaping @Sendable (String) -> Void) {
         var reported = false
         func turn() -> UInt64 {

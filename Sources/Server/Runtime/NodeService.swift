@@ -18,34 +18,35 @@ package struct NodeService: Service {
     /// How long a restarted member refuses requests while it has no link to a leader.
     private static let rejoinTime: Duration = .milliseconds(500)
 
-    package let configuration: ServerConfiguration
-    let folder: DataFolder
-    package let starts: StartRecord
-    package let directory: PeerDirectory
-    let runtime: NodeRuntime
-    package let transport: PeerNetwork
-    package let gate: ServiceGate
-    package let fileSystem: any FileSystem
-    package let runtimeOptions: RuntimeOptions
-    let fatal: FatalSignal
-    let logger: Logger
+    private let configuration: ServerConfiguration
+    private let folder: DataFolder
+    private let starts: StartRecord
+    private let directory: PeerDirectory
+    private let runtime: NodeRuntime
+    private let transport: PeerNetwork
+    private let gate: ServiceGate
+    private let fileSystem: any FileSystem
+    private let fatal: FatalSignal
+    private let logger: Logger
+    /// Whether the node was a member of a cluster with others before this start.
+    private let isRejoining: Bool
     /// Opened just before the node takes requests.
     private let late: LateListener?
 
     package init(
-        configuration: ServerConfiguration, folder: DataFolder, starts: StartRecord, directory: PeerDirectory,
+        configuration: ServerConfiguration, folder: DataFolder, starts: StartRecord,
         runtime: NodeRuntime, transport: PeerNetwork, gate: ServiceGate, fileSystem: any FileSystem,
-        runtimeOptions: RuntimeOptions, fatal: FatalSignal, late: LateListener? = nil, logger: Logger
+        fatal: FatalSignal, isRejoining: Bool, late: LateListener?, logger: Logger
     ) {
         self.configuration = configuration
         self.folder = folder
         self.starts = starts
-        self.directory = directory
+        directory = gate.directory
         self.runtime = runtime
         self.transport = transport
         self.gate = gate
         self.fileSystem = fileSystem
-        self.runtimeOptions = runtimeOptions
+        self.isRejoining = isRejoining
         self.fatal = fatal
         self.late = late
         self.logger = logger
@@ -86,7 +87,6 @@ package struct NodeService: Service {
         } else if directory.cluster == nil, directory.expected > 1 {
             logger.info("waiting for the other nodes", metadata: ["expected": "\(directory.expected)"])
         }
-        let isRejoining = folder.identity.cluster.map { $0.members.count > 1 } ?? false
         let progress = Task { await reportForming() }
         defer { progress.cancel() }
         guard let cluster = await directory.formed() else { return nil }
@@ -95,7 +95,7 @@ package struct NodeService: Service {
             if folder.identity.cluster != cluster { try folder.adopt(cluster) }
             var options = Node.Options(directory: folder.path, seed: UInt64.random(in: .min ... .max))
             options.partitionsMax = configuration.partitionsMax
-            options.engine = runtimeOptions.engine
+            options.engine = configuration.runtimeOptions.engine
             options.history = configuration.keepsHistory
             options.rack = configuration.rack
             options.batchBytes = configuration.kafka.batchBytes
@@ -103,19 +103,19 @@ package struct NodeService: Service {
             options.coordinators.sessionTimeoutMsMax = configuration.kafka.sessionTimeoutMsMax
             options.coordinators.retentionMs = configuration.kafka.offsetRetentionMs
             options.expectsRegistry = folder.identity.keepsRegistry == true
-            options.settings.raft.leaseReads = runtimeOptions.leases == .on
+            options.settings.raft.leaseReads = configuration.runtimeOptions.leases == .on
             configuration.timing.apply(to: &options.settings)
             options.settings.storageStallLimit = configuration.storageStallLimit
             options.settings.snapshots = configuration.snapshots
             options.settings.featureLevel = configuration.featureLevel
             options.storage.lsm.seed = UInt64.random(in: .min ... .max)
-            options.storage.lsm.allocator = runtimeOptions.allocator
+            options.storage.lsm.allocator = configuration.runtimeOptions.allocator
             options.storage.lsm.memtableHashIndex = true
             options.storage.lsm.compression = configuration.compression
             configuration.limitMemory(of: &options.storage.lsm)
             options.storage.lsm.yieldToTheLog()
             options.storage.hashLog.seed = UInt64.random(in: .min ... .max)
-            options.storage.hashLog.allocator = runtimeOptions.allocator
+            options.storage.hashLog.allocator = configuration.runtimeOptions.allocator
             if cluster.hasRemoved(directory.member) { return removal(from: cluster.id) }
             guard var member = cluster.members.first(where: { $0.id == directory.member.id }) else {
                 return .refused("this node is not a member of the cluster that formed")
