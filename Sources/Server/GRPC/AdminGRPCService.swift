@@ -93,9 +93,7 @@ package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
     func balanceReplicas(
         request: Strata_V1_BalanceReplicasRequest, context: ServerContext
     ) async throws -> Strata_V1_BalanceReplicasResponse {
-        let moves = try await topics.call(.write) {
-            $0.balance(isDryRun: request.dryRun, completion: $1)
-        }.orStatus()
+        let moves = try await topics.call(.write) { $0.balance(isDryRun: request.dryRun, completion: $1) }.orStatus()
         return .with { response in
             response.moves = moves.map { move in
                 .with {

@@ -21,9 +21,7 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
     /// Reads the files.
     private let reading = DispatchQueue(label: "strata-backup", qos: .utility)
 
-    package init(
-        backups: ServiceHandle<any CutBackupService>, transactions: ServiceHandle<any TransactionService>
-    ) {
+    package init(backups: ServiceHandle<any CutBackupService>, transactions: ServiceHandle<any TransactionService>) {
         self.transactions = transactions
         self.backups = backups
     }

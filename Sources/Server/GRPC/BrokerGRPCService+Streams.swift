@@ -130,8 +130,7 @@ extension BrokerGRPCService {
             func currentOffsets() async throws -> PartitionOffsets {
                 try await whenReady(end) {
                     await broker.call(.read, until: end) {
-                        $0.offsets(
-                            topic: request.topic, partition: request.partition, from: replica, completion: $1)
+                        $0.offsets(topic: request.topic, partition: request.partition, from: replica, completion: $1)
                     }
                 }
             }
@@ -188,8 +187,8 @@ extension BrokerGRPCService {
     private func fetch(
         _ request: Strata_V1_ConsumeRequest, from offset: UInt64, atMost bytesMax: Int, wait: UInt32, _ end: StreamEnd
     ) async -> Result<FetchedBatches, RequestError> {
-        await broker.call(.read, within: Int64(wait) + PendingRequests.defaultMilliseconds, until: end) {
-            broker, done in
+        let timeout = Int64(wait) + PendingRequests.defaultMilliseconds
+        return await broker.call(.read, within: timeout, until: end) { broker, done in
             let replica: ReadReplica = request.allowFollower ? .any : .leader
             if request.readUncommitted, let broker = broker as? any IsolatingService {
                 let position = FetchPosition(

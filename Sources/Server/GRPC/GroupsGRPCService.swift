@@ -16,10 +16,7 @@ package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol
     let groups: ServiceHandle<any ConsumerGroupService>
     let operations: GRPCOperations
 
-    package init(
-        groups: ServiceHandle<any ConsumerGroupService>,
-        operations: GRPCOperations = GRPCOperations()
-    ) {
+    package init(groups: ServiceHandle<any ConsumerGroupService>, operations: GRPCOperations = GRPCOperations()) {
         self.operations = operations
         self.groups = groups
     }

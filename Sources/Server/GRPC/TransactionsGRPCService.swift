@@ -16,10 +16,7 @@ package struct TransactionsGRPCService: Strata_V1_Transactions.SimpleServiceProt
     private let transactions: ServiceHandle<any TransactionService>
     private let operations: GRPCOperations
 
-    package init(
-        transactions: ServiceHandle<any TransactionService>,
-        operations: GRPCOperations = GRPCOperations()
-    ) {
+    package init(transactions: ServiceHandle<any TransactionService>, operations: GRPCOperations = GRPCOperations()) {
         (self.transactions, self.operations) = (transactions, operations)
     }
 
@@ -95,9 +92,7 @@ package struct TransactionsGRPCService: Strata_V1_Transactions.SimpleServiceProt
         request: Strata_V1_DescribeTransactionRequest, context: ServerContext
     ) async throws -> Strata_V1_DescribeTransactionResponse {
         let grants = try Caller.ofCall.currentGrants()
-        let result = await transactions.call(.read) {
-            $0.describeTransaction(request.transactionalID, completion: $1)
-        }
+        let result = await transactions.call(.read) { $0.describeTransaction(request.transactionalID, completion: $1) }
         return try .answering(result) { response, description in
             response.transaction = Strata_V1_TransactionStatus(description)
             response.transaction.topics.removeAll { !grants.allowsAnyAction(on: .topic($0.topic)) }

@@ -112,9 +112,7 @@ extension HTTPRoutes {
         return nil
     }
 
-    private func declare(
-        _ body: MemberRequest, _ cluster: any ClusterReports
-    ) async throws -> Response {
+    private func declare(_ body: MemberRequest, _ cluster: any ClusterReports) async throws -> Response {
         guard let role = MemberRole(body.role ?? "voter") else {
             throw HTTPProblem.badRequest("'\(body.role ?? "")' is not a role; write voter or learner")
         }

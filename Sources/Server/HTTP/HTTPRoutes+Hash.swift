@@ -60,8 +60,7 @@ extension HTTPRoutes {
         return try await request.body.consumeWithCancellationOnInboundClose { _ in
             try await withTaskCancellationHandler {
                 try await hashes.call(.read, until: end) {
-                    $0.stateHash(
-                        group: group, index: index, from: from, unless: { end.isReached }, completion: $1)
+                    $0.stateHash(group: group, index: index, from: from, unless: { end.isReached }, completion: $1)
                 }.get()
             } onCancel: {
                 end.reach()

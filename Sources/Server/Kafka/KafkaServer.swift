@@ -27,7 +27,7 @@ package final class KafkaEngine: Sendable {
 }
 
 /// What the handlers work with: this node's own view, and the admission for all else.
-package struct KafkaServices: Sendable {
+package final class KafkaServices: Sendable {
     let nodeName: String
     /// The absolute path of the node's data folder.
     let dataFolder: String

@@ -39,9 +39,7 @@ struct NodeStack {
         let gate = ServiceGate(directory: directory, needsUsers: configuration.access.mode != .off)
         let authenticator = try Authenticator.ofNode(
             configuration, gate: gate, inbox: runtime.inbox, connections: connections, logger: logger)
-        let layer = RequestLayer(timer: metrics.requests.stages, output: connections.output) {
-            gate.running.map { $0.keyValue }
-        }
+        let layer = RequestLayer(timer: metrics.requests.stages, output: connections.output, store: gate.keyValue)
         let etcd = Self.etcd(configuration, gate, layer, runtime.inbox, metrics, authenticator)
         let fatal = FatalSignal(logger: logger)
         let isRejoining = folder.identity.cluster?.members.count ?? 1 > 1
@@ -161,8 +159,7 @@ struct NodeStack {
                 BrokerGRPCService(broker: gate.handle { $0.broker }, inbox: inbox, operations: operations),
                 AdminGRPCService(
                     topics: gate.handle { $0.broker }, cluster: gate.administration, broker: gate.handle { $0.broker },
-                    requests: requests,
-                    node: { gate.details(of: configuration) }),
+                    requests: requests, node: { gate.details(of: configuration) }),
                 TransactionsGRPCService(transactions: gate.handle { $0.consumerGroups }, operations: operations),
                 GroupsGRPCService(groups: gate.handle { $0.consumerGroups }, operations: operations),
                 BackupGRPCService(backups: gate.handle { $0.backups }, transactions: gate.handle { $0.consumerGroups }),

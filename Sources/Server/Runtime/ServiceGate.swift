@@ -5,6 +5,7 @@ package import Broker
 package import Cluster
 package import FrontEndKit
 import GroupService
+package import KeyValue
 package import PeerNetworking
 import StrataNode
 import Synchronization
@@ -42,6 +43,9 @@ package final class ServiceGate: Sendable {
     package func handle<Service>(_ pick: @escaping @Sendable (NodeServices) -> Service) -> ServiceHandle<Service> {
         ServiceHandle { self.running.map(pick) }
     }
+
+    /// The store for the request layer, whose event loops each keep it once they have found it.
+    package func keyValue() -> Result<any KeyValueBatchService, RequestError> { running.map { $0.keyValue } }
 
     /// Nil until the node knows the users, so that nobody can sign in before.
     func accessTable() -> AccessTable? { current?.access.accessTable() }

@@ -24,8 +24,7 @@ extension ClusterView {
         var pause = pauses.lowerBound
         while true {
             let described = await engine.call(.read) {
-                $0.broker.describe(
-                    topics: names, waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $1)
+                $0.broker.describe(topics: names, waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $1)
             }
             let result = described.map { ClusterView($0, context) }
             guard case .success(let view) = result, ContinuousClock.now + pause < deadline, !context.end.isReached

@@ -127,10 +127,9 @@ enum OffsetHandlers {
     }
 
     /// Returns nil for an epoch that the log does not reach, and for a negative one.
-    private static func end(for question: Question<Int32>, _ engine: KafkaEngine.Handle, _ context: KafkaContext)
-        async throws
-        -> TermEnd?
-    {
+    private static func end(
+        for question: Question<Int32>, _ engine: KafkaEngine.Handle, _ context: KafkaContext
+    ) async throws -> TermEnd? {
         let found = try await engine.call(.read) {
             $0.broker.end(
                 ofTerm: UInt64(exactly: question.value) ?? .max, topic: question.topic, partition: question.partition,
