@@ -25,6 +25,7 @@ final class SegmentFile: File {
     /// Adds a sync marker and frames at the log's end. The caller must make them durable elsewhere, or call ``sync()``.
     func writeBehind(_ marker: [UInt8], _ frames: [UInt8], at position: UInt64) throws(FileIOError) {
         try waiting.withLock { waiting throws(FileIOError) in
+            assert(waiting.bytes.count < Self.waitingBytesMax, "too many bytes wait for their write")
             if waiting.end != position {
                 try flush(&waiting)
                 waiting.position = position

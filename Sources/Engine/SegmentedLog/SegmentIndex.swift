@@ -37,6 +37,7 @@ struct SegmentIndex: Hashable, Sendable {
     /// Adds an entry for the first frame, every `interval` bytes, at each new term, and for each frame that recovery
     /// reports (membership and prefix trim) or that is an empty command.
     mutating func note(_ header: FrameHeader, at position: UInt64, interval: Int) {
+        assert(entries.last.map { UInt64($0.position) < position } ?? true, "frames are indexed out of order")
         if let last = entries.last, last.term == header.term, position - UInt64(last.position) < UInt64(interval),
             header.kind != .membership, header.kind != .prefixTrim, header.kind != .command || header.payloadCount > 0
         {
@@ -55,6 +56,7 @@ struct SegmentIndex: Hashable, Sendable {
         while let last = entries.last, UInt64(last.position) >= position {
             if entries.removeLast().kind == .command { commandCount -= 1 }
         }
+        assert(commandCount == entries.count { $0.kind == .command }, "the count of commands is wrong")
     }
 
     func index(of entry: Entry) -> UInt64 { head.lastIndex + UInt64(entry.index) }

@@ -14,9 +14,20 @@ extension SegmentedLog {
         if batch.isEmpty { return }
         try mutate { writer throws(SegmentedLogError) in
             let append = try begin(&writer, batch, durability)
-            if !store(&writer, append, batch) { try write(append, batch) }
+            if !writer.store(append.marker, batch.bytes, at: append.start.position, in: append.start.file) {
+                try write(append, batch)
+            }
             try finish(&writer, append, batch)
         }
+    }
+
+    /// How an append becomes durable.
+    fileprivate enum Completion {
+        /// The caller syncs later, or uses the journal.
+        case cachedWrite
+        case durableWrite
+        /// A durable write covers only its own bytes. If older ones are not durable yet, the whole file is synced.
+        case writeAndSync
     }
 
     /// An append that has its space but is not written yet.
@@ -26,10 +37,10 @@ extension SegmentedLog {
         fileprivate(set) var marker: [UInt8] = []
         /// The number of zeros to write after the batch.
         fileprivate(set) var zeroCount = 0
+        fileprivate var completion: Completion
+
         /// The durability of the write itself, apart from a following sync.
-        fileprivate(set) var ownDurability: WriteDurability
-        fileprivate var needsSync: Bool
-        fileprivate var isDurable: Bool
+        var ownDurability: WriteDurability { completion == .durableWrite ? .power : .process }
 
         /// Calls `body` with the buffers to write. They are valid only during the call.
         func withBuffers(_ batch: FrameBatch, _ body: ([UnsafeRawBufferPointer]) -> Void) {
@@ -47,45 +58,42 @@ extension SegmentedLog {
 
     /// Prepares an append: checks the batch, rolls a full segment, reserves space and plans the write.
     func begin(
-        _ writer: inout WriterState, _ batch: FrameBatch, _ durability: WriteDurability
+        _ writer: inout SegmentTail, _ batch: FrameBatch, _ durability: WriteDurability
     ) throws(SegmentedLogError) -> BegunAppend {
         try checkContinues(batch)
         try rollIfFull(&writer, adding: batch)
         let start = state.withLock { Start($0) }
+        assert(writer.markedIndex <= start.durableIndex, "a sync marker covers entries that are not durable")
+        assert(start.position <= writer.filledEnd, "readers see bytes that were not written")
         // Leave room for a sync marker before the batch and one after it.
         try reserve(&writer, start, adding: UInt64(batch.byteCount + 2 * FrameHeader.byteCount))
-        // A durable write covers only its own bytes. Older unsynced bytes need a sync of the file.
-        let coversAll = start.durableIndex == start.end.lastIndex
-        var append = BegunAppend(
-            start: start, ownDurability: durability == .power && coversAll ? .power : .process,
-            needsSync: durability == .power && !coversAll, isDurable: durability == .power)
+        var append = BegunAppend(start: start, completion: .cachedWrite)
         if start.durableIndex > writer.markedIndex {
             append.marker =
                 Self.marker(end: start.end, durableIndex: start.durableIndex, position: start.position).encoded
         }
-        if append.isDurable {
-            writer.mapsFile = false
-            writer.window = nil
-            append.start.position -= UInt64(writer.unsyncedMarker.count)
-            append.marker = writer.unsyncedMarker + append.marker
+        if durability == .power {
+            append.completion = start.durableIndex == start.end.lastIndex ? .durableWrite : .writeAndSync
+            let repeated = writer.beginDurableAppend()
+            append.start.position -= UInt64(repeated.count)
+            append.marker = repeated + append.marker
             append.zeroCount = zerosAhead(writer, append.start, adding: append.marker.count + batch.byteCount)
         }
         return append
     }
 
     /// Completes an append after its write: syncs if needed, then makes the batch visible to readers.
-    func finish(_ writer: inout WriterState, _ append: BegunAppend, _ batch: FrameBatch) throws(SegmentedLogError) {
-        if append.needsSync {
+    func finish(_ writer: inout SegmentTail, _ append: BegunAppend, _ batch: FrameBatch) throws(SegmentedLogError) {
+        if append.completion == .writeAndSync {
             try onDisk { () throws(FileIOError) in try append.start.file.sync() }
         }
-        if !append.marker.isEmpty { writer.markedIndex = append.start.durableIndex }
-        writer.unsyncedMarker = []
         let framesStart = append.start.position + UInt64(append.marker.count)
-        writer.filledEnd = max(writer.filledEnd, framesStart + UInt64(batch.byteCount + append.zeroCount))
-        writer.fileEnd = max(writer.fileEnd, writer.filledEnd)
+        writer.noteWrite(
+            upTo: framesStart + UInt64(batch.byteCount + append.zeroCount),
+            marking: append.marker.isEmpty ? nil : append.start.durableIndex)
         state.withLock {
             $0.publish(batch, at: framesStart, interval: options.indexIntervalBytes)
-            if append.isDurable { $0.durableIndex = batch.lastIndex }
+            if append.completion != .cachedWrite { $0.noteDurable(through: batch.lastIndex) }
         }
     }
 
@@ -96,7 +104,7 @@ extension SegmentedLog {
             try state.checkHealth()
             return (
                 file: state.activeFile, index: state.end.lastIndex, truncations: state.truncations,
-                isDurable: state.durableIndex == state.end.lastIndex
+                isDurable: state.isDurable
             )
         }
         if before.isDurable { return }
@@ -110,7 +118,7 @@ extension SegmentedLog {
         state.withLock {
             // After a truncation the index may name another entry; that truncation has synced the file itself.
             guard $0.truncations == before.truncations else { return }
-            $0.durableIndex = max($0.durableIndex, before.index)
+            $0.noteDurable(through: before.index)
         }
     }
 
@@ -123,16 +131,12 @@ extension SegmentedLog {
     @discardableResult
     public func markEnd(durability: WriteDurability = .power) throws(SegmentedLogError) -> Bool {
         try mutate { writer throws(SegmentedLogError) in
-            let end = try state.withLock { state throws(SegmentedLogError) in
+            let (end, file) = try state.withLock { state throws(SegmentedLogError) in
                 try state.checkHealth()
-                return state.end.lastIndex
+                return (state.end.lastIndex, state.activeFile)
             }
             // An idle log is whole in its own file.
-            if writer.isJournaled {
-                let file = state.withLock { $0.activeFile }
-                try onDisk { () throws(FileIOError) in try file.sync() }
-                writer.isJournaled = false
-            }
+            try onDisk { () throws(FileIOError) in try writer.leaveJournal(file) }
             journal?.noteSynced(directory)
             guard writer.markedIndex < end else { return false }
             // The marker must not reach the disk before the entries that it covers.
@@ -140,18 +144,14 @@ extension SegmentedLog {
             let (start, marker) = state.withLock { (Start($0), $0.active.endMarker) }
             guard let marker else { return false }
             try reserve(&writer, start, adding: UInt64(marker.count))
-            // Release an idle log's trailing zeros. They may stay if power fails before the marker is durable.
-            let givesBack = durability == .power && !options.reservesSegments && writer.fileEnd > start.position
             try onDisk { () throws(FileIOError) in
-                if givesBack { try start.file.truncate(to: start.position) }
-                try start.file.write(bytes: marker, at: start.position, durability: durability)
+                // Release an idle log's trailing zeros. They may stay if power fails before the marker is durable.
+                if durability == .power, !options.reservesSegments { try writer.shrink(file, to: start.position) }
+                try file.write(bytes: marker, at: start.position, durability: durability)
             }
-            let markEnd = start.position + UInt64(marker.count)
-            writer.markedIndex = end
-            writer.unsyncedMarker = durability == .power ? [] : marker
-            writer.filledEnd = givesBack ? markEnd : max(writer.filledEnd, markEnd)
-            writer.fileEnd = givesBack ? markEnd : max(writer.fileEnd, markEnd)
-            state.withLock { $0.segments[$0.segments.count - 1].byteCount = start.position + UInt64(marker.count) }
+            writer.noteWrite(
+                upTo: start.position + UInt64(marker.count), marking: end, unsynced: durability == .power ? [] : marker)
+            state.withLock { $0.publishEndMarker() }
             return true
         }
     }
@@ -168,7 +168,7 @@ extension SegmentedLog {
         var end: LogEnd
         var durableIndex: UInt64
 
-        init(_ state: State) {
+        init(_ state: SegmentList) {
             file = state.activeFile
             position = state.endPosition
             end = state.end
@@ -219,19 +219,5 @@ extension SegmentedLog {
             }
             if let failure { throw failure }
         }
-    }
-}
-
-extension SegmentedLog.State {
-    /// Makes a written batch visible to readers.
-    mutating func publish(_ batch: FrameBatch, at start: UInt64, interval: Int) {
-        let last = segments.count - 1
-        for (header, position) in zip(batch.headers, batch.positions) {
-            if header.term != termStarts.last?.term { termStarts.append((header.index, header.term)) }
-            segments[last].index.note(header, at: start + UInt64(position), interval: interval)
-        }
-        guard let header = batch.headers.last else { return }
-        segments[last].byteCount = start + UInt64(batch.byteCount)
-        segments[last].end = LogEnd(lastIndex: header.index, lastTerm: header.term, nextOffset: header.endOffset)
     }
 }

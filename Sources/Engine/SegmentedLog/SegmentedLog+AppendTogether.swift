@@ -76,7 +76,7 @@ extension SegmentedLog {
             do throws(SegmentedLogError) {
                 appends[place].isJournaled = try number < committed.get()
                 if appends[place].isJournaled {
-                    log.state.withLock { $0.durableIndex = max($0.durableIndex, last) }
+                    log.state.withLock { $0.noteDurable(through: last) }
                 } else {
                     try log.sync()
                 }
@@ -93,9 +93,7 @@ extension SegmentedLog {
         try mutate { writer throws(SegmentedLogError) in
             let append = try begin(&writer, batch, .process)
             let start = append.start
-            guard start.durableIndex == start.end.lastIndex, writer.unsyncedMarker.isEmpty, !writer.mapsFile else {
-                return nil
-            }
+            guard start.durableIndex == start.end.lastIndex, writer.suitsJournal else { return nil }
             try onDisk { () throws(FileIOError) in
                 try start.file.writeBehind(append.marker, batch.bytes, at: start.position)
             }
@@ -103,7 +101,7 @@ extension SegmentedLog {
             return LogJournal.Append(
                 log: self, file: start.file, stem: state.withLock { $0.segments[$0.segments.count - 1].stem },
                 position: start.position, marker: append.marker, frames: batch.bytes,
-                isFirst: !exchange(&writer.isJournaled, with: true))
+                isFirst: writer.noteJournaled())
         }
     }
 

@@ -71,7 +71,7 @@ extension SegmentedLog {
     }
 
     func planOffsets(
-        _ state: State, from offset: UInt64, belowOffset: UInt64, segment wanted: Int
+        _ state: SegmentList, from offset: UInt64, belowOffset: UInt64, segment wanted: Int
     ) throws(SegmentedLogError) -> ReadPlan? {
         try state.checkHealth()
         guard offset < min(belowOffset, state.end.nextOffset) else { return nil }
@@ -104,7 +104,7 @@ extension SegmentedLog {
         /// The index before the first entry at or after `start`.
         var before: UInt64
 
-        init(_ state: State, _ position: Int, _ floor: SegmentIndex.Entry?) {
+        init(_ state: SegmentList, _ position: Int, _ floor: SegmentIndex.Entry?) {
             let segment = state.segments[position]
             self.segment = position
             path = segment.logPath

@@ -5,8 +5,8 @@ public import FileIO
 
 /// A log as it was found.
 struct RecoveredLog {
-    var state: SegmentedLog.State
-    var writer: SegmentedLog.WriterState
+    var state: SegmentList
+    var writer: SegmentTail
     var report: SegmentedLog.Recovery
 }
 
@@ -210,7 +210,7 @@ struct LogOpening {
     private func openActive(
         _ stem: String, _ head: LogEnd, behind closed: [SegmentedLog.Segment]
     ) throws(SegmentedLogError) -> (
-        segment: SegmentedLog.Segment, file: any File, writer: SegmentedLog.WriterState, torn: SegmentedLog.TornTail?
+        segment: SegmentedLog.Segment, file: any File, writer: SegmentTail, torn: SegmentedLog.TornTail?
     ) {
         let path = stem + ".log"
         let (file, size) = try open(path, .readWrite)
@@ -230,7 +230,7 @@ struct LogOpening {
         var segment = scan.segment
         var isCut = torn != nil
         if !isCut, size > end { isCut = try !hasCapacity(file, from: end, to: size) }
-        var writer = SegmentedLog.WriterState(
+        var writer = SegmentTail(
             end: end, fileEnd: isCut ? end : size, markedIndex: scan.markedIndex, mapsFile: options.reservesSegments)
         try onDisk { () throws(FileIOError) in
             if isCut { try file.truncate(to: end) }
@@ -246,9 +246,7 @@ struct LogOpening {
             // From here on a damaged end can't look like an interrupted write.
             try file.write(bytes: marker, at: end, durability: .power)
             segment.byteCount += UInt64(marker.count)
-            writer.markedIndex = segment.end.lastIndex
-            writer.filledEnd = segment.byteCount
-            writer.fileEnd = max(writer.fileEnd, segment.byteCount)
+            writer.noteWrite(upTo: segment.byteCount, marking: segment.end.lastIndex)
         }
         return (segment, file, writer, torn)
     }
@@ -313,7 +311,7 @@ struct LogOpening {
     }
 
     private func finish(
-        _ segments: [SegmentedLog.Segment], _ file: any File, _ writer: SegmentedLog.WriterState,
+        _ segments: [SegmentedLog.Segment], _ file: any File, _ writer: SegmentTail,
         torn: SegmentedLog.TornTail?
     ) -> RecoveredLog {
         var report = SegmentedLog.Recovery()
@@ -337,9 +335,7 @@ struct LogOpening {
         report.segmentCount = segments.count
         report.byteCount = byteCount
         report.tornTail = torn
-        let state = SegmentedLog.State(
-            segments: segments, activeFile: SegmentFile(file), termStarts: report.termStarts,
-            durableIndex: end.lastIndex)
+        let state = SegmentList(segments, activeFile: SegmentFile(file), termStarts: report.termStarts)
         return RecoveredLog(state: state, writer: writer, report: report)
     }
 

@@ -14,7 +14,7 @@ extension SegmentedLog {
 
     /// The number of zeros to write after a durable append of `count` bytes. It is 0 if earlier zeros suffice, or if
     /// appends are so large that writing the space twice costs more than the metadata updates.
-    func zerosAhead(_ writer: WriterState, _ start: Start, adding count: Int) -> Int {
+    func zerosAhead(_ writer: SegmentTail, _ start: Start, adding count: Int) -> Int {
         let end = Int(start.position) + count
         guard options.fillsAhead, end > Int(writer.filledEnd) else { return 0 }
         let step = min(end / 16, Self.zeros.count - Self.pageBytes)
@@ -26,37 +26,16 @@ extension SegmentedLog {
     }
 
     /// Reserves space for the next `count` bytes if `reservesSegments` is set.
-    func reserve(_ writer: inout WriterState, _ start: Start, adding count: UInt64) throws(SegmentedLogError) {
+    func reserve(_ writer: inout SegmentTail, _ start: Start, adding count: UInt64) throws(SegmentedLogError) {
         let needed = start.position + count
         guard options.reservesSegments, needed > writer.fileEnd else { return }
         let end = max(needed, min(options.segmentBytes, segmentBytesMax))
-        let from = writer.fileEnd
-        try makingSpace { () throws(FileIOError) in try start.file.reserve(at: from, count: end - from) }
-        writer.fileEnd = end
-    }
-
-    /// Stores a batch in the mapped file instead of writing it.
-    /// - Returns: false if the file is not mapped; the caller must then write the batch.
-    func store(_ writer: inout WriterState, _ append: BegunAppend, _ batch: FrameBatch) -> Bool {
-        guard writer.mapsFile else { return false }
-        let (start, count) = (append.start, append.marker.count + batch.byteCount)
-        if writer.window?.holds(start.position, count: count) != true {
-            // Unmap the old window first. If mapping fails for any reason, fall back to writes.
-            writer.window = nil
-            writer.window = try? LogWindow(start.file, at: start.position, count: count, fileEnd: writer.fileEnd)
-        }
-        guard let window = writer.window else {
-            writer.mapsFile = false
-            return false
-        }
-        window.store(append.marker, at: start.position)
-        window.store(batch.bytes, at: start.position + UInt64(append.marker.count))
-        return true
+        try makingSpace { () throws(FileIOError) in try writer.reserve(upTo: end, in: start.file) }
     }
 
     // MARK: closing a segment
 
-    func rollIfFull(_ writer: inout WriterState, adding batch: FrameBatch) throws(SegmentedLogError) {
+    func rollIfFull(_ writer: inout SegmentTail, adding batch: FrameBatch) throws(SegmentedLogError) {
         let limit = min(options.segmentBytes, segmentBytesMax)
         let count = UInt64(batch.byteCount)
         guard let first = batch.headers.first, let last = batch.headers.last else { return }
@@ -110,36 +89,25 @@ extension SegmentedLog {
     }
 
     private func roll(
-        _ writer: inout WriterState, _ active: Segment, _ file: any File
+        _ writer: inout SegmentTail, _ active: Segment, _ file: any File
     ) throws(SegmentedLogError) {
         try seal(active, file, &writer)
         let created = try Self.createSegment(
             directory: directory, fileSystem: fileSystem, options: options, head: active.end)
-        let mapsFile = writer.mapsFile
-        writer = created.writer
-        writer.mapsFile = mapsFile
-        state.withLock {
-            $0.segments.append(created.segment)
-            $0.activeFile = SegmentFile(created.file)
-        }
+        writer = SegmentTail(
+            end: created.segment.byteCount, fileEnd: created.writer.fileEnd, markedIndex: active.end.lastIndex,
+            mapsFile: writer.mapsFile)
+        state.withLock { $0.append(created.segment, file: SegmentFile(created.file)) }
     }
 
     /// Makes the active segment durable and exactly as long as its frames, then writes its index file. May be repeated.
     private func seal(
-        _ segment: Segment, _ file: any File, _ writer: inout WriterState
+        _ segment: Segment, _ file: any File, _ writer: inout SegmentTail
     ) throws(SegmentedLogError) {
-        let isDurable = state.withLock { $0.durableIndex == segment.end.lastIndex }
-        let hasZeros = writer.fileEnd > segment.byteCount
-        writer.window = nil
-        try onDisk { () throws(FileIOError) in
-            if hasZeros { try file.truncate(to: segment.byteCount) }
-            if hasZeros || !isDurable || writer.isJournaled || !writer.unsyncedMarker.isEmpty { try file.sync() }
-        }
-        writer.isJournaled = false
+        let isDurable = state.withLock { $0.isDurable }
+        try onDisk { () throws(FileIOError) in try writer.seal(file, at: segment.byteCount, isDurable: isDurable) }
         journal?.noteSynced(directory)
-        writer.fileEnd = segment.byteCount
-        writer.filledEnd = segment.byteCount
-        state.withLock { $0.durableIndex = segment.end.lastIndex }
+        state.withLock { $0.noteDurable(through: segment.end.lastIndex) }
         do throws(SegmentedLogError) {
             try Self.writeIndex(segment, fileSystem)
         } catch {
@@ -161,7 +129,7 @@ extension SegmentedLog {
     /// Creates a segment that begins with a sync marker for `head`. The file and its name are durable on return.
     static func createSegment(
         directory: String, fileSystem: any FileSystem, options: Options, head: LogEnd
-    ) throws(SegmentedLogError) -> (segment: Segment, file: any File, writer: WriterState) {
+    ) throws(SegmentedLogError) -> (segment: Segment, file: any File, writer: SegmentTail) {
         let stem = stem(directory, head, options.naming)
         let marker = marker(end: head, durableIndex: head.lastIndex, position: 0).encoded
         let reserved = options.reservesSegments ? min(options.segmentBytes, segmentBytesMax) : 0
@@ -189,7 +157,7 @@ extension SegmentedLog {
         }
         let end = UInt64(marker.count)
         let segment = Segment(stem: stem, end: head, byteCount: end, index: SegmentIndex(head: head))
-        let writer = WriterState(
+        let writer = SegmentTail(
             end: end, fileEnd: max(reserved, end), markedIndex: head.lastIndex, mapsFile: options.reservesSegments)
         return (segment, file, writer)
     }

@@ -24,7 +24,7 @@ extension SegmentedLog {
             let (stem, file) = state.withLock {
                 $0.cutActive(to: cut.position, end: cut.end)
                 // The cut may remove sync markers. Assume that it did: an extra marker is harmless.
-                writer = WriterState(
+                writer = SegmentTail(
                     end: cut.position, fileEnd: cut.position, markedIndex: $0.active.head.lastIndex)
                 return ($0.active.stem, $0.activeFile)
             }
@@ -33,14 +33,14 @@ extension SegmentedLog {
                 try file.truncate(to: cut.position)
                 try file.sync()
             }
-            state.withLock { $0.durableIndex = cut.end.lastIndex }
+            state.withLock { $0.noteDurable(through: cut.end.lastIndex) }
         }
     }
 
     /// Runs a change that removes segments. It excludes `trim(before:)`, because a power cut during both could leave a
     /// hole in the log.
     private func mutateWhole(
-        _ body: (inout WriterState, _ leftover: inout Segment?) throws(SegmentedLogError) -> Void
+        _ body: (inout SegmentTail, _ leftover: inout Segment?) throws(SegmentedLogError) -> Void
     ) throws(SegmentedLogError) {
         // After a crash, the journal would bring back what is removed now.
         try journal?.release([directory])
@@ -76,13 +76,7 @@ extension SegmentedLog {
             }
             guard let previous else { return }
             let file = try onDisk { () throws(FileIOError) in try fileSystem.open(previous, .readWrite) }
-            state.withLock {
-                $0.activeFile = SegmentFile(file)
-                $0.segments.removeLast()
-                $0.durableIndex = min($0.durableIndex, $0.end.lastIndex)
-                $0.forgetTerms(above: $0.end.lastIndex)
-                $0.truncations += 1
-            }
+            state.withLock { $0.removeLast(continuingIn: SegmentFile(file)) }
             try removeFiles(of: segment)
         }
     }
@@ -117,10 +111,7 @@ extension SegmentedLog {
             while true {
                 let dropped = try state.withLock { state throws(SegmentedLogError) -> Segment? in
                     try state.checkHealth()
-                    guard state.segments.count > 1, state.segments[0].end.lastIndex < index else { return nil }
-                    let dropped = state.segments.removeFirst()
-                    state.forgetTerms(below: state.firstIndex)
-                    return dropped
+                    return state.removeFirst(before: index)
                 }
                 guard let dropped else { return }
                 leftover = dropped
@@ -201,9 +192,7 @@ extension SegmentedLog {
     }
 
     /// Whether ``trim(before:)`` would delete something.
-    public func canTrim(before index: UInt64) -> Bool {
-        state.withLock { $0.segments.count > 1 && $0.segments[0].end.lastIndex < index }
-    }
+    public func canTrim(before index: UInt64) -> Bool { state.withLock { $0.canTrim(before: index) } }
 
     /// Empties the log so that it continues after a snapshot, at `index + 1`. The change is durable on return.
     ///
@@ -216,7 +205,7 @@ extension SegmentedLog {
             try dropSegments(after: 0)
             try removeFiles(of: state.withLock { $0.active })
             let head = LogEnd(lastIndex: index, lastTerm: term, nextOffset: nextOffset)
-            let created: (segment: Segment, file: any File, writer: WriterState)
+            let created: (segment: Segment, file: any File, writer: SegmentTail)
             do throws(SegmentedLogError) {
                 created = try Self.createSegment(
                     directory: directory, fileSystem: fileSystem, options: options, head: head)
@@ -227,39 +216,7 @@ extension SegmentedLog {
                 throw error
             }
             writer = created.writer
-            state.withLock {
-                $0.segments = [created.segment]
-                $0.activeFile = SegmentFile(created.file)
-                $0.termStarts = []
-                $0.durableIndex = index
-                $0.truncations += 1
-            }
+            state.withLock { $0.reset(to: created.segment, file: SegmentFile(created.file)) }
         }
-    }
-}
-
-extension SegmentedLog.State {
-    /// Shortens the active segment.
-    mutating func cutActive(to position: UInt64, end: LogEnd) {
-        let last = segments.count - 1
-        segments[last].byteCount = position
-        segments[last].end = end
-        segments[last].index.cut(at: position)
-        durableIndex = min(durableIndex, end.lastIndex)
-        forgetTerms(above: end.lastIndex)
-        truncations += 1
-    }
-
-    mutating func forgetTerms(above index: UInt64) {
-        while let last = termStarts.last, last.index > index { termStarts.removeLast() }
-    }
-
-    mutating func forgetTerms(below index: UInt64) {
-        guard let term = term(at: index) else {
-            termStarts.removeAll()
-            return
-        }
-        termStarts.removeAll { $0.index <= index }
-        termStarts.insert((index, term), at: 0)
     }
 }

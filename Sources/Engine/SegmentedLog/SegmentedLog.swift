@@ -1,6 +1,9 @@
 // One group's log: segments of frames in one directory, the newest open for appending. It is the Raft log, the topic
 // partition's data and the store's write-ahead log at once. It must never change a frame, skip one in a read, or lose a
 // durable one. One thread writes; any thread may read or sync meanwhile.
+//
+// Two values own the state. `SegmentList` has what readers see, and `SegmentTail` what only the writer needs. The
+// extensions of this class do the I/O, in an order that survives a crash at any point, and report it to those two.
 import FileIO
 import Synchronization
 
@@ -103,70 +106,15 @@ public final class SegmentedLog: Sendable {
         var holdsRecords: Bool { end.nextOffset > head.nextOffset }
     }
 
-    /// The state that readers and the writer share.
-    struct State: Sendable {
-        /// Ascending and contiguous, never empty; the last one is active.
-        var segments: [Segment]
-        var activeFile: SegmentFile
-        /// First entry of each term.
-        var termStarts: [(index: UInt64, term: UInt64)]
-        var durableIndex: UInt64
-        /// Counts truncations, so that a concurrent read or sync can detect one.
-        var truncations: UInt64 = 0
-        /// The first failure; final.
-        var failure: SegmentedLogError?
-
-        var active: Segment { segments[segments.count - 1] }
-        var end: LogEnd { segments[segments.count - 1].end }
-        /// The file position of the next frame. Unlike `active.byteCount`, it does not copy the `Segment`.
-        var endPosition: UInt64 { segments[segments.count - 1].byteCount }
-        var firstIndex: UInt64 { segments[0].head.lastIndex + 1 }
-
-        func checkHealth() throws(SegmentedLogError) {
-            if let failure {
-                throw SegmentedLogError(
-                    .poisoned, "the log was given up after: \(failure); restart the node to recover what is durable",
-                    path: active.logPath, cause: nil)
-            }
-        }
-    }
-
-    /// The state that only the writer uses.
-    struct WriterState: Sendable {
-        /// Size of the active file: `byteCount`, and zeros that were reserved or written ahead.
-        var fileEnd: UInt64
-        /// The end of the written bytes, zeros included. A durable write below it changes no metadata.
-        var filledEnd: UInt64
-        /// The highest index that a sync marker in the active segment covers.
-        var markedIndex: UInt64
-        /// The sync marker at the log's end, if it is not durable. The next durable append rewrites it, because a
-        /// durable write covers only its own pages, and a lost marker would hide the frames after it.
-        var unsyncedMarker: [UInt8] = []
-        /// Whether appends are stores to the mapped file. The first durable append turns this off: a store makes the
-        /// kernel write its whole (large) folio, which costs too much at each sync.
-        var mapsFile: Bool
-        var window: LogWindow?
-        /// Whether the active file has bytes that only the journal makes durable.
-        var isJournaled: Bool = false
-
-        /// For a file of `fileEnd` bytes whose frames end at `end`.
-        init(end: UInt64, fileEnd: UInt64, markedIndex: UInt64, mapsFile: Bool = false) {
-            self.fileEnd = fileEnd
-            self.markedIndex = markedIndex
-            self.mapsFile = mapsFile
-            filledEnd = end
-        }
-    }
-
     /// The writer's state behind its lock. It is an object of its own, so that the journal can keep it without the log.
     final class Writer: Sendable {
-        private let state: Mutex<WriterState>
-        /// When the journal last listed this log; see ``LogJournal``.
+        private let state: Mutex<SegmentTail>
+        /// The journal's generation when it last listed this log. While that is current, an append skips the lookup.
         let listedIn: Atomic<UInt64> = Atomic(0)
 
-        init(_ state: WriterState) { self.state = Mutex(state) }
+        init(_ state: SegmentTail) { self.state = Mutex(state) }
 
-        func withLock<Result: Sendable>(_ body: (inout WriterState) -> Result) -> Result {
+        func withLock<Result: Sendable>(_ body: (inout SegmentTail) -> Result) -> Result {
             state.withLock { body(&$0) }
         }
     }
@@ -180,11 +128,11 @@ public final class SegmentedLog: Sendable {
     package let journal: LogJournal?
     /// The state of the log when it was opened.
     public let recovery: Recovery
-    let state: Mutex<State>
+    let state: Mutex<SegmentList>
     /// Held during each change except a trim, so that a second writer waits instead of tearing the log.
     let writer: Writer
-    /// Held while segments are removed. Lock order: `writer` first. Holds the segment that a failed trim has dropped
-    /// from the state but may have left on disk.
+    /// Held while segments are removed; a thread that needs both locks takes `writer` first. The value is the segment
+    /// that a failed trim has dropped from the list but may have left on disk.
     let removal = Mutex<Segment?>(nil)
 
     init(directory: String, fileSystem: any FileSystem, options: Options, recovered: RecoveredLog, journal: LogJournal?)
@@ -214,12 +162,7 @@ public final class SegmentedLog: Sendable {
     public var byteCount: UInt64 { state.withLock { $0.segments.reduce(0) { $0 + $1.byteCount } } }
 
     /// The end of the log's durable part, for ``HardStateRecord/floor``.
-    public var durableEnd: LogFloor {
-        state.withLock {
-            LogFloor(
-                index: $0.durableIndex, term: $0.term(at: $0.durableIndex) ?? 0, head: $0.active.head.lastIndex)
-        }
-    }
+    public var durableEnd: LogFloor { state.withLock { $0.durableEnd } }
     /// Index of the entry before the newest segment: everything up to it is durable.
     public var sealedIndex: UInt64 { state.withLock { $0.segments[$0.segments.count - 1].index.head.lastIndex } }
 
@@ -227,10 +170,7 @@ public final class SegmentedLog: Sendable {
     public func durableEnd(truncatingFrom index: UInt64) -> LogFloor {
         state.withLock { state in
             guard index > state.firstIndex, index <= state.end.lastIndex else {
-                return index > state.end.lastIndex
-                    ? LogFloor(
-                        index: state.durableIndex, term: state.term(at: state.durableIndex) ?? 0,
-                        head: state.active.head.lastIndex) : .none
+                return index > state.end.lastIndex ? state.durableEnd : .none
             }
             let last = min(index - 1, state.durableIndex)
             return LogFloor(
@@ -247,7 +187,7 @@ public final class SegmentedLog: Sendable {
 
     /// Records a failure; from then on reads, changes and syncs throw.
     func poison(_ failure: SegmentedLogError) {
-        state.withLock { if $0.failure == nil { $0.failure = failure } }
+        state.withLock { $0.poison(failure) }
         if let cause = failure.cause, cause.operation == .sync || cause.operation == .write {
             journal?.noteFailure(cause)
         }
@@ -255,7 +195,7 @@ public final class SegmentedLog: Sendable {
 
     /// Runs a change under the writer lock. Corruption, or a disk error that can't be retried, poisons the log.
     func mutate<Result: Sendable>(
-        _ body: (inout WriterState) throws(SegmentedLogError) -> Result
+        _ body: (inout SegmentTail) throws(SegmentedLogError) -> Result
     ) throws(SegmentedLogError) -> Result {
         let outcome: Swift.Result<Result, SegmentedLogError> = writer.withLock { writer in
             do throws(SegmentedLogError) {
@@ -274,41 +214,5 @@ public final class SegmentedLog: Sendable {
         let number = naming == .offset ? head.nextOffset : head.lastIndex + 1
         let digits = String(number)
         return directory + "/" + String(repeating: "0", count: 20 - digits.utf8.count) + digits
-    }
-}
-
-extension SegmentedLog.State {
-    func term(at index: UInt64) -> UInt64? {
-        let head = segments[0].head
-        if index == head.lastIndex { return head.lastTerm }
-        guard index > head.lastIndex, index <= end.lastIndex else { return nil }
-        var low = 0
-        var high = termStarts.count
-        while low < high {
-            let middle = (low + high) / 2
-            if termStarts[middle].index <= index { low = middle + 1 } else { high = middle }
-        }
-        return low == 0 ? nil : termStarts[low - 1].term
-    }
-
-    /// Position of the segment that holds an index within the log.
-    func segmentPosition(index: UInt64) -> Int {
-        lastSegment { $0.head.lastIndex < index }
-    }
-
-    /// Position of the segment that holds an offset within the log.
-    func segmentPosition(offset: UInt64) -> Int {
-        lastSegment { $0.head.nextOffset <= offset }
-    }
-
-    /// The last segment for which `begins` holds; it must hold for a prefix of the segments. 0 when it holds for none.
-    private func lastSegment(_ begins: (SegmentedLog.Segment) -> Bool) -> Int {
-        var low = 0
-        var high = segments.count
-        while low < high {
-            let middle = (low + high) / 2
-            if begins(segments[middle]) { low = middle + 1 } else { high = middle }
-        }
-        return max(low - 1, 0)
     }
 }
