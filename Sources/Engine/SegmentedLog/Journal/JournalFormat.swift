@@ -170,7 +170,7 @@ struct JournalRing: Sendable {
     /// A place between two batches.
     struct Mark: Sendable {
         fileprivate var position: UInt64 = 0
-        /// Of the batch after it.
+        /// The number of the batch that follows this place.
         fileprivate(set) var sequence: UInt64 = 1
     }
 
@@ -181,7 +181,7 @@ struct JournalRing: Sendable {
     init(fileBytes: Int) { capacity = UInt64(fileBytes - JournalHeader.ringStart) }
 
     var isEmpty: Bool { head.sequence == tail.sequence }
-    /// From 0 to 1.
+    /// The part of the ring that a crash would need, from 0 to 1.
     var usedShare: Double { Double(head.position - tail.position) / Double(capacity) }
 
     /// Where in the file the next batch goes; nil if it would overwrite one that is still needed.
@@ -192,10 +192,15 @@ struct JournalRing: Sendable {
     }
 
     mutating func advance(by count: Int) {
+        assert(count > 0 && count % JournalHeader.blockBytes == 0, "a batch shares a block with the next one")
+        assert(place(for: count) != nil, "a batch has overwritten one that is still needed")
         head = Mark(position: start(of: count) + UInt64(count), sequence: head.sequence + 1)
     }
 
-    mutating func free(before mark: Mark) { tail = mark }
+    mutating func free(before mark: Mark) {
+        precondition(tail.sequence <= mark.sequence && mark.sequence <= head.sequence, "a mark lies outside the ring")
+        tail = mark
+    }
 
     /// A batch is never split at the file's end.
     private func start(of count: Int) -> UInt64 {

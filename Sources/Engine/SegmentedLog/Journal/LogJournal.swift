@@ -43,22 +43,34 @@ package final class LogJournal: Sendable {
 
     /// A log that has records in the journal.
     private struct Entry: Sendable {
-        /// Nil once the log has synced it.
+        /// The segment that a checkpoint must sync. It is nil once the log has synced that file itself.
         var file: (any File)?
         let writer: SegmentedLog.Writer
     }
 
     private enum Phase: Sendable {
+        /// There is no file yet. It would have saved this many syncs so far.
         case absent(savings: Int)
-        case creating, open, closed
+        case creating
+        case open(JournalFile)
+        /// The journal takes no more appends, but a crash would still need its file.
+        case closing(JournalFile)
+        case closed
+
+        var file: JournalFile? {
+            switch self {
+            case .open(let file), .closing(let file): file
+            case .absent, .creating, .closed: nil
+            }
+        }
     }
 
     private struct State: Sendable {
         var phase: Phase = .absent(savings: 0)
-        var file: JournalFile?
         var ring: JournalRing
-        /// By folder: the logs with records since the last checkpoint began, and those of the checkpoint under way.
+        /// The logs that have got records since the last checkpoint began, by their folders.
         var current: [String: Entry] = [:]
+        /// The logs that the running checkpoint must sync before it may free their records.
         var syncing: [String: Entry] = [:]
         /// Grows whenever logs leave `current`. A log that was listed in this generation need not be looked up.
         var generation: UInt64 = 1
@@ -150,8 +162,11 @@ package final class LogJournal: Sendable {
             ) { options.pause(Self.creationPause) }
             if file == nil { try? paths.remove(fileSystem) }
         }
-        let phase: Phase = file == nil ? .absent(savings: -Self.retryFactor * options.savingsBeforeCreation) : .open
-        state.withLock { [file] in ($0.file, $0.phase) = (file, phase) }
+        let phase = file.map(Phase.open) ?? .absent(savings: -Self.retryFactor * options.savingsBeforeCreation)
+        state.withLock { state in
+            assert(state.ring.isEmpty && state.current.isEmpty, "a journal has records before it has a file")
+            state.phase = phase
+        }
         isOpen.store(file != nil, ordering: .releasing)
     }
 
@@ -159,11 +174,12 @@ package final class LogJournal: Sendable {
     package func close() throws(FileIOError) {
         try maintenance.withLock { (_) throws(FileIOError) in
             isOpen.store(false, ordering: .releasing)
-            writing.withLock { _ in state.withLock { $0.phase = .closed } }
-            guard state.withLock({ $0.file != nil }) else { return }
+            writing.withLock { _ in state.withLock { $0.phase = $0.phase.file.map(Phase.closing) ?? .closed } }
+            guard case .closing = state.withLock({ $0.phase }) else { return }
             try checkpoint(isUrgent: true)
+            precondition(state.withLock { $0.ring.isEmpty }, "a journal is removed while logs depend on it")
             try paths.remove(fileSystem)
-            state.withLock { $0.file = nil }
+            state.withLock { $0.phase = .closed }
         }
     }
 
@@ -176,6 +192,7 @@ package final class LogJournal: Sendable {
     /// - Returns: how many of them, from the first on.
     /// - Complexity: one durable write for each 512 KiB.
     func commit(_ appends: [Append]) throws(FileIOError) -> Int {
+        assert(appends.allSatisfy { $0.stem.hasPrefix(paths.root) }, "a log lies outside the journal's data folder")
         var done = 0
         while done < appends.count {
             var end = done
@@ -207,6 +224,7 @@ package final class LogJournal: Sendable {
     }
 
     private static func list(_ append: borrowing Append, in state: inout State) {
+        defer { assert(state.current[append.log.directory] != nil, "a checkpoint would miss a log") }
         let writer = append.log.writer
         guard writer.listedIn.exchange(state.generation, ordering: .relaxed) != state.generation || append.isFirst
         else {
@@ -230,9 +248,9 @@ package final class LogJournal: Sendable {
         try writing.withLock { (_) throws(FileIOError) in
             var batch = JournalBatch(in: buffer)
             fill(&batch)
-            let (phase, journal, ring, failure) = state.withLock { ($0.phase, $0.file, $0.ring, $0.failure) }
+            let (phase, ring, failure) = state.withLock { ($0.phase, $0.ring, $0.failure) }
             if let failure { throw failure }
-            guard case .open = phase, let journal, !batch.isEmpty, let place = ring.place(for: batch.paddedBytes) else {
+            guard case .open(let journal) = phase, !batch.isEmpty, let place = ring.place(for: batch.paddedBytes) else {
                 return false
             }
             let bytes = batch.finish(id: id, sequence: ring.head.sequence)
@@ -240,6 +258,7 @@ package final class LogJournal: Sendable {
                 try journal.file.write(bytes, at: place, durability: .power)
             }
             state.withLock { state in
+                assert(state.ring.head.sequence == ring.head.sequence, "two writes of the journal overlap")
                 state.ring.advance(by: bytes.count)
                 state.statistics.writes += 1
                 note(&state)
@@ -312,9 +331,11 @@ package final class LogJournal: Sendable {
     private func checkpoint(isUrgent: Bool) throws(FileIOError) {
         try checkHealth()
         let (journal, ring, entries) = state.withLock { state in
+            assert(state.syncing.isEmpty, "two checkpoints overlap")
+            assert(state.current.isEmpty || !state.ring.isEmpty, "a log is listed without a record")
             state.syncing = exchange(&state.current, with: [:])
             state.generation += 1
-            return (state.file, state.ring, state.syncing)
+            return (state.phase.file, state.ring, state.syncing)
         }
         guard let journal, !ring.isEmpty else { return }
         let unsynced = entries.sorted { $0.key < $1.key }.map(\.value).filter { $0.file != nil }
