@@ -20,7 +20,8 @@ extension ReplicatedBroker {
     ) {
         let (record, timeout) = (topics.record(topic), UInt64(waitMilliseconds) * 1_000_000)
         guard let checked = check(batch, for: record, acks: acks, timeout: timeout, completion) else { return }
-        // Only a batch that has to wait needs closures.
+        // Usually the topic is known. Otherwise this node may be behind the controller, and `locate` waits for it. The
+        // batch is then checked again if the topic turns out to have settings that concern it.
         if let record, let group = record.group(of: partition), BrokerLimits.check(access: topic) == nil {
             return enqueue(checked, for: group, topic, partition, record)
         }
@@ -64,7 +65,8 @@ extension ReplicatedBroker {
         }
     }
 
-    /// The topic's own limit applies later, to the batch as it is stored.
+    /// Validates a batch against the broker's limits. The topic's own size limit applies later,
+    /// to the batch as it is stored.
     private func admit(_ batch: [UInt8], to settings: TopicSettings) throws(RequestError) -> RecordBatchView {
         let isRaised = batch.count > BrokerLimits.batchBytesMax && inbox.allows(FeatureLevel.kafkaSettings)
         let bytesMax = isRaised ? BrokerLimits.raisedBatchBytesMax : BrokerLimits.batchBytesMax
@@ -87,7 +89,7 @@ extension ReplicatedBroker {
         let records: UInt32
         let appendTime: Int64?
         let acks: Acks
-        /// In nanoseconds.
+        /// How long the batch may wait for an election to end, in nanoseconds.
         let leaderTimeout: UInt64
         /// See `Proposal.arrival`.
         let arrival: UInt64
@@ -103,7 +105,8 @@ extension ReplicatedBroker {
         if batch.acks == .quorum, let error = record.flatMap({ shortage(of: partition, in: $0) }) {
             return batch.completion(.failure(error))
         }
-        // Without a leadership the proposal waits for one, and the producer is told to try again.
+        // A transaction's batch passes the gate, which asks the coordinator whether the partition was added to it. Only
+        // a leader can ask. On any other node the proposal waits for a leader, and the producer is told to try again.
         guard BatchRole(of: batch.bytes[...]) == .transactional, let local = topics.partition(group),
             let status = statuses.status(of: group), status.role == .leader
         else { return spendBudget(on: batch, for: group) }
@@ -116,6 +119,7 @@ extension ReplicatedBroker {
         }
     }
 
+    /// Bounds the bytes that wait for a quorum: a batch beyond the budget waits until earlier ones are answered.
     private func spendBudget(on batch: CheckedBatch, for group: GroupID) {
         if budget.enterAtOnce(bytes: batch.bytes.count) { return propose(batch, to: group) }
         budget.enter(bytes: batch.bytes.count) { [self] in

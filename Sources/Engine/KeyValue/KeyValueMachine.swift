@@ -1,6 +1,7 @@
 // The key-value group's state machine. Entries are write batches or command lists; the store is an LSM tree (or a hash
 // log) without a log of its own. Only the leader reads a clock, to stamp its proposals, so replicas that applied the
-// same entries have the same rows. With the first list of the second form the store begins to keep revisions.
+// same entries have the same rows. A store begins to keep revisions with the first command list that carries a
+// keyspace stamp; see Docs/Formats/key-value-commands.md.
 import Base
 public import Cluster
 import FileIO
@@ -26,14 +27,15 @@ public final class KeyValueMachine: StateMachine {
     var limits: ApplyLimits = ApplyLimits()
     /// The content of the store's state row; nil until the store keeps revisions.
     private var state: KeyspaceState?
-    /// The running entry's writes, and the running command's. They are kept for their memory.
+    /// Buffers for the writes of the entry and of the command being applied. They are reused to avoid allocations.
     let rows: EntryRows
     let writer: CommandWriter
-    /// The last entry that `state` reflects, and `sessions` unless they must be read.
+    /// The last entry that `state` reflects. If the store's own index differs, a snapshot has replaced the store.
     private var applied: UInt64
     private var owedNanoseconds: UInt64 = 0
     private let wallClock: @Sendable () -> Int64
-    /// The marker that this node proposes for the store's records.
+    /// A random number that tells a value with a header from a plain one. It is used only if this node leads when the
+    /// store begins to keep revisions.
     private let marker: UInt64
 
     /// The store that sends and installs snapshots.
@@ -254,7 +256,7 @@ public final class KeyValueMachine: StateMachine {
             status.saw(time: sessions.latestTime)
         }
         status.saw(time: stamp.time)
-        // Revisions begin with the first list of the second form.
+        // Revisions begin with the first list that carries a keyspace stamp.
         let before =
             state ?? stamp.keyspace.map { KeyspaceState(marker: max($0.marker, 1), base: store.lastSequence) }
         var run = CommandRun(
@@ -286,6 +288,8 @@ public final class KeyValueMachine: StateMachine {
     /// Writes the entry's rows to the store, and then tells readers and watches.
     private func commit(_ keys: inout KeyspaceEntry, at position: LogPosition) throws(StorageError) {
         keys.finish()
+        assert(keys.state.revision >= state?.revision ?? 0, "an entry lowers the revision")
+        assert(state.map { $0.marker == keys.state.marker } ?? true, "an entry changes the marker of stored values")
         if keys.state != state { keys.state.put(into: &rows.batch) }
         // A reader that meets a header must know the marker.
         if state == nil { status.publish(marker: keys.state.marker) }

@@ -1,13 +1,13 @@
-// Chooses the form in which each write stands in the log, and collects writes in that form. Plain puts that follow each
-// other become one write batch and one proposal, and so do plain deletes, and puts with the same time to live. Requests
-// about keys with revisions share a command list. An invalid write is refused here, so that it never fails its
-// neighbours.
+// Encodes writes for the log. Each proposal has a fixed cost, so consecutive writes of the same kind share one; such a
+// sequence is called a run. Plain puts form a write batch, and so do plain deletes, and puts with the same time to
+// live. Transactions and conditional puts form a command list. An invalid write is refused here, before it joins a run,
+// so that it can't fail the writes of other clients.
 package import Cluster
 import Storage
 
-/// What the writes of a run gave.
+/// The results of a run's writes, after its entry was applied.
 package enum RunAnswer: Sendable {
-    /// The write at position `i` has this number plus `i`.
+    /// The result of the first write. Plain writes get consecutive revisions, so write `i` has this number plus `i`.
     case first(UInt64)
     /// One answer for each command of the run: requests, and writes in a chain.
     case each([CommandAnswer])
@@ -54,7 +54,7 @@ package struct WriteRun: Sendable {
         (count, requiredLevel) = (batch.count, FeatureLevel.keyspace)
     }
 
-    /// - Parameter list: of commands that are answered one by one.
+    /// Creates a run whose commands are answered one by one.
     init(_ list: CommandList.Builder) {
         (payload, count, requiredLevel) = (list.payload, list.count, list.requiredLevel)
         isAnsweredEach = true
@@ -64,13 +64,13 @@ package struct WriteRun: Sendable {
     package var operations: [KeyOperation?] { CommandList.decode(payload[...])?.commands.map(\.operation) ?? [] }
 }
 
-/// Writes in the order of their arrival.
+/// Collects writes into runs, and keeps the order in which they arrived.
 package struct KeyValueWrites {
-    /// The size at which a run ends. The host's thread still applies a run of this size itself.
+    /// The size at which a run ends. It is small enough for the host to apply without handing it to a worker.
     static let runBytesMax = 32 * 1024
 
-    /// What may share a run. Writes that add data never share one with others: a leader whose disk is nearly full
-    /// refuses only them.
+    /// Only writes of equal kind share a run. A leader whose disk is nearly full refuses a run that adds data, so
+    /// deletes must not be in such a run.
     private enum RunKind: Equatable {
         case puts, deletes
         case expiringPuts(milliseconds: Int64)
@@ -78,7 +78,7 @@ package struct KeyValueWrites {
     }
 
     private var runs: [WriteRun] = []
-    /// The open run is in `plain` or in `list`.
+    /// The kind of the run that is being collected. Its writes are in `list` for `.requests`, and otherwise in `plain`.
     private var kind: RunKind = .puts
     private var plain = WriteBatch()
     private var list: CommandList.Builder = CommandList.Builder()
@@ -86,7 +86,7 @@ package struct KeyValueWrites {
     /// Creates an empty collection.
     package init() {}
 
-    /// Adds a put, and copies its bytes. The other parameters are those of any write.
+    /// Adds a put, and copies its bytes. The next method explains the other parameters.
     package mutating func append(
         _ put: BorrowedPut, in chain: ChainID? = nil, countsNet: Bool = false
     ) throws(RequestError) {
@@ -110,8 +110,11 @@ package struct KeyValueWrites {
 
     /// Adds a write. ``KeyValueBatchService/refusal(of:)`` must have passed a ``KeyspaceRequest``.
     ///
-    /// A write that may be deferred, and any write in a chain, is answered by ``RunAnswer/each(_:)``. Both `chain` and
-    /// `countsNet` need ``KeyValueBatchService/allowsChains``.
+    /// An entry has a limit on the work that applying it may cause, and defers the writes beyond it. A write that may be
+    /// deferred, and any write in a chain, is answered by ``RunAnswer/each(_:)``.
+    /// - Parameters:
+    ///   - chain: keeps a connection's writes in order: once one is deferred, the later ones are too (decision 21).
+    ///   - countsNet: see ``KeyValueCommand/countsNet``. Like `chain`, it needs ``KeyValueBatchService/allowsChains``.
     package mutating func append(
         _ operation: KeyOperation, in chain: ChainID? = nil, countsNet: Bool = false
     ) throws(RequestError) {
@@ -168,6 +171,7 @@ package struct KeyValueWrites {
 
     private mutating func endRun() {
         guard !plain.isEmpty || list.count > 0 else { return }
+        defer { assert(plain.isEmpty && list.count == 0, "writes of another kind stay behind their run") }
         switch kind {
         case .puts, .deletes: runs.append(WriteRun(exchange(&plain, with: WriteBatch())))
         case .expiringPuts(let milliseconds):

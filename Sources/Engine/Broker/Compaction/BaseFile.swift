@@ -146,7 +146,7 @@ struct BaseFileWriter {
     private var written: UInt64 = 0
     private var checksum: UInt32 = 0
     private var blocks: [BaseFile.Block] = []
-    /// Of the block that is not finished.
+    /// The running checksum of the block that is being written.
     private var blockChecksum: UInt32 = 0
     private var offsets: Range<UInt64>?
     private var recordCount: UInt64 = 0

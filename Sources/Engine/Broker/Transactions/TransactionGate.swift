@@ -27,7 +27,7 @@ final class TransactionGate: Sendable {
 
     /// An empty frame of this kind announces transactions. A replica without one need not search its log for them.
     static let noteKind: FrameKind = .command
-    /// Of the batches that wait on one node. Each counts as at least `batchBytesMin`.
+    /// The most bytes that may wait in the gate of one node. Each batch counts as at least `batchBytesMin`.
     static let bytesMax: Int = 256 << 20
     private static let batchBytesMin: Int = 1024
 

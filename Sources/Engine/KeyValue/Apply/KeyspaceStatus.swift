@@ -35,7 +35,7 @@ package final class KeyspaceStatus: Sendable {
         var endedLeases: [Int64] = []
         var nextSweep: UInt64?
         var deadlinesWritten: UInt64 = 0
-        /// Of a snapshot that is being installed.
+        /// The state that was read from a snapshot, kept until the host has installed that snapshot.
         var received: Stored?
 
         var leaderClock: ClusterClock
