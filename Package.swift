@@ -185,7 +185,7 @@ let package = Package(
         engine("Telemetry"),
         engine("Memory", ["CEngine", "CJemalloc"]),
         engine("Records", ["CEngine", "CLz4", "CZstd", "CZlib"]),
-        engine("SegmentedLog", ["FileIO", "CEngine"]),
+        engine("SegmentedLog", ["Base", "FileIO", "CEngine"]),
         engine("Storage", ["Base", "SegmentedLog", "FileIO", "Memory", "CEngine", "CLz4", "CZstd"]),
         engine("Raft"),
         engine("Cluster", ["Base", "Raft", "SegmentedLog", "FileIO", "Memory", "CEngine"]),

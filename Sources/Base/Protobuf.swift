@@ -18,7 +18,7 @@ package struct ProtobufWriter {
     @inlinable
     package mutating func write(_ field: UInt8, present number: UInt64) {
         bytes.append(field << 3)
-        append(varint: number)
+        bytes.append(varint: number)
     }
 
     @inlinable
@@ -48,7 +48,7 @@ package struct ProtobufWriter {
     @inlinable
     package mutating func begin(_ field: UInt8, length: Int) {
         bytes.append(field << 3 | 2)
-        append(varint: UInt64(length))
+        bytes.append(varint: UInt64(length))
     }
 
     /// Writes a nested message, also an empty one. Its bytes are moved once if they are more than 127.
@@ -70,16 +70,6 @@ package struct ProtobufWriter {
     @inlinable package static func fieldSize(length: Int) -> Int { 1 + size(ofVarint: UInt64(length)) + length }
 
     @inlinable package static func size(ofVarint value: UInt64) -> Int { (70 - (value | 1).leadingZeroBitCount) / 7 }
-
-    @inlinable
-    mutating func append(varint value: UInt64) {
-        var rest = value
-        while rest > 0x7F {
-            bytes.append(UInt8(rest & 0x7F) | 0x80)
-            rest >>= 7
-        }
-        bytes.append(UInt8(rest))
-    }
 }
 
 /// Walks the fields of one message, and trusts nothing. A group's fields count as the message's own.

@@ -1,5 +1,6 @@
 // Decides which member shall own which partition. The result depends on the arguments alone: members come sorted,
 // topics are taken in the order of their ids.
+import Base
 
 /// How a group's partitions are divided among its members.
 public enum Assignor: String, Hashable, Sendable, CaseIterable {
@@ -93,7 +94,7 @@ private struct UniformDivision {
                 if last?.id != element.topic {
                     let topic = numbers[element.topic].flatMap { topic -> Int? in
                         let members = task.subscribers[topic]
-                        let place = members.partitionPoint { $0 < member }
+                        let place = members.partitioningIndex { $0 >= member }
                         return place < members.count && members[place] == member ? topic : nil
                     }
                     last = (element.topic, topic)

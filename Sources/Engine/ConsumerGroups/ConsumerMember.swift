@@ -38,7 +38,7 @@ struct ConsumerMember: Hashable, Sendable {
     var lastingName: String { instanceID ?? id }
 
     func subscribes(to topic: String) -> Bool {
-        let place = subscribed.partitionPoint { $0 < topic }
+        let place = subscribed.partitioningIndex { $0 >= topic }
         return place < subscribed.count && subscribed[place] == topic
     }
 

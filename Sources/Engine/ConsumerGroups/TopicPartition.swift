@@ -53,7 +53,7 @@ struct PartitionSet: Hashable, Sendable {
     var isEmpty: Bool { elements.isEmpty }
 
     func contains(_ element: TopicPartition) -> Bool {
-        let place = elements.partitionPoint { $0 < element }
+        let place = elements.partitioningIndex { $0 >= element }
         return place < elements.count && elements[place] == element
     }
 
@@ -77,24 +77,6 @@ struct PartitionSet: Hashable, Sendable {
             if isThere { there += 1 }
         }
         return Self(sorted: result)
-    }
-}
-
-extension RandomAccessCollection {
-    /// The first index whose element is not `isBefore`; the collection is sorted so that all others come first.
-    func partitionPoint(_ isBefore: (Element) -> Bool) -> Index {
-        var low = startIndex
-        var count = count
-        while count > 0 {
-            let middle = index(low, offsetBy: count / 2)
-            if isBefore(self[middle]) {
-                low = index(after: middle)
-                count -= count / 2 + 1
-            } else {
-                count /= 2
-            }
-        }
-        return low
     }
 }
 
@@ -125,7 +107,7 @@ extension PartitionSet: GroupCoded {
         var next = elements.startIndex
         while next < elements.endIndex {
             let topic = elements[next].topic
-            let end = elements[next...].partitionPoint { $0.topic == topic }
+            let end = elements[next...].partitioningIndex { $0.topic != topic }
             writer.put(topic, UInt32(end - next))
             for element in elements[next..<end] { writer.write(element.partition) }
             topics += 1

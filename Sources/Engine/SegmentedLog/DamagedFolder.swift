@@ -1,6 +1,6 @@
 // While a damaged replica is rebuilt, its old folder is renamed to a name that no topic can have, and kept for
 // diagnosis. Only a few copies are kept, so that repeated damage can't fill the disk.
-import CEngine
+import Base
 public import FileIO
 
 /// Sets the folders of damaged replicas aside.
@@ -20,7 +20,7 @@ public enum DamagedFolder {
         var name = Array(folder.utf8.reversed().prefix { $0 != UInt8(ascii: "/") }.reversed())
         guard name.count + suffix.utf8.count > nameBytesMax else { return folder + suffix }
         let parent = folder.utf8.dropLast(name.count)
-        let checksum = "~" + String(name.withUnsafeBytes { strata_crc32c(0, $0.baseAddress, $0.count) }, radix: 16)
+        let checksum = "~" + String(name[...].checksum(), radix: 16)
         name.removeLast(name.count + checksum.utf8.count + suffix.utf8.count - nameBytesMax)
         return String(decoding: Array(parent) + name, as: UTF8.self) + checksum + suffix
     }

@@ -1,5 +1,6 @@
 // Frames in memory, encoded once: the same bytes go to the disk, to followers and back to readers. Holds whole frames
 // in index order, never markers.
+import Base
 import CEngine
 
 /// A run of frames, back to back, with their headers decoded.
@@ -167,15 +168,7 @@ public struct FrameBatch: Sendable {
     }
 
     /// Position in ``headers`` of the frame with this index, or of the first one above it.
-    public func firstPosition(atOrAbove index: UInt64) -> Int {
-        var low = 0
-        var high = headers.count
-        while low < high {
-            let middle = (low + high) / 2
-            if headers[middle].index < index { low = middle + 1 } else { high = middle }
-        }
-        return low
-    }
+    public func firstPosition(atOrAbove index: UInt64) -> Int { headers.partitioningIndex { $0.index >= index } }
 
     /// Payload of the frame at a position in ``headers``.
     public func payload(_ position: Int) -> ArraySlice<UInt8> {

@@ -1,5 +1,6 @@
 // The sparse index of one segment. It is kept in memory, written when the segment is sealed, and rebuilt from the
 // frames if its file is missing or does not match. Losing the file costs only time.
+import Base
 import CEngine
 
 /// Finds the file position from which to scan for an index or an offset.
@@ -73,12 +74,7 @@ struct SegmentIndex: Hashable, Sendable {
 
     /// The last entry for which `isBelow` holds; it must hold for a prefix of the entries.
     private func floor(_ isBelow: (Entry) -> Bool) -> Entry? {
-        var low = 0
-        var high = entries.count
-        while low < high {
-            let middle = (low + high) / 2
-            if isBelow(entries[middle]) { low = middle + 1 } else { high = middle }
-        }
+        let low = entries.partitioningIndex { !isBelow($0) }
         return low == 0 ? nil : entries[low - 1]
     }
 }
@@ -122,7 +118,7 @@ extension SegmentIndex {
         put(end.lastIndex)
         put(end.lastTerm)
         put(UInt32(0))
-        put(bytes.withUnsafeBytes { strata_crc32c(0, $0.baseAddress, $0.count) })
+        put(bytes[...].checksum())
         return bytes
     }
 

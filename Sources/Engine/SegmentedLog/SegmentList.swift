@@ -1,5 +1,6 @@
 // What a log holds: its segments, the first entry of each term, and how far it is durable. Readers and the writer share
 // this value under one lock. It does no I/O, so nobody waits for the disk while holding that lock.
+import Base
 
 /// The segments of one log. There is always at least one, each begins where the one before it ends, and only the last
 /// one, the active segment, may hold entries that are not durable.
@@ -52,34 +53,16 @@ struct SegmentList: Sendable {
         let head = segments[0].head
         if index == head.lastIndex { return head.lastTerm }
         guard index > head.lastIndex, index <= end.lastIndex else { return nil }
-        var low = 0
-        var high = termStarts.count
-        while low < high {
-            let middle = (low + high) / 2
-            if termStarts[middle].index <= index { low = middle + 1 } else { high = middle }
-        }
-        return low == 0 ? nil : termStarts[low - 1].term
+        let next = termStarts.partitioningIndex { $0.index > index }
+        return next == 0 ? nil : termStarts[next - 1].term
     }
 
-    /// Position of the segment that holds an index within the log.
-    func segmentPosition(index: UInt64) -> Int {
-        lastSegment { $0.head.lastIndex < index }
-    }
+    /// The position of the segment that holds an index; 0 if the index was trimmed.
+    func segmentPosition(index: UInt64) -> Int { max(segments.partitioningIndex { $0.head.lastIndex >= index } - 1, 0) }
 
-    /// Position of the segment that holds an offset within the log.
+    /// The position of the segment that holds an offset; 0 if the offset was trimmed.
     func segmentPosition(offset: UInt64) -> Int {
-        lastSegment { $0.head.nextOffset <= offset }
-    }
-
-    /// The last segment for which `begins` holds; it must hold for a prefix of the segments. 0 when it holds for none.
-    private func lastSegment(_ begins: (SegmentedLog.Segment) -> Bool) -> Int {
-        var low = 0
-        var high = segments.count
-        while low < high {
-            let middle = (low + high) / 2
-            if begins(segments[middle]) { low = middle + 1 } else { high = middle }
-        }
-        return max(low - 1, 0)
+        max(segments.partitioningIndex { $0.head.nextOffset > offset } - 1, 0)
     }
 
     // MARK: growing

@@ -61,7 +61,7 @@ public struct SegmentedLogError: Error, Sendable, Hashable, CustomStringConverti
 }
 
 /// Runs a disk operation and turns its error into the log's.
-func onDisk<Result>(_ operation: () throws(FileIOError) -> Result) throws(SegmentedLogError) -> Result {
+package func onDisk<Result>(_ operation: () throws(FileIOError) -> Result) throws(SegmentedLogError) -> Result {
     do throws(FileIOError) {
         return try operation()
     } catch {

@@ -194,16 +194,6 @@ struct SimulatedNode: Sendable {
 
     /// The position of a name, or the position at which to insert it.
     private static func position(of name: String, in entries: [Entry]) -> Int {
-        var low = 0
-        var high = entries.count
-        while low < high {
-            let middle = (low + high) / 2
-            if entries[middle].name.utf8.lexicographicallyPrecedes(name.utf8) {
-                low = middle + 1
-            } else {
-                high = middle
-            }
-        }
-        return low
+        entries.partitioningIndex { !$0.name.utf8.lexicographicallyPrecedes(name.utf8) }
     }
 }

@@ -79,20 +79,10 @@ public struct AcknowledgementTimeline: Sendable {
     }
 
     private func firstIndex(after time: UInt64) -> Int {
-        partition { $0 > time }
+        times.partitioningIndex { $0 > time }
     }
 
     private func firstIndex(atOrAfter time: UInt64) -> Int {
-        partition { $0 >= time }
-    }
-
-    private func partition(_ isRight: (UInt64) -> Bool) -> Int {
-        var low = 0
-        var high = times.count
-        while low < high {
-            let middle = (low + high) / 2
-            if isRight(times[middle]) { high = middle } else { low = middle + 1 }
-        }
-        return low
+        times.partitioningIndex { $0 >= time }
     }
 }

@@ -1,5 +1,6 @@
 // The changes of each key in the order of their revisions, put together from answers, reads and events. Revisions give
 // the order, so nothing is searched. A change that nobody saw is missing.
+import Base
 
 /// Every change that a history proves.
 struct KeyTimelines {
@@ -53,7 +54,7 @@ struct KeyTimelines {
 
     /// The place of the key's last change at or before a revision.
     func place(of key: String, at revision: UInt64) -> Int? {
-        let count = changes[key]?.countWhile { $0.revision <= revision } ?? 0
+        let count = changes[key]?.partitioningIndex { $0.revision > revision } ?? 0
         return count > 0 ? count - 1 : nil
     }
 
@@ -92,17 +93,5 @@ struct KeyTimelines {
         }
         known.heard = min(known.heard, change.heard)
         unsorted[key, default: [:]][change.revision] = known
-    }
-}
-
-extension Array {
-    /// The length of the prefix whose elements satisfy `predicate`, by bisection. No later element may satisfy it.
-    func countWhile(_ predicate: (Element) -> Bool) -> Int {
-        var (low, high) = (0, count)
-        while low < high {
-            let middle = low + (high - low) / 2
-            if predicate(self[middle]) { low = middle + 1 } else { high = middle }
-        }
-        return low
     }
 }

@@ -1,6 +1,7 @@
 // Judges transactions, expiry, leases and watches. Every answer names a revision, so it is compared with the known
 // changes of its keys at that revision, and the revisions with real time. A slow cluster causes no anomaly, because the
 // rules about time only assume that a server acts between a request's start and its end.
+import Base
 
 /// A pure checker of a ``KeyspaceHistory``.
 package struct KeyspaceChecker {
@@ -82,7 +83,7 @@ package struct KeyspaceChecker {
                 }
                 verdict.events += UInt64(span.events.count)
                 for (key, changes) in timelines.changes.sorted(by: { $0.key < $1.key }) {
-                    let first = changes.countWhile { $0.revision < span.revisions.lowerBound }
+                    let first = changes.partitioningIndex { $0.revision >= span.revisions.lowerBound }
                     for change in changes[first...].prefix(while: { span.revisions.contains($0.revision) })
                     where told[key]?.contains(change.revision) != true {
                         verdict.note(.droppedEvent, "watcher \(number) missed \(key) at \(change.revision)")
@@ -103,7 +104,7 @@ package struct KeyspaceChecker {
             known[place].revision = max(known[place].revision, known[place - 1].revision)
         }
         for (place, call) in history.calls.enumerated() {
-            let earlier: Int = known.countWhile { $0.time < call.start }
+            let earlier: Int = known.partitioningIndex { $0.time >= call.start }
             guard earlier > 0, let revision = timelines.commits[place] ?? Self.revision(of: call) else { continue }
             let least: UInt64 = known[earlier - 1].revision
             if revision < least || revision == least && timelines.commits[place] != nil {

@@ -2,7 +2,6 @@
 // checksum does not cover its offset. A file never changes once it has its name. Docs/Formats/base.md has the fields.
 // Reads and writes block.
 import Base
-import CEngine
 import FileIO
 import Records
 import SegmentedLog
@@ -85,10 +84,10 @@ struct BaseFile: Hashable, Sendable {
     func batches(
         from offset: UInt64, bytes: Int, in folder: String, _ fileSystem: any FileSystem
     ) throws(SegmentedLogError) -> [SparseBatch] {
-        let first = blocks.firstPosition { $0.endOffset > offset }
+        let first = blocks.partitioningIndex { $0.endOffset > offset }
         guard first < blocks.count else { return [] }
         let wanted = Int(blocks[first].endPosition) + min(bytes, Int(UInt32.max)) - Self.blockBytes
-        let last = min(max(blocks.firstPosition { Int($0.endPosition) >= wanted }, first), blocks.count - 1)
+        let last = min(max(blocks.partitioningIndex { Int($0.endPosition) >= wanted }, first), blocks.count - 1)
         return try Self.batches(ofBlocks: first...last, blocks, in: try open(in: folder, fileSystem))
             .filter { $0.offsets.upperBound > offset }
     }
@@ -204,34 +203,6 @@ struct BaseFileWriter {
     private static let noSpace: String = "the disk has too little space for the cleaned records; free some"
 }
 
-extension ArraySlice<UInt8> {
-    /// The CRC-32C of these bytes behind others.
-    func checksum(after earlier: UInt32 = 0) -> UInt32 {
-        // Unsafe: the buffer is used only during the call.
-        withUnsafeBytes { strata_crc32c(earlier, $0.baseAddress, $0.count) }
-    }
-}
-
-extension Array {
-    /// The position of the first element for which `holds` is true, which it must be for all later ones; else `count`.
-    func firstPosition(where holds: (Element) -> Bool) -> Int {
-        var (low, high) = (0, count)
-        while low < high {
-            let middle = (low + high) / 2
-            if holds(self[middle]) { high = middle } else { low = middle + 1 }
-        }
-        return low
-    }
-}
-
 extension SegmentedLogError {
     init(_ cause: FileIOError) { self.init(.disk, "", path: cause.path, cause: cause) }
-}
-
-func onDisk<Value>(_ operation: () throws(FileIOError) -> Value) throws(SegmentedLogError) -> Value {
-    do throws(FileIOError) {
-        return try operation()
-    } catch {
-        throw SegmentedLogError(error)
-    }
 }

@@ -50,7 +50,7 @@ struct BaseManifest: Hashable, Sendable {
 
     /// The first file with offsets from `offset` on.
     func file(from offset: UInt64) -> BaseFile? {
-        let position = files.firstPosition { $0.offsets.upperBound > offset }
+        let position = files.partitioningIndex { $0.offsets.upperBound > offset }
         return position < files.count ? files[position] : nil
     }
 
@@ -67,7 +67,7 @@ struct BaseManifest: Hashable, Sendable {
     mutating func replace(_ offsets: Range<UInt64>, by file: BaseFile?, terms found: [TermStart]) {
         files.removeAll { offsets.contains($0.offsets.lowerBound) }
         if let file {
-            files.insert(file, at: files.firstPosition { $0.offsets.lowerBound > file.offsets.lowerBound })
+            files.insert(file, at: files.partitioningIndex { $0.offsets.lowerBound > file.offsets.lowerBound })
             nextNumber = file.number + 1
         }
         end = max(end, offsets.upperBound)

@@ -1,4 +1,5 @@
 // What a partition does with its base: reads below the log, times, sizes and the hash. Methods that read block.
+import Base
 import CEngine
 package import Cluster
 import Records

@@ -1,7 +1,6 @@
 // The encoding of a producer table, for the file `producers` and for snapshots; see Docs/Formats/producers.md. Decoding
 // rejects data that is incomplete, implausible or from another partition.
 import Base
-import CEngine
 public import Cluster
 
 extension ProducerTable {
@@ -35,8 +34,7 @@ extension ProducerTable {
                 writer.write(batch.baseOffset)
             }
         }
-        let checksum = writer.bytes.withUnsafeBytes { strata_crc32c(0, $0.baseAddress, $0.count) }
-        writer.write(checksum)
+        writer.write(writer.bytes[...].checksum())
         return writer.bytes
     }
 
@@ -44,7 +42,7 @@ extension ProducerTable {
     public init?(encoded bytes: [UInt8], for group: GroupID) {
         guard bytes.count >= Self.emptyBytes else { return nil }
         let body = bytes.count - 4
-        let checksum = bytes.withUnsafeBytes { strata_crc32c(0, $0.baseAddress, body) }
+        let checksum = bytes.prefix(body).checksum()
         var tail = ByteReader(bytes[body...])
         var reader = ByteReader(bytes[..<body])
         guard tail.read(UInt32.self) == checksum, reader.read(UInt64.self) == Self.magic,

@@ -3,7 +3,6 @@
 // the encoding, or replicas would differ after a restart; ControllerSnapshotTests compares all fields.
 import AccessControl
 import Base
-import CEngine
 import Cluster
 public import FileIO
 public import Raft
@@ -57,7 +56,7 @@ public struct ControllerSnapshot: Hashable, Sendable {
     /// The bytes with their checksum behind them.
     static func sealed(_ bytes: [UInt8]) -> [UInt8] {
         var writer = ByteWriter(bytes: bytes)
-        writer.write(checksum(bytes[...]))
+        writer.write(bytes[...].checksum())
         return writer.bytes
     }
 
@@ -67,7 +66,7 @@ public struct ControllerSnapshot: Hashable, Sendable {
         let body = bytes.dropLast(4)
         var tail = ByteReader(bytes[body.endIndex...])
         var reader = ByteReader(body)
-        guard tail.read(UInt32.self) == Self.checksum(body), reader.read(UInt64.self) == Self.magic,
+        guard tail.read(UInt32.self) == body.checksum(), reader.read(UInt64.self) == Self.magic,
             let version = reader.read(UInt32.self)
         else { throw .damaged(path: path) }
         guard version <= Self.version else { throw .newerVersion(version, path: path) }
@@ -98,10 +97,6 @@ public struct ControllerSnapshot: Hashable, Sendable {
     /// Replaces the file beside the controller's log; durable on return. The node must not be running. Blocks.
     public func store(beside log: String, _ fileSystem: any FileSystem) throws(FileIOError) {
         try fileSystem.replaceFile("\(log)/\(Self.fileName)", with: encoded)
-    }
-
-    private static func checksum(_ bytes: ArraySlice<UInt8>) -> UInt32 {
-        bytes.withUnsafeBytes { strata_crc32c(0, $0.baseAddress, $0.count) }
     }
 }
 

@@ -1,5 +1,6 @@
 // Finds the aborted transactions among a partition's batches. The table lists the newest ones. Older ones are found by
 // reading on to their markers, so that memory stays bounded however many there are.
+import Base
 import Cluster
 import Records
 import SegmentedLog
@@ -20,7 +21,7 @@ struct HiddenBatches {
         case .marker: return true
         case .transactional:
             guard let spans = spans[RecordBatch.Producer(of: batch).id] else { return false }
-            let position = spans.firstPosition { $0.upperBound > offset }
+            let position = spans.partitioningIndex { $0.upperBound > offset }
             return position < spans.count && spans[position].contains(offset)
         }
     }

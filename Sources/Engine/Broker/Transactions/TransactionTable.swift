@@ -99,7 +99,7 @@ struct TransactionTable: Equatable, Sendable {
     /// The listed transactions that were aborted, and that may have a record or their marker among these offsets.
     func aborted(in offsets: Range<UInt64>) -> [AbortedTransaction] {
         var found: [AbortedTransaction] = []
-        for abort in aborts[aborts.firstPosition { $0.transaction.markerOffset >= offsets.lowerBound }...] {
+        for abort in aborts[aborts.partitioningIndex { $0.transaction.markerOffset >= offsets.lowerBound }...] {
             if abort.transaction.firstOffset < offsets.upperBound { found.append(abort.transaction) }
             if abort.stableOffset >= offsets.upperBound { break }
         }

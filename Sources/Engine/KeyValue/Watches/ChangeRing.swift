@@ -1,5 +1,6 @@
 // The newest changes of the store, in memory. Every replica keeps them, also without watchers, so that a client can
 // resume on another member. The ring must never have a hole: what it can't continue, it forgets.
+import Base
 import Synchronization
 
 /// Bounds of the watches of one node.
@@ -110,11 +111,7 @@ package final class ChangeRing: Sendable {
     func slice(from revision: UInt64, through last: UInt64 = .max, bytesMax: Int) -> Slice? {
         state.withLock { state in
             guard revision > state.start else { return nil }
-            var (low, high): (Int, Int) = (state.head, state.entries.count)
-            while low < high {
-                let middle = (low + high) / 2
-                if state.entries[middle].through < revision { low = middle + 1 } else { high = middle }
-            }
+            let low = state.entries[state.head...].partitioningIndex { $0.through >= revision }
             var slice = Slice(through: max(state.newest, revision - 1))
             var bytes = 0
             for entry in state.entries[low...] {

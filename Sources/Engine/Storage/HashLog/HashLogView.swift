@@ -1,5 +1,6 @@
 // The hash log's index knows only the newest version of a key. While a view lives, each write first notes for it where
 // the key's version was, so taking a view copies nothing. A note holds its file open, so merges can't harm it.
+import Base
 internal import Synchronization
 
 final class HashLogView: StoreView {

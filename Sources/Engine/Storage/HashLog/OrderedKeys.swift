@@ -1,5 +1,6 @@
 // A sorted set of keys in memory, for the few ranges that the hash log must walk in order. It is a list of short sorted
 // pages, so an insert or a removal moves one page at most.
+import Base
 
 struct OrderedKeys: Sendable {
     /// Ascending, and none is empty.

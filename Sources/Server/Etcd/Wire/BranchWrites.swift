@@ -1,5 +1,6 @@
 // etcd refuses a transaction in which one branch could put a key twice, or put a key and delete it. Deletions may
 // overlap, and the two branches of a nested transaction exclude each other.
+import Base
 import GRPCCore
 import KeyValue
 
@@ -58,11 +59,6 @@ struct BranchWrites {
     }
 
     private func firstSpan(endingAfter key: [UInt8]) -> Int {
-        var (low, high): (Int, Int) = (0, deleted.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if key.lexicographicallyPrecedes(deleted[middle].to) { high = middle } else { low = middle + 1 }
-        }
-        return low
+        deleted.partitioningIndex { key.lexicographicallyPrecedes($0.to) }
     }
 }

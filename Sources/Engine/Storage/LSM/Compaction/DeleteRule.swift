@@ -1,6 +1,7 @@
 // Decides when deletes are worth a compaction although no level is too large. Deletes take little space, but they keep
 // the space of the entries that they hide, and every scan steps over both. The rule bounds the write amplification: in
 // each level, a deleted entry pays for rewriting a fixed number of entries.
+import Base
 
 struct DeleteRule {
     /// Fewer deleted entries are left alone, unless they have about `deletedBytesMin` bytes.

@@ -1,5 +1,6 @@
 // The living snapshots cut the sequences into stripes: all versions of one stripe are seen by the same readers, so that
 // only the newest of them matters. A copy of the registry at one moment; it never sees snapshots that are taken later.
+import Base
 
 struct SnapshotStripes {
     /// Ascending.

@@ -1,6 +1,7 @@
 // A position in one sorted run: a memtable, a table, or all tables of a deeper level one after another. Moves both
 // ways. For one thread; what it shows is valid until it moves. It must never keep more than one data block of its run
 // in memory.
+import Base
 internal import FileIO
 
 struct RunCursor: ~Copyable {
@@ -183,18 +184,5 @@ struct RunCursor: ~Copyable {
         }
         keyStart = UnsafeRawPointer(start)
         trailer = view.trailer(row)
-    }
-}
-
-extension RandomAccessCollection where Index == Int {
-    /// The first index whose element satisfies `belongs`, or `endIndex`. All matching elements must come last.
-    func partitioningIndex(_ belongs: (Element) -> Bool) -> Int {
-        var low = startIndex
-        var high = endIndex
-        while low < high {
-            let middle = (low + high) / 2
-            if belongs(self[middle]) { high = middle } else { low = middle + 1 }
-        }
-        return low
     }
 }

@@ -1,5 +1,6 @@
 // An open sorted table: footer, index and filter in memory, data blocks read and checked on demand. Immutable, so any
 // number of threads may read it; the file stays open until the last reader lets go, also when its name is gone.
+import Base
 internal import FileIO
 internal import Memory
 

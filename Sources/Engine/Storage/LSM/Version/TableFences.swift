@@ -1,5 +1,6 @@
 // Finds the tables whose key ranges hold a key. The ranges are plain memory, so a search counts no references. Threads
 // that read at once would otherwise contend for those of each table that they pass.
+import Base
 
 /// Owns a copy of one table's key range. Unchecked: the bytes never change.
 final class TableFence: @unchecked Sendable {
