@@ -124,10 +124,6 @@ package struct KafkaCoder {
         if has(first, last) { array(&value, empty: 0) { $0.field(&$1) } }
     }
 
-    package mutating func field(_ value: inout [Int32]?, from first: Int16 = 0, through last: Int16 = .max) {
-        if has(first, last) { nullableArray(&value, empty: 0) { $0.field(&$1) } }
-    }
-
     package mutating func field(_ value: inout [Int64], from first: Int16 = 0, through last: Int16 = .max) {
         if has(first, last) { array(&value, empty: 0) { $0.field(&$1) } }
     }

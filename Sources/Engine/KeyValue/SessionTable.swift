@@ -37,8 +37,6 @@ struct SessionTable {
         }
     }
 
-    var count: Int { slotByClient.count }
-
     /// The newest time that a session has seen.
     var latestTime: UInt64 { slots.reduce(0) { max($0, $1?.lastTime ?? 0) } }
 

@@ -51,7 +51,6 @@ struct TermRuns: Hashable, Sendable {
         precondition(self.lastIndex == lastIndex, "term runs must cover the whole log")
     }
 
-    var firstIndex: LogIndex { base.index + 1 }
     var lastTerm: Term { starts.last?.term ?? base.term }
 
     /// Nil below the base and above the end. O(log runs), O(1) for the newest run.

@@ -13,10 +13,6 @@ package struct AlterConfigsRequest: KafkaRequest {
 
         package init() {}
 
-        package init(type: Int8, name: String, configs: [CreateTopicsRequest.Config]) {
-            (self.type, self.name, self.configs) = (type, name, configs)
-        }
-
         package mutating func code(_ coder: inout KafkaCoder) {
             coder.field(&type)
             coder.field(&name)

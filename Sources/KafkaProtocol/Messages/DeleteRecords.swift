@@ -13,10 +13,6 @@ package struct DeleteRecordsRequest: KafkaRequest {
 
         package init() {}
 
-        package init(index: Int32, offset: Int64) {
-            (self.index, self.offset) = (index, offset)
-        }
-
         package mutating func code(_ coder: inout KafkaCoder) {
             coder.field(&index)
             coder.field(&offset)
@@ -28,10 +24,6 @@ package struct DeleteRecordsRequest: KafkaRequest {
         package var partitions: [Partition] = []
 
         package init() {}
-
-        package init(name: String, partitions: [Partition]) {
-            (self.name, self.partitions) = (name, partitions)
-        }
 
         package mutating func code(_ coder: inout KafkaCoder) {
             coder.field(&name)

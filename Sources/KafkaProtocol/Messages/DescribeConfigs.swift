@@ -15,10 +15,6 @@ package struct DescribeConfigsRequest: KafkaRequest {
 
         package init() {}
 
-        package init(type: Int8, name: String, keys: [String]?) {
-            (self.type, self.name, self.keys) = (type, name, keys)
-        }
-
         package mutating func code(_ coder: inout KafkaCoder) {
             coder.field(&type)
             coder.field(&name)

@@ -32,10 +32,6 @@ package struct IncrementalAlterConfigsRequest: KafkaRequest {
 
         package init() {}
 
-        package init(type: Int8, name: String, configs: [Config]) {
-            (self.type, self.name, self.configs) = (type, name, configs)
-        }
-
         package mutating func code(_ coder: inout KafkaCoder) {
             coder.field(&type)
             coder.field(&name)

@@ -12,10 +12,6 @@ package struct OffsetDeleteRequest: KafkaRequest {
 
         package init() {}
 
-        package init(name: String, partitions: [Int32]) {
-            (self.name, self.partitions) = (name, partitions)
-        }
-
         package mutating func code(_ coder: inout KafkaCoder) {
             coder.field(&name)
             coder.field(&partitions)

@@ -12,10 +12,6 @@ package struct SyncGroupRequest: KafkaRequest {
 
         package init() {}
 
-        package init(memberID: String, assignment: [UInt8]) {
-            (self.memberID, self.assignment) = (memberID, assignment)
-        }
-
         package mutating func code(_ coder: inout KafkaCoder) {
             coder.field(&memberID)
             coder.field(&assignment)

@@ -64,7 +64,6 @@ package struct TxnOffsetCommitRequest: KafkaRequest {
 
 package struct TxnOffsetCommitResponse: KafkaResponse {
     package typealias Topic = OffsetCommitResponse.Topic
-    package typealias Partition = OffsetCommitResponse.Partition
 
     package var throttleTimeMs: Int32 = 0
     package var topics: [Topic] = []

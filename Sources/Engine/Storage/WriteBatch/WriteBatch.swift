@@ -172,11 +172,6 @@ extension WriteBatch {
         bytes.append(lengthPrefixed: to)
     }
 
-    /// Makes room for an encoded size of `bytes`.
-    package mutating func reserveCapacity(bytes count: Int) {
-        bytes.reserveCapacity(count)
-    }
-
     private mutating func begin(_ kind: OperationKind, row key: UnsafeRawBufferPointer) {
         precondition(key.count <= StorageLimits.rowKeyBytesMax, "the owner bounds its rows' keys")
         bytes.append(kind.rawValue)

@@ -38,8 +38,6 @@ package final class NodeCertificates: Sendable {
 
     package var mode: TLSMode { settings.mode }
     package var current: CertificateSet { state.withLock { $0.set } }
-    /// For accepted connections, without ALPN.
-    var serverContext: NIOSSLContext { current.serverContext(for: .peers) }
 
     /// For connections to peers. It verifies the chain only: the caller must check the ``CertificateIdentity``.
     package func dialContext(alpn: [String]) -> NIOSSLContext { current.dialContext(alpn: alpn) }

@@ -43,11 +43,6 @@ final class RangeTombstones: Sendable {
         return bounds
     }
 
-    /// The fragments must be sorted and disjoint.
-    init(fragments: [Fragment]) {
-        self.fragments = fragments
-    }
-
     /// The fragment over `key`, if any.
     func fragment(over key: UnsafeRawBufferPointer) -> Fragment? {
         let next = fragments.partitioningIndex { $0.start.withUnsafeBytes { compare($0, key) } > 0 }
