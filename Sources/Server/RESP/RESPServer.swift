@@ -5,7 +5,6 @@ import FrontEndKit
 import NIOCore
 import NIOPosix
 import ServerConfig
-import Synchronization
 
 /// A running RESP front end.
 ///
@@ -15,52 +14,11 @@ import Synchronization
 /// await resp.close()
 /// ```
 final class RESPServer: Sendable {
-    /// The connections that are open, so that they can be counted and ended.
-    private final class Connections: Sendable {
-        private struct State {
-            var open: [ObjectIdentifier: any Channel] = [:]
-            var isClosing = false
-        }
-
-        /// The newest connection's number.
-        private let newest = Atomic<UInt64>(0)
-        private let state = Mutex(State())
-        private let most: Int
-
-        init(most: Int) {
-            self.most = most
-        }
-
-        /// False when there are too many, or when the server closes.
-        func admit(_ channel: any Channel) -> Bool {
-            let isAdmitted = state.withLock { state in
-                guard !state.isClosing, state.open.count < most else { return false }
-                state.open[ObjectIdentifier(channel)] = channel
-                return true
-            }
-            guard isAdmitted else { return false }
-            channel.closeFuture.whenComplete { _ in
-                _ = self.state.withLock { $0.open.removeValue(forKey: ObjectIdentifier(channel)) }
-            }
-            return true
-        }
-
-        func nextID() -> UInt64 { newest.wrappingAdd(1, ordering: .relaxed).newValue }
-
-        /// Stops admitting connections and returns the open ones.
-        func startClosing() -> [any Channel] {
-            state.withLock { state in
-                state.isClosing = true
-                return Array(state.open.values)
-            }
-        }
-    }
-
     private let listener: any Channel
-    private let connections: Connections
+    private let connections: OpenConnections
     private let scripts: ScriptEngine
 
-    private init(listener: any Channel, connections: Connections, scripts: ScriptEngine) {
+    private init(listener: any Channel, connections: OpenConnections, scripts: ScriptEngine) {
         self.scripts = scripts
         self.listener = listener
         self.connections = connections
@@ -81,7 +39,7 @@ final class RESPServer: Sendable {
         diagnostics: Diagnostics = Diagnostics(), gate: ConnectionGate = ConnectionGate(),
         authenticator: Authenticator
     ) async throws -> RESPServer {
-        let connections = Connections(most: connectionsMax)
+        let connections = OpenConnections(countMax: connectionsMax)
         let operations = RESPOperations(requests)
         let information = RESPInformation(
             node: status, metrics: requests, connectionsMax: connectionsMax)

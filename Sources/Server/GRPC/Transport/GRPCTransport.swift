@@ -61,7 +61,7 @@ final class GRPCTransport: ServerTransport {
                         try pipeline.addHandler(connection)
                     }
                     try channel.pipeline.syncOperations.addHandler(firstByte)
-                    open.add(channel)
+                    if !open.admit(channel) { channel.close(promise: nil) }
                 }
             }
         do {
