@@ -169,6 +169,22 @@ import Testing
         try LSMStoreTests.checkAll(store, Self.model(upTo: 9), "compacted")
     }
 
+    @Test func aRequestedCompactionReturnsOnAFullDisk() throws {
+        let system = SimulatedFileSystem(seed: 3)
+        let store = try LSMStoreTests.open(system, CompactionTests.options(), at: Self.folder)
+        for index in 1...9 {
+            _ = try store.apply(Self.batch(index), at: LogPosition(index: UInt64(index), term: 2))
+            try store.flush()
+        }
+        system.capacityBytes = 100
+        try store.compact()
+        #expect(store.tree.current.version.levels[0].count > 2)
+        system.capacityBytes = nil
+        try store.compact()
+        #expect(store.tree.current.version.levels[0].isEmpty)
+        try LSMStoreTests.checkAll(store, Self.model(upTo: 9), "compacted")
+    }
+
     @Test func aDamagedTableEndsWritingAndSaysWhere() throws {
         let system = SimulatedFileSystem(seed: 3)
         let store = try LSMStoreTests.open(system, CompactionTests.options(), at: Self.folder)

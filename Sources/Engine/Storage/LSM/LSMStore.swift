@@ -138,7 +138,8 @@ public final class LSMStore: KeyValueStore {
 
     /// Flushes, then compacts a key range down to the deepest level. There it loses versions that no reader can see.
     ///
-    /// The range includes `from` and excludes `to`; nil means no end.
+    /// The range includes `from` and excludes `to`; nil means no end. Tables stay where they are if the disk has no
+    /// space to rewrite them.
     public func compact(from: [UInt8] = [], to: [UInt8]? = nil) throws(StorageError) {
         try flush()
         let firstNew = versions.space.nextNumber

@@ -144,7 +144,8 @@ struct Compactor: ~Copyable, Sendable {
             else { return false }
             try begin(plan, version)
             while job != nil { try advance() }
-            return true
+            // On a full disk the inputs stay, and the same plan would fail again.
+            return tree.current.version.levels[level].allSatisfy { $0 !== plan.inputs.first }
         }
         // Only a table that still has sequences may hold versions for snapshots that have ended.
         let table = version.levels[level].first {
