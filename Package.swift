@@ -201,7 +201,7 @@ let package = Package(
         engine(
             "GroupService",
             ["Base", "Cluster", "ConsumerGroups", "ReplicatedStore", "Storage", "SegmentedLog", "Raft"]),
-        part("StrataNode", in: "Engine/Node", belowNode + ["CEngine", "ReplicatedStore"], engineSettings),
+        part("StrataNode", in: "Engine/Node", belowNode + ["ReplicatedStore"], engineSettings),
 
         part(
             "StrataProtocol", in: "Protocol", ["EmbeddedFiles"] + grpc,

@@ -3,7 +3,6 @@
 // replaced atomically before a new group may run. A name is removed only when the node deletes the replica, or when an
 // operator accepts that the controller has lost it. Blocks.
 import Base
-import CEngine
 import Cluster
 public import FileIO
 import SegmentedLog
@@ -128,7 +127,7 @@ public final class GroupRegistry: Sendable {
             put(UInt32(name.utf8.count))
             bytes.append(contentsOf: name.utf8)
         }
-        put(checksum(bytes[...]))
+        put(bytes[...].checksum())
         return bytes
     }
 
@@ -149,12 +148,8 @@ public final class GroupRegistry: Sendable {
             names.insert(String(decoding: rest.prefix(Int(length)), as: UTF8.self))
             rest = rest.dropFirst(Int(length))
         }
-        guard rest.count == 4, take() == checksum(body) else { return nil }
+        guard rest.count == 4, take() == body.checksum() else { return nil }
         return names
-    }
-
-    private static func checksum(_ bytes: ArraySlice<UInt8>) -> UInt32 {
-        bytes.withUnsafeBytes { strata_crc32c(0, $0.baseAddress, $0.count) }
     }
 }
 

@@ -2,7 +2,6 @@
 // is trimmed up to that entry. Later changes exist only in the log, as membership frames. Calls block, so the host's
 // thread never makes them.
 import Base
-import CEngine
 public import FileIO
 public import Raft
 public import SegmentedLog
@@ -152,7 +151,7 @@ public struct MembershipFile: Sendable {
         var writer = ByteWriter(bytes: magic)
         writer.write(index)
         writer.write(counted: ConfigurationCodec.encode(membership))
-        writer.write(checksum(writer.bytes[...]))
+        writer.write(writer.bytes[...].checksum())
         return writer.bytes
     }
 
@@ -160,15 +159,11 @@ public struct MembershipFile: Sendable {
         guard bytes.starts(with: magic), bytes.count > magic.count + 4 else { return nil }
         let body = bytes.dropLast(4)
         var tail = ByteReader(bytes[body.endIndex...])
-        guard tail.read(UInt32.self) == checksum(body) else { return nil }
+        guard tail.read(UInt32.self) == body.checksum() else { return nil }
         var reader = ByteReader(body.dropFirst(magic.count))
         guard let index = reader.read(UInt64.self), let encoded = reader.readCounted(), reader.isAtEnd,
             let membership = ConfigurationCodec.decodeMembership(encoded)
         else { return nil }
         return (index, membership)
-    }
-
-    private static func checksum(_ bytes: ArraySlice<UInt8>) -> UInt32 {
-        bytes.withUnsafeBytes { strata_crc32c(0, $0.baseAddress, $0.count) }
     }
 }

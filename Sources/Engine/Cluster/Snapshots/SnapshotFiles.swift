@@ -69,7 +69,7 @@ enum SnapshotFiles {
         while position < count {
             let bytes = try file.read(count: Int(min(UInt64(readBytes), count - position)), at: position)
             if bytes.isEmpty { break }
-            checksum = bytes.withUnsafeBytes { strata_crc32c(checksum, $0.baseAddress, $0.count) }
+            checksum = bytes[...].checksum(after: checksum)
             position += UInt64(bytes.count)
         }
         return checksum

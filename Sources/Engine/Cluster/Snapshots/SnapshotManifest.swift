@@ -1,7 +1,6 @@
 // Describes a snapshot: its log position, membership and files. The same encoding starts a transfer and, with a header,
 // records an unfinished installation on disk (Docs/Formats/snapshot.md).
 import Base
-import CEngine
 public import Raft
 
 /// The description of one snapshot.
@@ -121,8 +120,7 @@ public struct SnapshotManifest: Hashable, Sendable {
         writer.write(Self.magic)
         writer.write(Self.version)
         encode(into: &writer)
-        let checksum = writer.bytes.withUnsafeBytes { strata_crc32c(0, $0.baseAddress, $0.count) }
-        writer.write(checksum)
+        writer.write(writer.bytes[...].checksum())
         return writer.bytes
     }
 
@@ -130,7 +128,7 @@ public struct SnapshotManifest: Hashable, Sendable {
     public init?(fileBytes: [UInt8]) {
         guard fileBytes.count > 16 else { return nil }
         let body = fileBytes.count - 4
-        let checksum = fileBytes.withUnsafeBytes { strata_crc32c(0, $0.baseAddress, body) }
+        let checksum = fileBytes.prefix(body).checksum()
         var tail = ByteReader(fileBytes[body...])
         var reader = ByteReader(fileBytes[..<body])
         guard tail.read(UInt32.self) == checksum, reader.read(UInt64.self) == Self.magic,

@@ -1,7 +1,6 @@
 // Streams one group for a backup: its snapshot files and, for a partition, the log's committed frames. It reads one
 // chunk at a time, at the caller's pace. Blocks; never reads on the host's thread.
 import Base
-import CEngine
 public import Cluster
 import FileIO
 public import Raft
@@ -113,7 +112,7 @@ public final class GroupBackup: Sendable {
         } catch {
             throw SnapshotFailure("\(error)")
         }
-        progress.checksum = Self.checksum(bytes, after: progress.checksum)
+        progress.checksum = bytes[...].checksum(after: progress.checksum)
         progress.position += UInt64(bytes.count)
         if progress.position == file.byteCount || bytes.count < count {
             guard progress.position == file.byteCount, progress.checksum == file.checksum else {
@@ -150,11 +149,7 @@ public final class GroupBackup: Sendable {
         }
         progress.frames = progress.frames.dropFirst(bytes.count)
         progress.position += UInt64(bytes.count)
-        progress.checksum = Self.checksum(bytes, after: progress.checksum)
+        progress.checksum = bytes[...].checksum(after: progress.checksum)
         return Chunk(file: Self.framesName, bytes: bytes)
-    }
-
-    private static func checksum(_ bytes: [UInt8], after checksum: UInt32) -> UInt32 {
-        bytes.withUnsafeBytes { strata_crc32c(checksum, $0.baseAddress, $0.count) }
     }
 }
