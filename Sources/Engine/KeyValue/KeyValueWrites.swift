@@ -110,7 +110,7 @@ package struct KeyValueWrites {
 
     /// Adds a write. ``KeyValueBatchService/refusal(of:)`` must have passed a ``KeyspaceRequest``.
     ///
-    /// An entry has a limit on the work that applying it may cause, and defers the writes beyond it. A write that may be
+    /// An entry limits the work that applying it may cause, and defers the writes beyond it. A write that may be
     /// deferred, and any write in a chain, is answered by ``RunAnswer/each(_:)``.
     /// - Parameters:
     ///   - chain: keeps a connection's writes in order: once one is deferred, the later ones are too (decision 21).
