@@ -1,6 +1,5 @@
 // Maps gRPC calls to the operations of `RequestMetrics`. An interceptor counts unary calls. The services themselves
 // count stream messages, and calls that map to more than one operation.
-import Base
 import Cluster
 package import FrontEndKit
 import GRPCCore
@@ -81,36 +80,25 @@ package struct GRPCOperations: Sendable {
                 >
         ) async throws -> StreamingServerResponse<Output> {
             guard let operation = calls[context.descriptor] else { return try await next(request, context) }
-            let begun = MonotonicClock.now()
             let name = request.metadata[stringValues: FailedRequests.header].first { _ in true }
-            let span = operation.startSpan()
+            let observation = RequestObservation(operation)
             do {
-                var response =
-                    if let span {
-                        try await span.around { try await next(request, context) }
-                    } else {
-                        try await next(request, context)
-                    }
+                var response = try await observation.run { try await next(request, context) }
                 switch response.accepted {
                 case .failure(let error):
-                    operation.record(since: begun, RequestOutcome(error))
-                    span?.end(RequestOutcome(error))
+                    observation.end(RequestOutcome(error))
                     response.accepted = .failure(operation.named(error, given: name))
                 case .success(var contents):
                     // The answer is only seen when it is written, and may itself say that the call failed.
                     let produce = contents.producer
                     contents.producer = { writer in
-                        try await produce(
-                            RPCWriter(
-                                wrapping: ObservedAnswer(
-                                    writer: writer, operation: operation, begun: begun, span: span)))
+                        try await produce(RPCWriter(wrapping: ObservedAnswer(writer: writer, observation: observation)))
                     }
                     response.accepted = .success(contents)
                 }
                 return response
             } catch {
-                operation.record(since: begun, RequestOutcome(error))
-                span?.end(RequestOutcome(error))
+                observation.end(RequestOutcome(error))
                 throw operation.named(error, given: name)
             }
         }
@@ -119,14 +107,10 @@ package struct GRPCOperations: Sendable {
     /// Counts a call when its one answer is written.
     private struct ObservedAnswer<Answer: Sendable>: RPCWriterProtocol {
         let writer: RPCWriter<Answer>
-        let operation: OperationMetrics
-        let begun: UInt64
-        let span: RecordedSpan?
+        let observation: RequestObservation
 
         func write(_ answer: Answer) async throws {
-            let outcome = (answer as? any AnswerWithError)?.outcome ?? .ok
-            operation.record(since: begun, outcome)
-            span?.end(outcome)
+            observation.end((answer as? any AnswerWithError)?.outcome ?? .ok)
             try await writer.write(answer)
         }
 

@@ -44,7 +44,7 @@ extension RPCWriter where Element: AnswerWithError {
     ) async throws -> Element {
         let observation = RequestObservation(operation)
         do {
-            let answer = if let span = observation.span { try await span.around(work) } else { try await work() }
+            let answer = try await observation.run(work)
             observation.end(answer.outcome)
             return answer
         } catch {

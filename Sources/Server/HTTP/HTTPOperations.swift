@@ -1,5 +1,4 @@
 // Maps each HTTP path to an operation of `RequestMetrics`.
-import Base
 package import FrontEndKit
 import HTTPTypes
 import Hummingbird
@@ -26,23 +25,18 @@ package struct HTTPOperations: Sendable {
 extension OperationMetrics {
     /// Runs `answer` and records its outcome. The latency excludes sending the response's body.
     func observe(_ request: Request, _ answer: () async throws -> Response) async throws -> Response {
-        let begun = MonotonicClock.now()
-        let span = startSpan(below: tracer?.caller(request.headers, HTTPTraceExtractor()))
+        let observation = RequestObservation(self, below: tracer?.caller(request.headers, HTTPTraceExtractor()))
         do {
-            let response = if let span { try await span.around(answer) } else { try await answer() }
+            let response = try await observation.run(answer)
             // Only the read of a missing key returns a 404, and it is a success. Every other 404 is thrown.
-            let outcome = response.status == .notFound ? .ok : RequestOutcome(response.status.code)
-            record(since: begun, outcome)
-            span?.end(outcome)
+            observation.end(response.status == .notFound ? .ok : RequestOutcome(response.status.code))
             // Anybody can claim a length in a GET or a HEAD of a public route, which reads no body.
             let isCounted = request.method != .get && request.method != .head
             let received = isCounted ? request.headers[.contentLength].flatMap { Int($0) } ?? 0 : 0
             count(received: min(max(received, 0), HTTPBody.bytesMax), sent: response.body.contentLength ?? 0)
             return response
         } catch {
-            let outcome = RequestOutcome((error as? any HTTPResponseError)?.status.code ?? 500)
-            record(since: begun, outcome)
-            span?.end(outcome)
+            observation.end(RequestOutcome((error as? any HTTPResponseError)?.status.code ?? 500))
             throw error
         }
     }

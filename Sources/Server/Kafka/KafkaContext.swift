@@ -31,8 +31,8 @@ final class KafkaContext: Sendable {
     }
 
     private struct State {
-        /// Why the caller's permissions may be outdated.
-        var doubt: AccessRefusal?
+        /// Every operation gets this refusal while the node can't confirm that the caller's permissions are current.
+        var refusal: AccessRefusal?
         var outcome: RequestOutcome = .ok
         var begun: UInt64 = MonotonicClock.now()
         var ending: Ending?
@@ -52,7 +52,7 @@ final class KafkaContext: Sendable {
         self.session = session
         (version, correlationID, clientID) = (header.version, header.correlationID, header.clientID)
         (caller, terms) = (admission.caller, admission.terms)
-        state = Mutex(State(doubt: admission.refusal))
+        state = Mutex(State(refusal: admission.refusal))
     }
 
     var services: KafkaServices { session.server.services }
@@ -80,29 +80,29 @@ final class KafkaContext: Sendable {
             note(RequestOutcome.rejected)
             return KafkaFailure(codes.unavailable, "a rate is reached; nothing was stored; slow down and try again")
         }
-        return state.withLock { $0.doubt }.map { failure($0, codes) }
+        return state.withLock { $0.refusal }.map { failure($0, codes) }
     }
 
     /// Counts and translates a refusal. If the users can't be confirmed, later operations fail without a wait.
     func failure(_ refusal: AccessRefusal, _ codes: KafkaCalls.Codes) -> KafkaFailure {
-        if refusal.reason == .unavailable { state.withLock { $0.doubt = refusal } }
+        if refusal.reason == .unavailable { state.withLock { $0.refusal = refusal } }
         let isPassing = refusal.reason == .unavailable || refusal.reason == .limited
         note(isPassing ? RequestOutcome.unavailable : .rejected)
         return KafkaFailure(isPassing ? codes.unavailable : codes.denied, refusal.message)
     }
 
     /// Whether the caller's permissions may be outdated.
-    var isInDoubt: Bool { state.withLock { $0.doubt != nil } }
+    var needsConfirmation: Bool { state.withLock { $0.refusal != nil } }
 
     /// Brings the caller's permissions up to date after a wait. If that fails, later checks fail too.
     func confirm() async {
-        let doubt =
+        let refusal =
             caller.isConfirmed
             ? nil
             : await withCheckedContinuation { continuation in
                 caller.whenConfirmed { continuation.resume(returning: $0) }
             }
-        state.withLock { $0.doubt = doubt }
+        state.withLock { $0.refusal = refusal }
     }
 
     /// The operations of Kafka's access control that the caller's permissions amount to, one bit each.

@@ -6,6 +6,7 @@ package import Cluster
 package import Logging
 import Synchronization
 package import Telemetry
+package import Tracing
 
 /// A protocol that clients speak.
 package enum FrontEnd: String, CaseIterable, Sendable {
@@ -146,7 +147,8 @@ package final class OperationMetrics: Sendable {
     }
 }
 
-/// Counts a request once, even if several code paths end it.
+/// The metrics and the span of a request that a task serves. It counts once, even if several code paths end it. It
+/// begins before the admission, so that a request with bad credentials counts too.
 package final class RequestObservation: Sendable {
     private let operation: OperationMetrics
     private let begun = MonotonicClock.now()
@@ -154,9 +156,16 @@ package final class RequestObservation: Sendable {
     /// Nil when it is not traced.
     package let span: RecordedSpan?
 
-    package init(_ operation: OperationMetrics) {
+    /// - Parameter caller: the client's trace context; by default, that of the current task.
+    package init(_ operation: OperationMetrics, below caller: @autoclosure () -> InstrumentationContext? = .current) {
         self.operation = operation
-        span = operation.startSpan()
+        span = operation.startSpan(below: caller())
+    }
+
+    /// Runs a closure with this request's span as the parent of new spans.
+    package func run<Value>(_ work: () async throws -> Value) async rethrows -> Value {
+        guard let span else { return try await work() }
+        return try await InstrumentationContext.withValue(span.context, operation: work)
     }
 
     /// Records the outcome. Later calls are ignored.

@@ -46,11 +46,6 @@ extension RecordedSpan {
         end()
     }
 
-    /// Runs a closure with this span as the parent of new spans.
-    package func around<Value>(_ work: () async throws -> Value) async rethrows -> Value {
-        try await InstrumentationContext.withValue(context, operation: work)
-    }
-
     /// Names the partition as OpenTelemetry's conventions for messaging do.
     package func name(topic: String, partition: UInt32) {
         // The topic is not validated yet. Truncate it, to keep queued spans small.

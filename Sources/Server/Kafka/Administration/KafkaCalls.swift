@@ -93,7 +93,7 @@ struct KafkaCalls: Sendable {
         _ operation: ServiceOperation, isCheckedAgain: Bool, audit: AuditNote,
         _ body: (KafkaEngine.Handle) async -> (result: Result<Value, KafkaFailure>, outcome: AuditEvent.Outcome)
     ) async -> Result<Value, KafkaFailure> {
-        while context.isInDoubt, await pauseBeforeRetry() { await context.confirm() }
+        while context.needsConfirmation, await pauseBeforeRetry() { await context.confirm() }
         if let failure = context.hindrance(codes) { return .failure(failure) }
         do {
             return try await context.services.admission.perform(
