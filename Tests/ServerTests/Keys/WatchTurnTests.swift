@@ -8,9 +8,9 @@ import Testing
     @Test func aTurnBeginsOnlyAfterAPauseWithoutWrites() {
         var turn = WatchTurn()
         let granted = [100, 100].map { turn.grantSmallWrites(upTo: $0) }
-        #expect(granted == [100, WatchTurn.writesMax - 100] && !turn.hasSmallWrites && turn.hasLargeWrites)
+        #expect(granted == [100, WatchTurn.writesMax - 100] && !turn.allowsSmallWrite && turn.allowsLargeWrite)
         let begun = [turn.beginAfterPause(), turn.beginAfterPause()]
-        #expect(begun == [false, true] && turn.hasSmallWrites)
+        #expect(begun == [false, true] && turn.allowsSmallWrite)
     }
 
     @Test func arrivingBatchesExtendThePauseButNotForEver() {

@@ -395,6 +395,7 @@ final class Group {
     private func send(_ message: Message) {
         guard let first = message.entries.first, let last = message.entries.last else {
             var message = message
+            // In a heartbeat, `rejectHint` carries the first offset kept, so that a full follower can free space.
             if message.kind == .heartbeat { message.rejectHint = machine.startOffset }
             guard mustStayBehindEntries(message) else { return context.outbox.add(control: message, of: id) }
             return sendInOrder(message, frames: FrameBatch())
@@ -404,6 +405,7 @@ final class Group {
         sendInOrder(message, frames: frames)
     }
 
+    /// Queues a message behind earlier entries. While processors are short, an append that no commit needs may wait.
     private func sendInOrder(_ message: Message, frames: FrameBatch) {
         guard context.isShortOfProcessors, message.kind == .append, let delay = spareTime(for: message.to),
             ask({ $0.isSpare(message.to) })

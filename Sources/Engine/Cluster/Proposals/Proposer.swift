@@ -62,9 +62,9 @@ final class Proposer {
         var due = group.isTransferring ? [] : drainDue(in: group)
         if due.isEmpty { return [] }
         due.removeAll { refuseUnreadable($0) || refuseGrowth($0) }
-        let (admitted, followers) = admit(due, in: group)
+        let (admitted, duplicates) = admit(due, in: group)
         if admitted.isEmpty {
-            follow(followers, term: group.core.term)
+            follow(duplicates, term: group.core.term)
             return []
         }
         assert(admitted.allSatisfy { context.inbox.allows($0.requiredLevel) }, "no fenced command enters the log")
@@ -78,10 +78,10 @@ final class Proposer {
                 context.diskBudget.spend(frames.byteCount)
                 return frames
             }
-            follow(followers, term: group.core.term)
+            follow(duplicates, term: group.core.term)
         } catch {
             machine.withdraw(from: group.core.lastIndex + 1)
-            let dropped = admitted + followers.map(\.proposal)
+            let dropped = admitted + duplicates.map(\.proposal)
             switch error {
             case .notLeader: return dropped
             case .transferring: dropped.fail(.unavailable("leadership is being handed over; try again"))
@@ -122,9 +122,9 @@ final class Proposer {
     /// - Returns: the commands to propose, and the duplicates that share the answer of a pending entry.
     private func admit(
         _ proposals: [Proposal], in group: Group
-    ) -> (admitted: [Proposal], followers: [(index: LogIndex, proposal: Proposal)]) {
+    ) -> (admitted: [Proposal], duplicates: [(index: LogIndex, proposal: Proposal)]) {
         var place = LogPlace(index: group.core.lastIndex + 1, term: group.core.term, baseOffset: log.nextOffset)
-        var followers: [(index: LogIndex, proposal: Proposal)] = []
+        var duplicates: [(index: LogIndex, proposal: Proposal)] = []
         // Stays nil while every command is admitted, which is the common case.
         var admitted: [Proposal]?
         for (position, proposal) in proposals.enumerated() {
@@ -141,15 +141,15 @@ final class Proposer {
             case .propose: break
             case .answer(let result): proposal.answer(result)
             case .refuse(let error): refuse(proposal, error, in: group)
-            case .follow(let index): followers.append((index, proposal))
+            case .follow(let index): duplicates.append((index, proposal))
             case .wait:
                 queue.putInFront(Array(proposals[position...]))
                 queue.postpone(now: context.now)
                 context.schedule.delay(group)
-                return (admitted ?? [], followers)
+                return (admitted ?? [], duplicates)
             }
         }
-        return (admitted ?? proposals, followers)
+        return (admitted ?? proposals, duplicates)
     }
 
     private func admission(of payload: [UInt8], at place: LogPlace) -> Admission {
@@ -171,8 +171,8 @@ final class Proposer {
     }
 
     /// Makes duplicates wait for the pending entries whose answers they share.
-    private func follow(_ followers: [(index: LogIndex, proposal: Proposal)], term: Term) {
-        for (index, proposal) in followers {
+    private func follow(_ duplicates: [(index: LogIndex, proposal: Proposal)], term: Term) {
+        for (index, proposal) in duplicates {
             var proposal = proposal
             // The original entry already counts these operations.
             proposal.operations = 0

@@ -21,7 +21,7 @@ package final class KeyDispatcher {
     private let open: OpenRequests
     private let users: UsersWait
     private let timer: WriteStageMetrics?
-    /// Nil until the node has started.
+    /// Serves reads, and holds the store, which writes use too. Nil until a request finds that the node has started.
     private var reads: ConfirmedReads?
 
     /// The encoded writes of this pass, and their requests in the same order.
@@ -312,7 +312,7 @@ package final class KeyDispatcher {
         let arrival = UInt64(exchange(&arrivalSum, with: 0) / Double(max(1, batch.count)))
         for place in runs.indices { runs[place].arrival = arrival }
         let sent = chains.drain()
-        // Where each run begins in `batch` and in `sent`.
+        // `batch` has every write, and `sent` only those answered one by one. `starts` has each run's place in both.
         var starts = [(batch: 0, sent: 0)]
         for run in runs {
             let last = starts[starts.count - 1]

@@ -74,6 +74,7 @@ package final class ProduceRequests: @unchecked Sendable {
         var time: UInt64?
     }
 
+    /// A batch up to this size delays an idle host's turn until the pass ends, so that batches share the turn.
     /// A larger batch is left to the host's thread, so that the event loop can read the next one meanwhile.
     static let heldBytesMax: Int = 8 * 1024
     /// The batches that the broker has at a time. One request of Kafka could otherwise fill the node's queues.

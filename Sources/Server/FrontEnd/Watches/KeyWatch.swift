@@ -56,7 +56,7 @@ package final class KeyWatch: Sendable {
         watcher.close()
     }
 
-    /// Waits for the next batch, once at a time. Call it on the watch's event loop, where `completion` runs too.
+    /// Asks for the next batch. Call it on the watch's event loop, and not again until `completion` runs there.
     package func next(_ completion: @escaping (Next) -> Void) {
         watcher.next(
             mailbox.callback { [self] (result: Result<WatchBatch, WatchEnd>) in

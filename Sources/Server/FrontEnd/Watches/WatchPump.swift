@@ -6,6 +6,8 @@
 //   WatchEncoder   The protocol writes it: `EtcdWatchStream` as protobuf, `HTTPWatchStream` as server-sent events.
 //
 // The pump has what the feeds of an event loop share: the order of their writes, their unsent bytes, and one clock.
+// Here a *pass* lets the due feeds write, flush and fetch. A *turn* is what HTTP's streams may write between two
+// pauses. A watch that gives a whole batch back waits in a *line*, until it is *recalled* to fetch it again.
 import NIOCore
 
 /// Drives the watch streams of one protocol on one event loop.
@@ -101,14 +103,14 @@ package final class WatchPump {
     /// Batches that arrived together leave with one flush of each connection, and their watches ask for more together.
     /// So the watches of one range stay in step, and can share their encoded events.
     private func runPass() {
-        while !due.isEmpty, turn.hasSmallWrites {
+        while !due.isEmpty, turn.allowsSmallWrite {
             let count = isMultiplexed ? due.count : turn.grantSmallWrites(upTo: due.count)
             let served = (0..<count).map { _ in due.removeFirst() }
             for feed in served { feed.write() }
             for feed in served { feed.flush() }
             for feed in served { feed.pull() }
         }
-        if !turn.hasSmallWrites { scheduleTurn() }
+        if !turn.allowsSmallWrite { scheduleTurn() }
     }
 
     // MARK: Turns
@@ -116,7 +118,7 @@ package final class WatchPump {
     func noteBatch() { turn.noteBatch() }
 
     /// Only a watch that was recalled may overtake the line.
-    func admitsLargeWrite(isRecalled: Bool) -> Bool { canHold && turn.hasLargeWrites && (isRecalled || line.isEmpty) }
+    func admitsLargeWrite(isRecalled: Bool) -> Bool { canHold && turn.allowsLargeWrite && (isRecalled || line.isEmpty) }
 
     func countLargeWrite(bytes: Int, encodedEvents: Int) {
         turn.countLargeWrite(bytes: bytes, encodedEvents: encodedEvents)
@@ -137,7 +139,7 @@ package final class WatchPump {
             line.forgetRecalled()
             recallDeadline = loop.now + Self.recallTimeMax
             var planned = WatchTurn()
-            while canHold, planned.hasLargeWrites, let bytes = line.recallFirst() {
+            while canHold, planned.allowsLargeWrite, let bytes = line.recallFirst() {
                 planned.countLargeWrite(bytes: bytes, encodedEvents: 0)
             }
         }

@@ -24,8 +24,8 @@ struct WatchTurn {
     private var hasReceivedInPause: Bool = false
     private var extraPauses: Int = 0
 
-    var hasSmallWrites: Bool { smallWrites < Self.writesMax }
-    var hasLargeWrites: Bool { largeBytes < Self.bytesMax }
+    var allowsSmallWrite: Bool { smallWrites < Self.writesMax }
+    var allowsLargeWrite: Bool { largeBytes < Self.bytesMax }
 
     mutating func grantSmallWrites(upTo wanted: Int) -> Int {
         let granted = min(wanted, Self.writesMax - smallWrites)
@@ -35,7 +35,7 @@ struct WatchTurn {
     }
 
     mutating func countLargeWrite(bytes: Int, encodedEvents: Int) {
-        assert(hasLargeWrites, "only its last write may exceed a turn")
+        assert(allowsLargeWrite, "only its last write may exceed a turn")
         largeBytes += max(bytes + encodedEvents * Self.encodingBytes, Self.bytesMax / Self.writesMax)
         hasWrittenInPause = true
     }

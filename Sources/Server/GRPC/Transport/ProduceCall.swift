@@ -34,7 +34,7 @@ final class ProduceCall: ProduceClient {
         (self.requests, self.batches, self.trace) = (requests, batches, trace)
     }
 
-    /// Ends the wait for the caller.
+    /// Starts reading once the client is identified or its permissions are confirmed. A refusal stops the call.
     /// - Parameter isConfirmed: the caller's permissions were up to date just now.
     func resume(_ found: Result<Caller, AccessRefusal>, isConfirmed: Bool = false) {
         guard stream.call.stage == .waiting else { return }

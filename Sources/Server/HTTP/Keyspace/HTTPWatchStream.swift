@@ -251,5 +251,5 @@ final class HTTPWatchStream: ChannelDuplexHandler, WatchEncoder {
     private func cut() { context?.close(promise: nil) }
 }
 
-/// It holds nothing after a flush, and a stream begins with one.
+/// Removing the coalescer loses no bytes: it is empty after a flush, and a watch stream begins with a flush.
 extension WriteCoalescer: RemovableChannelHandler {}

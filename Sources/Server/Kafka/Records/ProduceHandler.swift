@@ -29,6 +29,7 @@ enum ProduceHandler {
             let name = topic.name
             let admitted =
                 (general ?? refusal(ofTopic: name)).map { .failure($0) } ?? context.admit(.produce(name), codes)
+            // A permanent refusal is recorded at once. A temporary one goes through the queue, to fail in order.
             let lasting = admitted.refusal.flatMap { $0.code == codes.unavailable ? nil : $0 }
             for (partitionPlace, partition) in topic.partitions.enumerated() {
                 let place = ProduceQueue.Place(request: number, topic: topicPlace, partition: partitionPlace)
