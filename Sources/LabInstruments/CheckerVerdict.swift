@@ -33,8 +33,9 @@ extension CheckerVerdict {
     /// The summary with the first example.
     var detail: String { line + (examples.first.map { "; first: \($0)" } ?? "") }
 
-    mutating func note(_ anomaly: Anomaly, _ example: @autoclosure () -> String) {
-        if anomalies[anomaly] ?? 0 < 3 { tally.examples.append("\(anomaly.rawValue): \(example())") }
+    /// The example is no autoclosure, because Swift 6.3's optimiser crashes on one in `KeyTimelines`.
+    mutating func note(_ anomaly: Anomaly, _ example: String) {
+        if anomalies[anomaly] ?? 0 < 3 { tally.examples.append("\(anomaly.rawValue): \(example)") }
         tally.counts[anomaly, default: 0] += 1
     }
 }
