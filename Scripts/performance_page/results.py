@@ -11,7 +11,7 @@ Document = dict[str, Any]
 
 # The file with the figures, and the page that LoadGen writes beside it.
 PAGES: dict[str, str] = {"run.json": "report.html", "result.json": "index.html", "peers.json": "peers.html"}
-# What the result itself may not know: the whole command, and the commit of programs that left their checkout.
+# The whole command, which the result itself may not know, and the commit.
 ORIGIN: str = "origin.json"
 # The share of the processors at which the check no_steal voids a run; for comparisons that have no checks.
 STEAL_MAX: float = 0.1
@@ -50,6 +50,18 @@ def short_commit(text: str) -> str:
     """Eight digits, and a + for uncommitted changes. Zeros are a build's placeholder and name no commit."""
     found: re.Match[str] | None = re.fullmatch(r"([0-9a-f]{7,8})[0-9a-f]*(\+?)", text)
     return found[1] + found[2] if found and found[1].strip("0") else UNKNOWN
+
+
+def clean_commit(text: str, subject: str, expected: str | None) -> str:
+    """The commit that `subject` names. A reader must be able to check it out and get the same programs."""
+    commit: str = short_commit(text)
+    if commit == UNKNOWN:
+        raise ResultError(f"{subject} does not know its commit; build it with Scripts/build in a git checkout")
+    if commit.endswith("+"):
+        raise ResultError(f"{subject} may have uncommitted changes; commit them, and build with Scripts/build")
+    if expected and not commit.startswith(expected):
+        raise ResultError(f"{subject} is of commit {commit}, not of {expected}; use programs of one commit")
+    return commit
 
 
 def read_json(file: pathlib.Path) -> Document:
@@ -110,14 +122,12 @@ def load(folder: pathlib.Path) -> Result | None:
     return Result(file, document, origin["command"], origin["commit"])
 
 
-def stage(output: pathlib.Path, folder: pathlib.Path, command: str, programs_commit: str) -> None:
-    """Makes `folder` of what LoadGen wrote below `output`, if that is valid. A commit that it names wins."""
+def stage(output: pathlib.Path, folder: pathlib.Path, command: str, expected_commit: str | None) -> None:
+    """Makes `folder` of what LoadGen wrote below `output`, if that is valid and of a clean commit."""
     file, document = valid_result(output)
     environment: Document = document["environment"]
-    is_changed: bool = environment["dirty"] or environment["commit"].endswith("+")
-    commit: str = short_commit(environment["commit"].rstrip("+") + ("+" if is_changed else ""))
-    if commit == UNKNOWN:
-        commit = programs_commit
+    named: str = environment["commit"].rstrip("+") + "+" if environment["dirty"] else environment["commit"]
+    commit: str = clean_commit(named, "the result's LoadGen", expected_commit)
     folder.mkdir(parents=True)
     for each in (file, file.with_name(PAGES[file.name])):
         if each.exists():
