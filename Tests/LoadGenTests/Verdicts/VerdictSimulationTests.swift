@@ -1,4 +1,4 @@
-// How often whole comparisons find a real difference, and how often they invent one. Docs/Verdicts.md quotes the rates
+// How often whole comparisons find a real difference, and how often they invent one. Docs/Lab.md quotes the rates
 // that these tests print. VERDICT_TABLES sets the number of tables for each rate.
 import ArgumentParser
 import Foundation
