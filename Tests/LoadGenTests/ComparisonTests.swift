@@ -114,14 +114,20 @@ private func command(_ line: String...) throws -> CompareCommand { try CompareCo
         #expect(throws: LoadGenError.self) { try figures(store(.overwrite)) }
     }
 
-    @Test(arguments: ["backends", "allocators"]) func aQuickPresetHasTheFourHeadlineRows(preset: String) throws {
+    @Test(arguments: [
+        ("backends", ["skiplist", "ingest", "kv_write", "cold reads", "catch-up", "many partitions"]),
+        ("allocators", ["skiplist", "kv_write", "small entries"]),
+    ])
+    func aQuickPresetHasTheLoadsThatItsOptionAffects(preset: String, names: [String]) throws {
         let measurements = try command(preset, "--quick").measurements()
-        #expect(measurements.map(\.name) == ["skiplist", "ingest", "kv_write", "failover"])
+        #expect(measurements.map(\.name) == names)
+        #expect(measurements.allSatisfy { $0.rows.isEmpty || $0.load?.windowSeconds ?? 0 > 0 })
         #expect(measurements[0].rows.isEmpty == (preset == "backends"))
         let details = ["kv_write p99.9", "kv_write resident memory", "skiplist time to free"]
         #expect(Set(measurements.flatMap(\.rows).map(\.name)).isSuperset(of: details) == (preset == "allocators"))
         #expect(try command(preset, "--quick", "--rows", "server").measurements().count == 2)
-        #expect(try command(preset, "--rows", "kv_write;ingest").measurements().map(\.name) == ["ingest", "kv_write"])
+        let headline = try command(preset, "--rows", "kv_write;ingest;failover").measurements()
+        #expect(headline.map(\.name).sorted() == ["failover", "ingest", "kv_write"])
         #expect(try command(preset).measurements().contains { $0.name == "server, 6 partitions," })
     }
 

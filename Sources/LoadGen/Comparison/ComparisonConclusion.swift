@@ -3,7 +3,7 @@
 import LabKit
 
 /// The rows of one side against one baseline.
-private struct SidePair {
+struct SidePair {
     let side: String
     let baseline: String
     let rows: [ComparisonRow]
@@ -57,11 +57,12 @@ extension ComparisonReport {
     package var conclusion: String {
         guard !rows.isEmpty else { return "Nothing was measured." }
         guard isInterleaved else { return "Stored runs can't prove a difference; for that, compare commits." }
+        if let choicesByLoad { return choicesByLoad }
         let sentences = isValid ? [inequality, findings, stages, causes, advice] : [validity, inequality, findings]
         return sentences.compactMap(\.self).joined(separator: " ")
     }
 
-    private static func distinct<Name: Equatable>(_ names: [Name]) -> [Name] {
+    static func distinct<Name: Equatable>(_ names: [Name]) -> [Name] {
         names.reduce(into: []) { found, name in if !found.contains(name) { found.append(name) } }
     }
 
@@ -89,7 +90,7 @@ extension ComparisonReport {
     }
 
     /// The costs that differ in the same direction as the main difference; nil if there are none.
-    private var causes: String? {
+    var causes: String? {
         guard let main = mainRow else { return nil }
         let costs = rows.filter { $0.otherSide == main.otherSide && $0.verdict == main.verdict && $0.canBeCause }
         let clauses = costs.sorted { $0.factor > $1.factor }.prefix(Self.causesMax).map { row in
@@ -101,7 +102,7 @@ extension ComparisonReport {
             + clauses.joined(separator: ", and ") + "."
     }
 
-    private var pairs: [SidePair] {
+    var pairs: [SidePair] {
         Self.distinct(sideRows.map { [$0.otherSide, $0.baselineSide] }).map { names in
             SidePair(
                 side: names[0], baseline: names[1], rows: sideRows.filter { [$0.otherSide, $0.baselineSide] == names })
@@ -110,7 +111,7 @@ extension ComparisonReport {
 
     private func has(_ verdict: Verdict) -> Bool { sideRows.contains { $0.verdict == verdict } }
 
-    private var findings: String {
+    var findings: String {
         let differing = pairs.filter { $0.rows.contains(where: \.differs) }
         guard !differing.isEmpty else { return noDifference }
         var parts: [String] = []
@@ -137,8 +138,7 @@ extension ComparisonReport {
 
     private var noDifference: String {
         guard has(.same) || has(.unclear) else { return "There are too few blocks for a verdict." }
-        let names = baselineNames + otherNames
-        let sides = names.dropLast().joined(separator: ", ") + " and " + (names.last ?? "")
+        let sides = ComparisonText.listed(baselineNames + otherNames)
         let unclear = sideRows.filter { $0.verdict == .unclear }
         let candidates = unclear.contains(where: \.leads) ? unclear.filter(\.leads) : unclear
         let ends = candidates.flatMap { row in [row.low, row.high].compactMap(\.self).map { (row: row, ratio: $0) } }

@@ -28,7 +28,7 @@ package enum ComparisonPage {
         text += "<div class=\"verdict \(result.isValid ? "conclusion" : "bad")\">"
         text += "\(Page.escaped(result.conclusion))</div>\n"
         text += paragraphs([RegressionGate(result)?.summary].compactMap(\.self) + ComparisonText.remarks(result))
-        text += samples(result)
+        text += paragraphs(result.loadAdvice.map(\.text)) + samples(result)
         if result.kind == .matrix { text += matrix(result.rows) }
         if let differences = result.profileDifferences, !differences.isEmpty {
             text += "<h2>\(ProfileDifference.heading)</h2>\n" + paragraphs([ProfileDifference.explanation])
@@ -38,7 +38,7 @@ package enum ComparisonPage {
         text += paragraphs(result.failures.map { "Not measured: \($0)" } + result.notes)
         text += "<h2>What was run</h2>\n" + paragraphs([ComparisonText.surroundings(result)])
         if let command = ComparisonText.command(result) { text += "<p><code>\(Page.escaped(command))</code></p>\n" }
-        text += settings(result)
+        text += paragraphs((result.loads ?? []).map { "\($0.name): LoadGen \($0.command)" }) + settings(result)
         if !result.rows.isEmpty { text += folded("All figures", figures(result)) }
         if let checks = result.checks, !checks.isEmpty {
             text += folded("Checks", table(checks), isOpen: !result.isValid)

@@ -58,6 +58,7 @@ package struct ComparisonReport: Codable, Sendable {
     var budgetSeconds: Double?
     var sides: [Side]?
     var untouched: [UntouchedRow]?
+    var loads: [AdvisedLoad]?
     var checks: [Check]?
     /// `--fail-if-slower`, as a fraction.
     var slowdownLimit: Double?
@@ -127,13 +128,14 @@ package struct ComparisonReport: Codable, Sendable {
         var report: ComparisonReport
 
         private enum Key: String, CodingKey {
-            case conclusion, valid
+            case conclusion, advice, valid
         }
 
         func encode(to encoder: any Encoder) throws {
             try report.encode(to: encoder)
             var fields = encoder.container(keyedBy: Key.self)
             try fields.encode(report.conclusion, forKey: .conclusion)
+            if report.loads != nil { try fields.encode(report.loadAdvice.map(\.text), forKey: .advice) }
             if report.checks != nil { try fields.encode(report.isValid, forKey: .valid) }
         }
     }

@@ -36,6 +36,8 @@ package struct ComparisonRow: Codable, Hashable, Sendable {
     /// ``findingText``, for readers of the file.
     var finding: String?
     var detail: RowDetail?
+    /// The name of its load, if that has advice of its own.
+    var load: String?
 }
 
 extension ComparisonRow {
@@ -45,12 +47,12 @@ extension ComparisonRow {
     private static let spanMax = 10.0
 
     /// A row that is not judged yet; nil without samples.
-    init?(_ row: ComparedRow, baseline: String, other: String, samples: Samples) {
+    init?(_ row: ComparedRow, baseline: String, other: String, samples: Samples, load: String? = nil) {
         guard let before = Sample(samples.baseline).median, let after = Sample(samples.side).median else { return nil }
         self.init(
             row: row.name, quantity: row.quantity, baselineSide: baseline, otherSide: other, baseline: before,
             other: after, ratio: row.quantity.isLessBetter ? before / after : after / before, verdict: .none,
-            samples: samples, isPrimary: row.isPrimary, detail: row.detail)
+            samples: samples, isPrimary: row.isPrimary, detail: row.detail, load: load)
     }
 
     var leads: Bool { isPrimary ?? (quantity == .rate) }
@@ -95,11 +97,16 @@ extension ComparisonRow {
 
     /// `slower by 23 % (10 … 34 %)`, `5.6× faster (5.2 … 6.3×)`, `not clear (8 % slower … 12 % faster)`.
     var findingText: String {
-        guard let low, let high, verdict != .none else { return word }
+        guard low != nil, high != nil, verdict != .none else { return word }
         guard !differs else { return difference(word, hasInterval: true) }
-        guard high / low <= Self.spanMax else { return word }
+        return intervalEnds.map { "\(word) (\($0.low) … \($0.high))" } ?? word
+    }
+
+    /// `8 % slower` and `12 % faster`; nil without an interval that says something.
+    var intervalEnds: (low: String, high: String)? {
+        guard let low, let high, high / low <= Self.spanMax else { return nil }
         let ends = [low, high].map { "\(size(of: $0)) \(direction(isBetter: $0 >= 1))" }
-        return "\(word) (\(ends.joined(separator: " … ")))"
+        return (ends[0], ends[1])
     }
 
     /// The size of a difference, with `word` for its direction.

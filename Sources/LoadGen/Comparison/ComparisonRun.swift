@@ -43,7 +43,8 @@ final class ComparisonRun {
                         samples.side.append(other)
                     }
                     return ComparisonRow(
-                        row, baseline: measurement.sides[0], other: measurement.sides[side], samples: samples)
+                        row, baseline: measurement.sides[0], other: measurement.sides[side], samples: samples,
+                        load: measurement.load?.name)
                 }
             }
         }
@@ -96,6 +97,7 @@ final class ComparisonRun {
                 result.untouched = (result.untouched ?? []) + [row]
             }
             if let failure = tally.failure { result.failures.append("\(tally.measurement.name): \(failure)") }
+            if let load = tally.measurement.load { result.loads = (result.loads ?? []) + [load] }
             result.rows += tally.rows
         }
         result.blocks = tallies.map(\.figures.count).max() ?? 0

@@ -13,6 +13,11 @@ enum ComparisonText {
 
     static func percent(_ part: Double) -> String { NumberText.fixed(100 * part, part < 0.1 ? 1 : 0) + " %" }
 
+    /// `a`, `a and b`, `a, b and c`.
+    static func listed(_ parts: [String]) -> String {
+        parts.dropLast().joined(separator: ", ") + (parts.count > 1 ? " and " : "") + (parts.last ?? "")
+    }
+
     static func interval(_ row: ComparisonRow) -> String {
         guard let low = row.low, let high = row.high else { return "–" }
         return "\(NumberText.fixed(low, 3)) … \(NumberText.fixed(high, 3))"
@@ -102,7 +107,8 @@ enum ComparisonText {
             parts.append(lines.joined(separator: "\n"))
         }
         parts += (result.failures.map { "Not measured: \($0)" } + remarks(result)).map(plain)
-        parts += [failed.map(plain).joined(separator: "\n"), plain(result.conclusion)]
+        parts.append(failed.map(plain).joined(separator: "\n"))
+        parts += (result.loadAdvice.map(\.text) + [result.conclusion]).map(plain)
         if let gate = RegressionGate(result) { parts.append(plain(gate.summary)) }
         return parts.filter { !$0.isEmpty }.joined(separator: "\n\n") + "\n"
     }

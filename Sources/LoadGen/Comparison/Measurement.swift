@@ -18,6 +18,8 @@ struct Measurement {
     private(set) var knowsServers: Bool = true
     /// Why it is not measured; nil if it is.
     private(set) var untouchedReason: String?
+    /// Nil unless it gets advice of its own.
+    var load: AdvisedLoad?
     let measure: Measure<SideOutcome>
 }
 

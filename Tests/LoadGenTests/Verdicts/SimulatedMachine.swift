@@ -85,7 +85,10 @@ final class SimulatedMachine: ComparisonMachine {
     func work(_ measurement: Measurement, sides: Int, ratio: Double) -> Measurement {
         let rows = measurement.rows.enumerated().map { ComparedRow($1.name, $1.quantity, isPrimary: $0 == 0) }
         // With the start and the end of its processes.
-        let runSeconds: Double = ["skiplist": 1.0, "failover": 4.0][measurement.name] ?? 2
+        let known: [String: Double] = [
+            "skiplist": 1, "failover": 4, "cold reads": 6.5, "catch-up": 3, "many partitions": 3, "small entries": 5,
+        ]
+        let runSeconds = known[measurement.name] ?? 2
         return Measurement(name: measurement.name, sides: Array(["A", "B", "C"].prefix(sides)), rows: rows) {
             [self] side, _, _ throws(LoadGenError) in
             seconds += runSeconds

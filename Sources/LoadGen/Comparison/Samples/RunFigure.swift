@@ -3,7 +3,7 @@ import LabKit
 
 enum RunFigure: Equatable, Sendable {
     // These come from the run's first scenario. Processor time and memory are those of all servers together.
-    case rate, p50, p99, p999, meanLatency, processor, residentMemory, anonymousMemory
+    case rate, p50, p99, p999, meanLatency, processor, residentMemory, peakMemory, anonymousMemory
     // These are the costs of one operation, for all servers together.
     case userTime, kernelTime, contextSwitches, pageFaults, systemCalls, syncs, diskFlushes, diskBytes, networkBytes
     /// A quantile of the latencies of one kind of operation in a mix.
@@ -24,7 +24,7 @@ enum RunFigure: Equatable, Sendable {
         case .processor, .userTime, .kernelTime, .generatorProcessor: .cost
         case .contextSwitches, .pageFaults, .systemCalls, .syncs, .diskFlushes: .count
         case .diskBytes, .networkBytes: .bytes
-        case .residentMemory, .anonymousMemory, .memtableMemory: .memory
+        case .residentMemory, .peakMemory, .anonymousMemory, .memtableMemory: .memory
         }
     }
 
@@ -56,6 +56,7 @@ enum RunFigure: Equatable, Sendable {
             return report.scenarios.first?.stages?.parts.first { $0.stage == name }.map { $0.meanSeconds * 1000 }
         case .generatorProcessor: return report.scenarios.first?.generatorSecondsPerOperation.map { $0 * 1e6 }
         case .residentMemory: return mebibytes(cost?.memory?.residentBytes)
+        case .peakMemory: return mebibytes(cost?.memory?.peakResidentBytes)
         case .anonymousMemory: return mebibytes(cost?.memory?.anonymousBytes)
         case .gap: return report.failover.flatMap { Sample($0.trials.map { $0.gapSeconds * 1000 }).median }
         case .memtablePuts: return scenario("skiplist_hash_put_random")?.operationsPerSecond

@@ -11,7 +11,8 @@ enum RunOption: Hashable, Sendable {
     // These are for `run`, `failover` and `suite`.
     case duration(Double), warmup(Double), trials(Int), quick, debugOk, headlineOnly, noFailover
     case nodes(Int), serverFlags([String]), brokers([SocketAddress]), wire(WireProtocol), clients(Int)
-    case partitions(Int), batch(Int), topicSetting(String)
+    case partitions(Int), batch(Int), recordBytes(Int), topicSetting(String), coldPageCache
+    case connections(Int), valueSizes(ClosedRange<Int>)
     case keys(Int), valueBytes(Int), expirySeconds(Int), uniformKeys, onlyScans, scanLength(Int)
     // These are for `storage`, which also takes `valueBytes`.
     case storeKeys(Int), reads(Int), threads(Int), memtableBytes(Int), cacheBytes(Int), noLog
@@ -43,6 +44,10 @@ enum RunOption: Hashable, Sendable {
         case .partitions(let count): ("partitions", count)
         case .batch(let records): ("batch", records)
         case .topicSetting(let setting): ("topic-setting", setting)
+        case .recordBytes(let bytes): ("record-size", bytes)
+        case .coldPageCache: ("page-cache", "cold")
+        case .connections(let count): ("connections", count)
+        case .valueSizes(let bytes): ("value-size", "\(bytes.lowerBound)..\(bytes.upperBound)")
         case .keys(let count): ("keys", count)
         case .valueBytes(let bytes): ("value-size", bytes)
         case .expirySeconds(let seconds): ("ttl", seconds)

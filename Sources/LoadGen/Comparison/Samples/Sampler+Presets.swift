@@ -12,8 +12,8 @@ extension Sampler {
         ]
         let noSkipList = [Measurement.untouched("skiplist", reason: "--io can't touch it: the skip list is in memory")]
         return switch kind {
-        case .backends: noSkipList + workloads() + disks + stores() + servers()
-        case .allocators: skipList + workloads(ofWrites: allocation) + stores() + servers()
+        case .backends: noSkipList + withWorkloads(backendLoads) + disks + stores() + servers()
+        case .allocators: withWorkloads(allocatorLoads) + stores() + servers()
         case .matrix: skipList + workloads(ofWrites: allocation) + disks + stores() + servers()
         case .commits, .aa: skipList + workloads() + disks + stores() + servers()
         case .engines: workloads() + stores(isOrdered: false) + servers()
@@ -30,6 +30,8 @@ extension Sampler {
     static func tour(of kind: ComparisonKind) -> Set<String> {
         switch kind {
         case .aa: ["kv_write"]
+        case .backends: ["skiplist", "ingest", "kv_write", "cold reads", "catch-up", "many partitions"]
+        case .allocators: ["skiplist", "kv_write", "small entries"]
         case .keys: ["expiry", "history"]
         case .engines, .transports, .security: ["ingest", "kv_write", "kv_read", "failover"]
         default: ["skiplist", "ingest", "kv_write", "failover"]
@@ -52,6 +54,11 @@ extension Sampler {
 
     private func workloads(ofWrites rows: [ComparedRow] = []) -> [Measurement] {
         Self.headline.map { workload($0, adding: $0 == .run(.keyWrite) ? rows : []) }
+    }
+
+    /// Adds the headline workloads that `loads` lacks.
+    private func withWorkloads(_ loads: [Measurement]) -> [Measurement] {
+        loads + workloads().filter { usual in !loads.contains { $0.name == usual.name } }
     }
 
     /// What the features of keys cost on one node. Each has sides of its own.

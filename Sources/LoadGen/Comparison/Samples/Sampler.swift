@@ -92,7 +92,7 @@ struct Sampler {
     }
 
     /// The rows that explain a difference, and give no advice.
-    private static func details(of workload: Workload?, name: String) -> [ComparedRow] {
+    static func details(of workload: Workload?, name: String) -> [ComparedRow] {
         func row(_ suffix: String, _ figure: RunFigure, cause: String? = nil) -> ComparedRow {
             ComparedRow("\(name) \(suffix)", of: figure, detail: RowDetail(cause: cause))
         }

@@ -1,0 +1,80 @@
+// The loads of `compare backends` and `compare allocators`: those under which the option can matter, and usual ones to
+// set beside them. Each has the rows that its advice quotes.
+import LabKit
+import LabScenarios
+
+extension Sampler {
+    /// Enough operations in flight that the store, and not the sockets, takes most of one node's time.
+    private static let pipelined: [RunOption] = [.nodes(1), .clients(1024), .connections(4)]
+
+    var backendLoads: [Measurement] {
+        [
+            advised(
+                .ingest, for: "large batches of records", stage: "log",
+                "A large append syncs its own file, and waits for the disk under both backends."),
+            advised(
+                .keyWrite, for: "durable writes of keys", stage: "log",
+                "Keys have one log, and a single write and its sync are the same system calls under both backends."),
+            advised(
+                .keyRead, Self.pipelined + [.keys(100_000), .valueBytes(1024), .coldPageCache], name: "cold reads",
+                for: "pipelined reads that miss every cache",
+                "The ring hands all waiting reads to the disk at once. With posix, a thread waits for each read."),
+            advised(
+                .backlog, [.nodes(1), .partitions(64), .recordBytes(1024), .wire(.kafka), .coldPageCache],
+                name: "catch-up", for: "consumers that catch up from the disk",
+                "A consumer reads large pieces of a log in order, so there are few reads for the ring to combine."),
+            advised(
+                .produce, [.partitions(64), .clients(256)], name: "many partitions", for: "writes to many partitions",
+                stage: "log", "Under both backends, small appends to many logs share one write of the journal."),
+        ]
+    }
+
+    var allocatorLoads: [Measurement] {
+        let window = RunOption.duration(4 * size.serverSeconds)
+        let tails: KeyValuePairs<String, RunFigure> = [
+            "p99.9": .p999, "peak memory": .peakMemory, "memory without file pages": .anonymousMemory,
+        ]
+        // A memtable gets an eighth of the store's memory, so this one is flushed several times a second.
+        let smallStore = RunOption.serverFlags(["--store-memory", "32MiB"])
+        return [
+            advised(
+                .skiplist, for: "a memtable without a server",
+                "An arena is one reservation, and is freed at once. The others allocate and free each entry."),
+            advised(
+                .keyWrite, for: "durable writes to three nodes", stage: "apply",
+                adding: ["p99.9": .p999, "resident memory": .residentMemory],
+                "The allocator serves only the store, so it can't shorten the time in sockets, syncs and replication."),
+            advised(
+                .keyWrite, Self.pipelined + [.keys(2_000_000), .valueBytes(32), smallStore, window],
+                name: "small entries", for: "small values through many flushes", stage: "apply", adding: tails,
+                "Without an arena, each entry is allocated in apply, and freed by itself after its flush."),
+            advised(
+                .keyWrite, Self.pipelined + [.valueSizes(32...4096), window], name: "large entries",
+                for: "values of up to 4 KiB through many flushes", stage: "apply", adding: tails,
+                "A large value costs more to copy and to write than to allocate."),
+        ]
+    }
+
+    /// - Parameters:
+    ///   - stage: the stage of a write that the option changes; nil for a load that only reads.
+    ///   - figures: further rows that count for the advice.
+    private func advised(
+        _ load: Workload, _ options: [RunOption] = [], name: String? = nil, for purpose: String, stage: String? = nil,
+        adding figures: KeyValuePairs<String, RunFigure> = [:], _ mechanism: String
+    ) -> Measurement {
+        let name = name ?? load.row
+        var rows = figures.map { ComparedRow("\(name) \($0)", of: $1) }
+        var causes: [RunFigure?] = load == .skiplist ? [] : [.userTime, .kernelTime, .contextSwitches]
+        if let stage {
+            rows.append(ComparedRow("\(name) \(LoadAdvice.wholeWrite)", of: .meanLatency, detail: RowDetail()))
+            causes.append(.stage(stage))
+        }
+        rows += Self.details(of: load, name: name).filter { causes.contains($0.figure) }
+        var measurement = workload(.run(load), options, name: name, adding: rows)
+        measurement.load = AdvisedLoad(
+            name: name, purpose: purpose, mechanism: mechanism,
+            command: ComparisonText.shellLine(["run", load.row] + options.map(\.word)),
+            windowSeconds: measurement.commands.first?.options.value(of: "duration").flatMap { Double($0) } ?? 0)
+        return measurement
+    }
+}
