@@ -107,7 +107,7 @@ import Testing
     @Test func theVerdictGivesTheGravestReason() {
         var report = ReportFixture.report()
         report.checks.append(Check("steady_rate", passed: false, detail: "slower", voidsRun: false))
-        #expect(RunVerdict(report).message.hasSuffix("; 1 warning (steady_rate)"))
+        #expect(RunVerdict(report).message.hasSuffix("; use it with care: the rate drifted (steady_rate)"))
         report.checks.append(Check("no_steal", passed: false, detail: "12 % stolen"))
         #expect(RunVerdict(report).message.hasPrefix("Not valid: 12 % stolen (check no_steal)"))
         report.state = .failed

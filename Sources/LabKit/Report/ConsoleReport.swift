@@ -19,7 +19,7 @@ public enum ConsoleReport {
     }
 
     private static func summary(_ report: RunReport, adding stages: String) -> String {
-        var table = TextTable(["", "", "", "target", "", "this machine's floor"], rightAligned: [1])
+        var table = TextTable(["", "", "", "target", "", "this machine's limit"], rightAligned: [1])
         for (subject, figures) in report.headline {
             if figures.isEmpty { table.add([subject, "–", "not measured"]) }
             let lines = figures.compactMap(randomLine) + figures.map(line)

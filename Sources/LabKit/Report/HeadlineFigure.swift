@@ -179,7 +179,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         let rate = memcpy * result.operationsPerSecond / result.payloadBytesPerSecond / Double(copies)
         guard rate.isFinite else { return }
         (floor, floorUnit) = (rate, .perSecond)
-        floorNote = copies == 1 ? "memcpy alone" : "memcpy to \(copies) replicas"
+        floorNote = copies == 1 ? "one copy" : "a copy to \(copies) replicas"
     }
 
     private mutating func setFloor(syncs: Int, roundTrips: Int, _ report: RunReport) {
@@ -205,11 +205,11 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         unit == .seconds ? "< " + Self.milliseconds(target) : "≥ " + NumberText.threeDigits(target)
     }
 
-    /// `0.160 ms: 1 sync + 2 round trips`.
+    /// `0.160 ms (1 sync + 2 round trips)`.
     var floorText: String? {
         guard let floor else { return nil }
         return (floorUnit == .seconds ? Self.milliseconds(floor) : NumberText.threeDigits(floor) + "/s")
-            + ": \(floorNote)"
+            + " (\(floorNote))"
     }
 }
 

@@ -65,7 +65,10 @@ public enum RunPage {
                 text += "<p>\(condition)<span class=\"whole\">target \(Page.escaped(figure.targetText)): "
                 text += outcome(figure.met ? "met" : "missed", style, isBad: !figure.met) + "</span></p>"
             }
-            if let floor = first.floorText { text += "<p class=\"floor\">floor \(Page.escaped(floor))</p>" }
+            if let floor = first.floorText {
+                let limit = first.floorUnit == .seconds ? "Least time" : "Upper limit"
+                text += "<p class=\"floor\">\(limit) on this machine: \(Page.escaped(floor))</p>"
+            }
             return text + "</section>\n"
         }
         guard !cards.isEmpty else { return "" }
@@ -85,7 +88,7 @@ public enum RunPage {
         if let failure = report.failure { text += logs(failure) }
         let failed = report.checks.filter { !$0.passed }
         guard !failed.isEmpty else { return text + "</div>\n" }
-        text += "<details><summary>\(failed.count) of \(report.checks.count) checks did not pass</summary>"
+        text += "<details><summary>What the checks found</summary>"
         for check in failed {
             let effect = check.voidsRun ? "voids the run" : "a warning"
             text += "<p>\(Page.escaped("\(check.check): \(check.detail)")) (\(effect))</p>"

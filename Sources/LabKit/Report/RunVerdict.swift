@@ -37,11 +37,24 @@ struct RunVerdict {
             let count = NumberText.grouped(verification.keysChecked &+ verification.recordsChecked)
             parts.append("none of \(count) writes read back was lost")
         }
-        let names = warnings.filter { !$0.isFailure }.map(\.check)
         if warnings.isEmpty { parts.append("all \(report.checks.count) checks passed") }
-        if !names.isEmpty {
-            parts.append("\(NumberText.counted(names.count, "warning")) (\(names.joined(separator: ", ")))")
-        }
+        if let caveats = Check.caveats(of: warnings.filter { !$0.isFailure }) { parts.append(caveats) }
         return parts.joined(separator: "; ")
+    }
+}
+
+extension Check {
+    /// What the usual warnings mean. Docs/Honesty.md explains all.
+    private static let meanings: [String: String] = [
+        "no_steal": "other virtual machines took processor time", "no_other_load": "other programs ran",
+        "no_memory_pressure": "memory was short", "steady_processor": "the processor's speed varied",
+        "steady_disk": "the disk stalled", "steady_rate": "the rate drifted",
+        "generator_on_time": "LoadGen sent some operations late", "rate_reached": "the offered rate was not reached",
+    ]
+
+    /// `use it with care: the rate drifted (steady_rate)`; nil without warnings.
+    package static func caveats(of warnings: [Check]) -> String? {
+        let clauses = warnings.map { "\(meanings[$0.check] ?? $0.detail) (\($0.check))" }
+        return clauses.isEmpty ? nil : "use it with care: " + clauses.joined(separator: ", ")
     }
 }

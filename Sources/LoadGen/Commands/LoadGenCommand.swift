@@ -22,7 +22,7 @@ struct LoadGenCommand: ParsableCommand {
             \(unlisted.map { $0._commandName }.joined(separator: ", ")). compare has the presets peers and kafka.
 
             Exit codes: 0 done · 1 failed · 2 wrong usage · 3 acknowledged data lost or wrong · 4 not valid (--strict) \
-            · 99 a --threshold missed · 130 interrupted.
+            · 5 --fail-if-slower can't tell · 99 a --threshold or --fail-if-slower missed · 130 interrupted.
             """,
         version: RunEnvironment.version,
         subcommands: unlisted + ReportCommand.verbs + [SelfTestCommand.self, GroupMemberCommand.self],

@@ -8,7 +8,7 @@ struct SearchCommand: ParsableCommand, LabCommand {
         commandName: "search", abstract: "Finds the highest rate that keeps an objective without a growing queue.",
         discussion: Workload.help)
 
-    @OptionGroup var workload: WorkloadOptions
+    @OptionGroup(title: "The load") var workload: WorkloadOptions
     @OptionGroup var rate: RateOptions
     @OptionGroup var options: LabOptions
 
@@ -27,7 +27,7 @@ struct SweepCommand: ParsableCommand, LabCommand {
     @Option(help: "The rates, per second, separated by commas (default: doubled from --from until one fails).")
     var rates: String?
 
-    @OptionGroup var workload: WorkloadOptions
+    @OptionGroup(title: "The load") var workload: WorkloadOptions
     @OptionGroup var rate: RateOptions
     @OptionGroup var options: LabOptions
 

@@ -8,7 +8,7 @@ struct RunCommand: ParsableCommand, LabCommand {
         commandName: "run", abstract: "Measures one workload: as fast as it goes, or at a given rate.",
         discussion: Workload.help)
 
-    @OptionGroup var workload: WorkloadOptions
+    @OptionGroup(title: "The load") var workload: WorkloadOptions
     @OptionGroup var options: LabOptions
 
     var kind: SuitePlan.Kind { .run }

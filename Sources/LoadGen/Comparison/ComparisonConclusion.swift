@@ -193,7 +193,7 @@ extension ComparisonReport {
         guard let first = open.min(by: { $0.leads == $1.leads ? worst($0) < worst($1) : $0.leads }) else { return "" }
         let size = worst(first) > 0 ? " by up to \(first.size(of: worst(first)))" : ""
         let others = Set(open.map(\.row)).count - 1
-        let rest = others > 0 ? ", and also in \(NumberText.counted(others, "more row"))" : ""
+        let rest = others > 0 ? ". A loss is also possible in \(NumberText.counted(others, "other row"))" : ""
         return ", but it may be worse\(size) in “\(first.row)”\(rest)"
     }
 }

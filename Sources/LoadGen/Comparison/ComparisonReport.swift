@@ -110,9 +110,7 @@ package struct ComparisonReport: Codable, Sendable {
             let more = voidingChecks.count > 1 ? ", and \(voidingChecks.count - 1) more" : ""
             return "Not valid, so don't act on it: \(first.detail) (check \(first.check)\(more))."
         }
-        let names = failedChecks.map(\.check)
-        guard !names.isEmpty else { return "Valid: every check passed." }
-        return "Valid, with \(NumberText.counted(names.count, "warning")) (\(names.joined(separator: ", ")))."
+        return Check.caveats(of: failedChecks).map { "Valid, but \($0)." } ?? "Valid: every check passed."
     }
 
     /// Decodes the output of `encoded()`; nil for any other data.

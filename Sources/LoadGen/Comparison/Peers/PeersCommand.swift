@@ -12,7 +12,7 @@ import UserInput
 package struct PeersCommand: ParsableCommand, DirectCommand {
     package static let configuration = CommandConfiguration(
         commandName: "peers",
-        abstract: "Measures Strata and other systems in turn on this machine, with the same durability.",
+        abstract: "Measures Strata and other systems in turn on this machine. Each row names its durability.",
         usage: "\(ProgramName.loadGen) compare peers <suite> [<options>]",
         discussion: """
             storage: the engine against RocksDB · io: the disk backends against fio · kv: Redis and etcd · \

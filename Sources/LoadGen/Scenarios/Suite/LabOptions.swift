@@ -64,7 +64,7 @@ package struct LabOptions: ParsableArguments {
     @Option(help: "How the servers talk to each other: tcp or grpc.", transform: TypedValue.word)
     package var transport: String?
 
-    @OptionGroup package var servers: ServerOptions
+    @OptionGroup(title: "The servers that LoadGen starts") package var servers: ServerOptions
 
     @Option(
         help: """
@@ -103,7 +103,7 @@ package struct LabOptions: ParsableArguments {
     @Option(help: "How standard error shows the run under way.")
     package var progress = ProgressStyle.auto
 
-    @OptionGroup package var live: LiveOptions
+    @OptionGroup(title: "Live figures") package var live: LiveOptions
 
     @Flag(help: "Write no result files.")
     package var noWrite = false

@@ -10,8 +10,8 @@ package struct BackupCommand: AsyncParsableCommand {
         commandName: "backup", abstract: "Copies a whole cluster into a folder, while it serves.",
         discussion: """
             The copy has everything that was acknowledged before the command was started: topics with their settings, \
-            records and producers, consumer groups with their offsets, keys and sessions. It holds each \
-            transaction whole or not at all; for that, commits wait a moment while the copy begins. \
+            records and producers, consumer groups with their offsets, keys, sessions, users and roles. It holds \
+            each transaction whole or not at all; for that, commits wait a moment while the copy begins. \
             \(ProgramName.server) restore makes a new \
             cluster of it.
             """)
