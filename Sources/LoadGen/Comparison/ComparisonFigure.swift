@@ -14,14 +14,21 @@ struct RatioAxis {
         [0.01, 0.1, 1, 10, 100],
     ]
 
+    /// Only a primary row widens the axis beyond this factor.
+    private static let factorMax: Double = 3
+
+    private let reach: Double
     private let scale: Scale
     private let ticks: [Double]
 
-    init(_ rows: [ComparisonRow]) {
+    init(_ all: [ComparisonRow]) {
+        // One huge ratio in a further row would squeeze every interval into a dot.
+        let rows = all.filter { $0.leads || $0.factor <= Self.factorMax }
         func farthest(_ ratios: [Double]) -> Double { ratios.map { abs(log($0)) }.filter(\.isFinite).max() ?? 0 }
         // A very wide interval runs off the axis, so that the others stay readable.
         let ends = min(farthest(rows.flatMap { [$0.low ?? 1, $0.high ?? 1] }), farthest(rows.map(\.ratio)) + log(1.6))
         let reach = max(ends, farthest(rows.map(\.ratio)), 0.052) * 1.1
+        self.reach = reach
         scale = Scale(.logarithmic, exp(-reach)...exp(reach), from: 6, to: Self.width - 6)
         ticks = Self.ladders.last { abs(log($0[0])) <= reach } ?? [1]
     }
@@ -49,7 +56,7 @@ struct RatioAxis {
         return drawing
     }
 
-    /// Bar: interval. Dot: ratio.
+    /// Bar: interval. Dot: ratio. An arrow stands for a ratio beyond the axis.
     func draw(_ row: ComparisonRow, on drawing: inout Drawing, at origin: (x: Double, y: Double)) {
         func place(_ ratio: Double) -> Double { origin.x + scale.place(ratio) }
         let (top, middle, bottom) = (origin.y, origin.y + Self.height / 2, origin.y + Self.height)
@@ -58,7 +65,9 @@ struct RatioAxis {
         if let low = row.low, let high = row.high {
             drawing.line(style + " thick", (place(low), middle), (place(high), middle))
         }
-        drawing.dot(style, (place(row.ratio), middle), radius: 3.5)
+        let tip = place(row.ratio)
+        guard log(row.factor) > reach else { return drawing.dot(style, (tip, middle), radius: 3.5) }
+        for side in [-5.0, 5] { drawing.line(style, (tip + (row.ratio > 1 ? -7 : 7), middle + side), (tip, middle)) }
     }
 }
 

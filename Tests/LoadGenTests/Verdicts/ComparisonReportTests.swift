@@ -79,6 +79,13 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
         #expect(conclusion(loss, tripled, stage("in replication", .unclear, from: 1, to: 2)) == conclusion(loss))
     }
 
+    @Test func oneHugeRatioDoesNotSqueezeTheOtherRows() {
+        let huge = row("time to free", .better, 100, 120, 140, .latency)
+        let axis = RatioAxis([win, huge])
+        #expect(axis.plot(win).inline == RatioAxis([win]).plot(win).inline)
+        #expect(axis.plot(win).inline.contains("<circle") && !axis.plot(huge).inline.contains("<circle"))
+    }
+
     @Test func noiseDoesNotChooseAmongBetterSides() {
         let smaller = row("reads", .better, 1.05, 1.1, 1.2, side: "auto")
         let lucky = row("scans", .unclear, 0.98, 1.5, 2.2, side: "auto")
