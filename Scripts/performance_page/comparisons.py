@@ -1,20 +1,20 @@
 """Words for the rows of a comparison. Every verdict is LoadGen's: this file must never judge or advise by itself."""
 import re
-from collections.abc import Callable
 
-from .results import Document
+from . import tails
+from .results import Document, Result
 from .text import listed, number
 
 # LoadGen's names of rows, and those of the pages; applied in this order.
 NAMES: tuple[tuple[str, str], ...] = (
     (r"^server, (6 partitions, )?", ""), ("^kv_write", "writes"), ("^kv_read", "reads"), ("^skiplist", "skip list"),
     (" server CPU$", " CPU"))
-UNPROVEN: dict[str, str] = {"same": "the same", "unclear": "not clearly different", "none": "without a verdict"}
 
 
-def side_rows(document: Document) -> list[Document]:
-    """Leaves out the generator's cost, which is no property of either side."""
-    return [row for row in document["rows"] if not row["row"].endswith("generator CPU")]
+def side_rows(result: Result) -> list[Document]:
+    """Leaves out the rows that only explain, tails of too little time, and the generator's cost."""
+    return [row for row in result.document["rows"]
+            if "detail" not in row and tails.is_quotable(result, row) and not row["row"].endswith("generator CPU")]
 
 
 def name(row: Document) -> str:
@@ -50,25 +50,6 @@ def finding(row: Document) -> str:
     return str(row["finding"]) + (f"; the generator limited {listed(limited)}" if limited else "")
 
 
-def predicate(rows: list[Document], preposition: str, subject: Callable[[Document], str]) -> str:
-    """The findings in words that can follow `is`: each proven difference, then the other rows by their verdicts."""
-    parts: list[str] = [re.sub(r"\b(less|more)\b", row["verdict"], row["finding"]) + f" {preposition} {subject(row)}"
-                        for row in rows if differs(row)]
-    for verdict, words in UNPROVEN.items():
-        # What is left of a finding is its interval.
-        subjects: list[str] = [subject(row) + re.sub(r"^[^(]*?(?= \(|$)", "", row["finding"])
-                               for row in rows if row["verdict"] == verdict]
-        if subjects:
-            parts.append(f"{words} {preposition} {listed(subjects)}")
-    return listed(parts)
-
-
-def sentence(rows: list[Document]) -> str:
-    """`Against posix, uring is faster by 9 % (4 … 14 %) in writes.`"""
-    clauses: list[str] = [f"{side} is {predicate(own, 'in', name)}" for side, own in by_side(main_rows(rows)).items()]
-    return f"Against {rows[0]['baseline_side']}, {'; '.join(clauses)}."
-
-
 def medians(row: Document) -> list[str]:
     unit: str = {"ops/s": "/s", "CPU µs/op": " µs", "CPU s": " s"}.get(row["quantity"], f" {row['quantity']}")
     return [number(row[side]) + unit for side in ("baseline", "other")]
@@ -76,5 +57,5 @@ def medians(row: Document) -> list[str]:
 
 def blocks(rows: list[Document]) -> str:
     """`13 blocks`, `10 to 36 blocks`"""
-    counts: list[int] = sorted({len(row["samples"]["side"]) for row in rows})
+    counts: list[int] = sorted({len(row["samples"]["side"]) for row in rows if is_primary(row)})
     return f"{counts[0]}{f' to {counts[-1]}' if len(counts) > 1 else ''} blocks"

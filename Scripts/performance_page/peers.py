@@ -2,10 +2,10 @@
 import dataclasses
 import re
 
-from . import comparisons, pictures, sources
+from . import comparisons, pictures, sources, tails
 from .plan import CHOICES
 from .results import Document, Published, Result, ResultError
-from .text import listed, table
+from .text import table
 
 PICTURE: str = "performance-peers.svg"
 # The largest factor that the picture's axis shows.
@@ -20,6 +20,8 @@ class Kind:
     title: str
     protocol: str
     load: str
+    # Follows a row's name in the README, where all pairs with one peer share a line.
+    remark: str = ""
 
 
 KEYS: str = "64 clients put and get values of 256 B."
@@ -31,12 +33,14 @@ KINDS: tuple[Kind, ...] = (
          f"{KEYS} Both sync each write before they answer."),
     Kind(r"etcd API calls: ", "etcd: calls", ETCD, "64 clients call three nodes, with values of 256 B."),
     Kind(r"etcd API watch: ", "etcd: watches", ETCD,
-         "1,000 watchers follow the same keys. `paced` has 25 writes a second, and `events` is a burst of writes."),
+         "1,000 watchers follow the same keys. `paced` has 25 writes a second, and `events` is a burst of writes.",
+         " to watchers"),
     Kind(r"etcd API kubernetes: ", "etcd: a load like Kubernetes's", ETCD,
-         "Clients update values of 2 KiB by compare-and-set, beside paged lists and 100 watchers."),
+         "Clients update values of 2 KiB by compare-and-set, beside paged lists and 100 watchers.",
+         " as by Kubernetes"),
     Kind(r"kv etcd by (gRPC|HTTP), (\w+ nodes?), fsync: ", r"etcd: keys by each one's own \1 calls, \2",
          "**not the same**: etcd's API, Strata's own",
-         f"{KEYS} An unchanged client of etcd gets the figures of *etcd: calls* instead."),
+         f"{KEYS} An unchanged client of etcd gets the figures of *etcd: calls* instead.", " by our own gRPC calls"),
     Kind(r"log Redis Streams, (\w+ nodes?), fsync: ", r"{peer}: appends, \1", "**not the same**: RESP, gRPC",
          f"{APPENDS} Both sync before they answer."),
     Kind(r"log NATS JetStream, (\w+ nodes?), fsync: ", r"NATS with fsync: appends, \1", "**not the same**: NATS, gRPC",
@@ -45,7 +49,7 @@ KINDS: tuple[Kind, ...] = (
          "**not the same**: NATS, gRPC",
          f"{APPENDS} NATS answers from the page cache, as it does by default, while Strata syncs."),
     Kind(r"storage large: ", "RocksDB: data beyond its memory", LIBRARIES,
-         "The data is ten times the engines' memory budget. `written` is the write amplification."),
+         "The data is ten times the engines' memory budget. `written` is the write amplification.", " beyond memory"),
     Kind(r"storage ([\w-]+): ", r"RocksDB: \1", LIBRARIES,
          "Both engines run db_bench's verbs on data that fits in memory."),
     Kind(r"io ", "fio: the disk", LIBRARIES, "fio shows what the disk can do, with blocks of 4 KiB and one thread."),
@@ -82,7 +86,7 @@ def pairs(results: list[Result]) -> list[Pair]:
     """In the order of KINDS. A row of no known kind is refused, because its protocols would be a guess."""
     found: dict[str, Pair] = {}
     for result in results:
-        for row in comparisons.side_rows(result.document):
+        for row in comparisons.side_rows(result):
             matches = [(kind, match) for kind in KINDS if (match := re.match(kind.pattern, row["row"]))]
             if not matches:
                 raise ResultError(f"the protocols of '{row['row']}' are not known; add that row to KINDS in {__file__}")
@@ -110,6 +114,25 @@ def summary(found: list[Pair]) -> str:
          str(sum(not comparisons.differs(row) for row in pair.rows.values()))] for pair in found])
 
 
+def lines(published: Published) -> list[str]:
+    """For the README: a line for each peer, with the rates that Strata wins, and every row that it loses."""
+    by_peer: dict[str, dict[str, Document]] = {}
+    for pair in pairs([published[name] for name in CHOICES["peers"] if name in published]):
+        by_peer.setdefault(pair.title.split(":")[0], {}).update(
+            {name.split(",")[0] + pair.kind.remark: row for name, row in pair.rows.items()})
+    cells: list[list[str]] = []
+    for peer, rows in by_peer.items():
+        speeds = sorted((row["ratio"], name) for name, row in rows.items() if row["quantity"] == "ops/s")
+        wins: list[str] = [f"{ratio:.1f}× in {name}" for ratio, name in speeds if rows[name]["verdict"] == "better"]
+        losses = [f"{name}: {row['finding'].split(' (')[0]}" for name, row in rows.items() if row["verdict"] == "worse"]
+        won: str = f"{len(wins)} rates, from {wins[0]} to {wins[-1]}" if len(wins) > 2 else ", ".join(wins)
+        cells.append([peer, won or "–", ", ".join(name for _, name in speeds if not comparisons.differs(rows[name]))
+                      or "–", "; ".join(losses) or "–"])
+    return ["**How does it compare?** Each pair ran in turn under the same load. Strata's servers always sync, and "
+            "appends use each system's own protocol. Apache Kafka was not measured.",
+            table("against|Strata is faster|no clear difference in the rate|Strata loses", cells)] if cells else []
+
+
 def version(pair: Pair) -> str:
     notes: str = "\n".join(pair.result.document["notes"])
     found: re.Match[str] | None = re.search(VERSIONS[pair.peer], notes)
@@ -119,9 +142,8 @@ def version(pair: Pair) -> str:
 
 def details(pair: Pair) -> list[str]:
     marks: dict[str, str] = {"better": "win: ", "worse": "**loss**: "}
-    parts: list[str] = [version(pair), f"Strata at {sources.commit(pair.result)}"]
     return [
-        f"### {pair.title}", f"{pair.kind.load} Measured with {listed(parts)}.",
+        f"### {pair.title}", f"{pair.kind.load} Measured with {version(pair)}.",
         table(f"row|protocol|#{pair.peer}|#Strata|Strata is", [
             [name, pair.kind.protocol.split(":")[0], *comparisons.medians(row),
              marks.get(row["verdict"], "") + comparisons.finding(row)] for name, row in pair.rows.items()])]
@@ -139,14 +161,15 @@ def page(published: Published) -> tuple[list[str], dict[str, str]]:
     results: list[Result] = [published[name] for name in CHOICES["peers"] if name in published]
     found: list[Pair] = pairs(results)
     blocks: list[str] = [*INTRODUCTION, "## Wins and losses", summary(found),
-                         sources.measured(CHOICES["peers"], published)]
+                         sources.measured(results), sources.missing(CHOICES["peers"], published)]
     if not found:
         return blocks, {}
     return [
         *blocks, f"![Strata's rates divided by those of the other systems](../Images/{PICTURE})", "## Every row",
         "The columns show medians. A verdict comes from pairs of runs, so it can differ from the ratio of the medians. "
-        "`CPU` is the servers' processor time for one operation. Where the generator limited a side, compare that.",
+        "`CPU` is the servers' processor time for one operation. Where the generator limited a side, compare that. "
+        + tails.RULE,
         *(block for pair in found for block in details(pair)),
-        "## Where the figures come from", *sources.origins(results, "../.."),
+        "## Where the figures come from", sources.origins(results, "../.."),
         "`Scripts/performance --only peers` [measures them again](../Performance.md#measure-it-again).",
     ], {PICTURE: rates(found)}

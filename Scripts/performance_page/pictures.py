@@ -16,6 +16,7 @@ STYLE: str = """
 text { font: 13px system-ui, sans-serif; fill: currentColor } .head { font-weight: 600 }
 line, polyline, circle { stroke: currentColor } circle { fill: currentColor; stroke-width: 1.5 }
 polyline { fill: none; stroke-width: 2 } .thick { stroke-width: 3 } .sample { opacity: .6; stroke: none }
+.bar { stroke-width: 16 }
 svg { color: #1b1f24 } .paper, .hollow { fill: #fff } .rule { color: #d8dee4 } .faint, .unclear { color: #59636e }
 .blue, .better { color: #0072b2 } .orange, .worse { color: #d55e00 }
 @media (prefers-color-scheme: dark) {
@@ -171,6 +172,29 @@ def samples(charts: dict[str, dict[int, list[float]]], unit: str) -> str:
                 drawing.dot("blue sample", (across.place(count), up.place(value)))
         drawing.curve("", [(across.place(count), up.place(statistics.median(runs[count]))) for count in sorted(runs)])
     return drawing.file(284)
+
+
+def waterfalls(title: str, charts: dict[str, dict[str, float]]) -> str:
+    """A chart for each load, on a scale of its own. A stage's bar begins where the one before it ends."""
+    drawing = Drawing()
+    names: list[str] = list(dict.fromkeys(name for parts in charts.values() for name in parts))
+    heights: dict[str, float] = {name: 54 + 26 * place for place, name in enumerate(names)}
+    drawing.text("head", title, (14, 22))
+    for name, y in heights.items():
+        drawing.line("rule", (14, y - 13), (WIDTH - 14, y - 13))
+        drawing.text("", name, (14, y))
+    width: float = (WIDTH - 236) / len(charts)
+    for index, (heading, parts) in enumerate(charts.items()):
+        axis = Axis([0, sum(parts.values())], 236 + index * width, 236 + (index + 1) * width - 84)
+        drawing.text("head", heading, (axis.start, 22))
+        drawing.line("faint", (axis.start, 41), (axis.start, 41 + 26 * len(names)))
+        before: float = 0
+        for name, value in parts.items():
+            end: float = axis.place(before + value)
+            drawing.line("blue bar", (axis.place(before), heights[name]), (end, heights[name]))
+            drawing.text("", f"{value:.3f} ms", (end + 6, heights[name]))
+            before += value
+    return drawing.file(52 + 26 * len(names))
 
 
 def trials(lanes: dict[str, list[float]], unit: str) -> str:

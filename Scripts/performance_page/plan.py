@@ -28,18 +28,21 @@ def single(name: str, command: str, seconds: int) -> Measurement:
     return Measurement(name, name, command, seconds)
 
 
-SWEEP: str = "--duration 5 --slo 'p99<50ms,errors<0.1%'"
-RECORD_RATES: str = "--rates 25k,50k,100k,150k,200k,300k,400k,600k"
+# The windows of a sweep, and those of a peer's side together, are as long as tails.py asks.
+SWEEP: str = "--duration 30 --slo 'p99<50ms,errors<0.1%'"
+RECORD_RATES: str = "--rates 25k,100k,200k,300k,500k"
 # Each count divides the number of clients, so all sides have equally many batches in flight.
 PARTITION_SIDES: str = " ".join(f"--side 'name={count} --partitions {count}'" for count in (1, 4, 16, 64, 256))
 
 # With a --budget, LoadGen gives the blocks to the rows that have no verdict yet.
 PLAN: tuple[Measurement, ...] = (
-    single("backends", "compare backends --quick --rows '=ingest;=kv_write' --budget 280s", 285),
-    single("allocators", "compare allocators --quick --rows '=skiplist;=kv_write' --budget 280s", 285),
-    single("latency-keys", f"sweep kv_write --protocol resp --rates 1k,2k,4k,8k,12k,16k,24k,32k {SWEEP}", 55),
-    single("latency-records", f"sweep produce --protocol grpc {RECORD_RATES} {SWEEP}", 65),
-    single("latency-kafka", f"sweep produce --protocol kafka {RECORD_RATES} {SWEEP}", 65),
+    Measurement("stages", "stages-1", "run kv_write --clients 1 --duration 10", 15),
+    Measurement("stages", "stages-64", "run kv_write --clients 64 --duration 10", 15),
+    single("backends", "compare backends --quick --budget 420s", 420),
+    single("allocators", "compare allocators --quick --rows '=skiplist;=kv_write;entries' --budget 600s", 600),
+    single("latency-keys", f"sweep kv_write --protocol resp --rates 2k,10k,20k,30k,40k {SWEEP}", 165),
+    single("latency-records", f"sweep produce --protocol grpc {RECORD_RATES} {SWEEP}", 200),
+    single("latency-kafka", f"sweep produce --protocol kafka {RECORD_RATES} {SWEEP}", 200),
     single("partitions", f"compare run produce --clients 256 {PARTITION_SIDES} --quick --duration 2 --budget 260s",
            265),
     single("failover-kill", "failover --fault kill --trials 30", 70),
@@ -51,12 +54,12 @@ PLAN: tuple[Measurement, ...] = (
     single("transports", "compare transports --quick --rows '=ingest;=kv_write;=kv_read' --budget 200s", 205),
     single("tls", "compare security --quick --rows '=ingest;=kv_write;=kv_read' --budget 280s", 285),
     single("kafka", "compare kafka --quick --budget 160s", 165),
-    Measurement("growth", "growth-keys", "run kv_a --keys 30k --clients 64 --duration 10", 16),
-    Measurement("growth", "growth-keys-10x", "run kv_a --keys 300k --clients 64 --duration 10", 45),
-    Measurement("growth", "growth-connections-10x", "run kv_a --keys 30k --clients 640 --duration 10", 16),
-    single("peers-kv", "peers kv --quick --blocks 15 --rows 'Redis by RESP;etcd by gRPC'", 210),
-    single("peers-etcd", "peers etcd --quick --blocks 15", 380),
-    single("peers-log", "peers log --quick --blocks 15 --rows 'Redis Streams;three nodes'", 400),
+    Measurement("growth", "growth-keys", "run kv_a --keys 30k --clients 64 --duration 30", 36),
+    Measurement("growth", "growth-keys-10x", "run kv_a --keys 300k --clients 64 --duration 30", 50),
+    Measurement("growth", "growth-connections-10x", "run kv_a --keys 30k --clients 640 --duration 30", 36),
+    single("peers-kv", "peers kv --quick --seconds 2 --blocks 15 --rows 'Redis by RESP;etcd by gRPC'", 340),
+    single("peers-etcd", "peers etcd --quick --seconds 3 --blocks 10", 580),
+    single("peers-log", "peers log --quick --seconds 3 --blocks 10 --rows 'Redis Streams;three nodes'", 500),
     single("peers-storage", "peers storage --quick --blocks 15 --rows 'storage random;storage large'", 320),
     single("peers-io", "peers io --quick --blocks 15 --rows 'direct random read QD32;fdatasync, recycled, posix'", 80),
 )

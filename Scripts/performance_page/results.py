@@ -13,8 +13,6 @@ Document = dict[str, Any]
 PAGES: dict[str, str] = {"run.json": "report.html", "result.json": "index.html", "peers.json": "peers.html"}
 # The whole command, which the result itself may not know, and the commit.
 ORIGIN: str = "origin.json"
-# The share of the processors at which the check no_steal voids a run; for comparisons that have no checks.
-STEAL_MAX: float = 0.1
 UNKNOWN: str = "unknown"
 
 
@@ -92,8 +90,8 @@ def flaws(document: Document) -> list[str]:
             found.append("it has no interleaved rows")
         elif "rule" not in document:
             found.append("its verdicts come from an earlier rule; run LoadGen report FOLDER --judge-again")
-        if "checks" not in document and document.get("steal", 0) > STEAL_MAX:
-            found.append(f"{document['steal']:.0%} of the processors went to other guests of the host")
+        if "checks" not in document:
+            found.append("it has no checks")
     else:
         found.append("its schema is not known")
     return found
@@ -110,6 +108,12 @@ def valid_result(folder: pathlib.Path) -> tuple[pathlib.Path, Document]:
     return files[0], document
 
 
+def commit_of(document: Document, expected: str | None) -> str:
+    environment: Document = document["environment"]
+    named: str = environment["commit"].rstrip("+") + "+" if environment["dirty"] else environment["commit"]
+    return clean_commit(named, "the result's LoadGen", expected)
+
+
 def load(folder: pathlib.Path) -> Result | None:
     """A published result; None if there is none."""
     if not folder.exists():
@@ -117,17 +121,16 @@ def load(folder: pathlib.Path) -> Result | None:
     try:
         file, document = valid_result(folder)
         origin: Document = read_json(folder / ORIGIN)
+        commit: str = commit_of(document, origin["commit"])
     except ResultError as error:
         raise ResultError(f"{folder} can't be quoted: {error}; remove it, or measure it again") from error
-    return Result(file, document, origin["command"], origin["commit"])
+    return Result(file, document, origin["command"], commit)
 
 
 def stage(output: pathlib.Path, folder: pathlib.Path, command: str, expected_commit: str | None) -> None:
     """Makes `folder` of what LoadGen wrote below `output`, if that is valid and of a clean commit."""
     file, document = valid_result(output)
-    environment: Document = document["environment"]
-    named: str = environment["commit"].rstrip("+") + "+" if environment["dirty"] else environment["commit"]
-    commit: str = clean_commit(named, "the result's LoadGen", expected_commit)
+    commit: str = commit_of(document, expected_commit)
     folder.mkdir(parents=True)
     for each in (file, file.with_name(PAGES[file.name])):
         if each.exists():

@@ -2,17 +2,9 @@
 from collections.abc import Iterable
 
 from . import comparisons
-from .results import PAGES, UNKNOWN, Document, Published, Result
+from .plan import PLAN
+from .results import PAGES, Document, Published, Result
 from .text import listed, table
-
-# The share of the processors at which the check no_steal warns; for comparisons that have no checks.
-STEAL_WARNING: float = 0.02
-
-
-def commit(result: Result) -> str:
-    if result.commit == UNKNOWN:
-        return "an unknown commit"
-    return "commit " + result.commit.replace("+", " with uncommitted changes")
 
 
 def machine(result: Result) -> str:
@@ -21,32 +13,31 @@ def machine(result: Result) -> str:
             f"{found['file_system']}")
 
 
-def measured(names: Iterable[str], published: Published) -> str:
-    """Names the commits of those that have a result, and the sections that have none."""
-    commits: list[str] = list(dict.fromkeys(commit(published[name]) for name in names if name in published))
-    missing: str = " ".join(name for name in names if name not in published)
-    parts: list[str] = [f"Measured at {listed(commits)}."] if commits else []
-    if missing:
-        parts.append(f"No result is published for `Scripts/performance --only {missing}`.")
-    return " ".join(parts)
+def measured(results: list[Result]) -> str:
+    """There is more than one commit only while the sections are being measured again."""
+    commits: str = listed(list(dict.fromkeys(f"commit {result.commit}" for result in results)))
+    machines: str = listed(list(dict.fromkeys(f"on {machine(result)}" for result in results)))
+    return f"Measured at {commits}, {machines}." if results else ""
+
+
+def missing(folders: Iterable[str], published: Published) -> str:
+    """Names the sections of those that have no result."""
+    absent: set[str] = set(folders) - published.keys()
+    sections: str = " ".join(dict.fromkeys(each.section for each in PLAN if each.folder in absent))
+    return f"No result is published for `Scripts/performance --only {sections}`." if sections else ""
 
 
 def warnings(document: Document) -> str:
-    if "checks" not in document:
-        return f"{100 * document['steal']:.0f} % steal" if document["steal"] > STEAL_WARNING else ""
     return ", ".join(dict.fromkeys(f"`{check['check']}`" for check in document["checks"] if not check["passed"]))
 
 
-def origins(results: list[Result], root: str) -> list[str]:
-    """A table of commands, and the machines that it names. `root` leads from the page to the repository."""
-    machines: list[str] = list(dict.fromkeys(machine(result) for result in results))
+def origins(results: list[Result], root: str) -> str:
+    """A table of commands. `root` leads from the page to the repository."""
     rows: list[list[str]] = []
     for result in results:
         report = result.file.with_name(PAGES[result.file.name])
         file = report if report.exists() else result.file
         size: str = comparisons.blocks(result.document["rows"]) if "rows" in result.document else "one run"
-        rows.append([
-            f"[{file.parent.name}]({root}/Results/published/{file.parent.name}/{file.name})", f"`{result.command}`",
-            f"{result.commit}, {chr(ord('A') + machines.index(machine(result)))}", size, warnings(result.document)])
-    return [table("report|command of LoadGen|commit, machine|size|warnings", rows),
-            " ".join(f"{chr(ord('A') + index)} is {text}." for index, text in enumerate(machines))]
+        rows.append([f"[{file.parent.name}]({root}/Results/published/{file.parent.name}/{file.name})",
+                     f"`{result.command}`", size, warnings(result.document)])
+    return table("report|command of LoadGen|size|warnings", rows)
