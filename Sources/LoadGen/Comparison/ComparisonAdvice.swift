@@ -13,6 +13,14 @@ struct AdvisedLoad: Codable, Hashable, Sendable {
     /// The arguments of LoadGen that all sides share.
     var command: String
     var windowSeconds: Double
+
+    /// A tail counts for the advice only if a side's windows add up to this. In less time, a few stalls decide it.
+    private static let tailSecondsMin: Double = 30
+
+    fileprivate func counts(_ row: ComparisonRow) -> Bool {
+        let isLongEnough = windowSeconds * Double(row.samples.side.count) >= Self.tailSecondsMin
+        return row.load == name && (isLongEnough || !row.row.hasPrefix(name + " p99"))
+    }
 }
 
 /// What a comparison found for one load.
@@ -80,7 +88,7 @@ extension ComparisonReport {
         guard isValid, failures.isEmpty else { return [] }
         return (loads ?? []).compactMap { load in
             var part = self
-            part.rows = rows.filter { $0.load == load.name }
+            part.rows = rows.filter(load.counts)
             return part.rows.contains { $0.verdict != .none } ? LoadAdvice(load: load, part: part) : nil
         }
     }

@@ -53,6 +53,11 @@ private func result(_ words: String..., factors: [String: [Double]], blocks: Int
         #expect(try result("allocators", factors: factors).conclusion.hasPrefix(choice + " small values"))
     }
 
+    @Test(arguments: [29, 30]) func aTailCountsOnlyWithEnoughTime(blocks: Int) throws {
+        let found = try result("backends", "--rows", "kv_write", factors: ["kv_write p99": [1, 3]], blocks: blocks)
+        #expect(found.conclusion.hasPrefix("Choose posix") == (blocks == 30))
+    }
+
     @Test func aDifferenceOutsideTheLoadsIsNamed() throws {
         let found = try result("backends", "--rows", "cold reads;failover", factors: ["failover": [1, 3]])
         #expect(found.conclusion.contains(#/uring is 3.0× slower .* in “failover”/#))
