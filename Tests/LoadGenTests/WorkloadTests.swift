@@ -40,6 +40,7 @@ import Testing
         ["get", "--distribution", "normal"], ["get", "--keys", "1"], ["produce", "--record-size", "4"],
         ["produce", "--record-size", "1000000", "--batch", "100"], ["produce", "--rate", "fast"],
         ["consume", "--threshold", "p99<5ms"], ["put", "--warmup", "601"], ["fanout", "--readers", "65"],
+        ["backlog", "--connections", "2"], ["backlog", "--protocol", "kafka", "--connections", "7"],
         ["produce", "--value-size", "64"], ["get", "--partitions", "3"], ["get", "--trials", "2"],
         ["get", "--no-failover"], ["skiplist", "--clients", "8"],
         ["get", "--rate", "20", "--workers", "4"], ["kv_e", "--protocol", "resp"], ["kv_a", "--protocol", "kafka"],

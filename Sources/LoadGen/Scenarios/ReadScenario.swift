@@ -17,6 +17,8 @@ struct ReadScenarioPlan: Sendable {
     var form: Form
     /// Reading ends earlier at the topic's end.
     var secondsMax: Double
+    /// Kafka's consumers that share each topic's partitions; nil for a reader of each partition.
+    var consumers: Int?
 }
 
 enum ReadScenario {
@@ -39,17 +41,18 @@ enum ReadScenario {
             }
         case .batches:
             let client = try ingest.connect(timeoutSeconds: ingest.giveUpSeconds)
-            let reading = await Task { try await readBatches(ingest, client, until: end, live) }.result
+            let reading = await Task { try await readBatches(plan, client, until: end, live) }.result
             await client.close()
             count = try reading.get()
         }
         try Interruption.check()
         let seconds = MonotonicClock.seconds(from: begun, to: MonotonicClock.now())
         let rate = Double(count) / seconds
+        let readers = plan.consumers.map { NumberText.counted($0, "consumer") } ?? "one reader for each partition"
         let how =
             plan.form == .records
             ? "records(of:from:), one reader"
-            : "\(ingest.client == .grpc ? "consumeBatches" : "Kafka's Fetch"), one reader for each partition"
+            : "\(ingest.client == .grpc ? "consumeBatches" : "Kafka's Fetch"), \(readers)"
         let partitions = NumberText.counted(Int(ingest.partitions) * ingest.topicCount, "partition")
         return ScenarioResult(
             scenario: "consume_\(plan.form.rawValue)", operation: "consume",
@@ -83,20 +86,27 @@ enum ReadScenario {
     }
 
     private static func readBatches(
-        _ plan: IngestPlan, _ source: any BatchClient, until end: UInt64, _ live: LiveCounters
+        _ plan: ReadScenarioPlan, _ source: any BatchClient, until end: UInt64, _ live: LiveCounters
     ) async throws -> UInt64 {
         let count = RecordCount()
+        @Sendable func take(_ bytes: [UInt8]) throws -> UInt64? {
+            let batches = try RecordBatchView.batches(in: bytes)
+            let records = batches.reduce(UInt64(0)) { $0 + UInt64($1.count) }
+            count.records.add(records, ordering: .relaxed)
+            live.add(ok: records)
+            if MonotonicClock.now() >= end || Interruption.isRequested { return nil }
+            return batches.last?.endOffset
+        }
+        let partitions = plan.ingest.partitions
+        let readers = plan.consumers.map { UInt32($0) } ?? partitions
         try await withThrowingDiscardingTaskGroup { group in
-            for (topic, partition) in plan.topics.flatMap({ topic in (0..<plan.partitions).map { (topic, $0) } }) {
+            for (topic, reader) in plan.ingest.topics.flatMap({ topic in (0..<readers).map { (topic, $0) } }) {
                 group.addTask {
-                    try await source.readBatches(topic: topic, partition: partition, following: nil) { bytes in
-                        let batches = try RecordBatchView.batches(in: bytes)
-                        let records = batches.reduce(UInt64(0)) { $0 + UInt64($1.count) }
-                        count.records.add(records, ordering: .relaxed)
-                        live.add(ok: records)
-                        if MonotonicClock.now() >= end || Interruption.isRequested { return nil }
-                        return batches.last?.endOffset
+                    guard let kafka = source as? KafkaDriver else {
+                        return try await source.readBatches(topic: topic, partition: reader, following: nil, take)
                     }
+                    let own = Array(stride(from: reader, to: partitions, by: Int(readers)))
+                    try await kafka.readBatches(topic: topic, partitions: own, following: nil, take)
                 }
             }
         }

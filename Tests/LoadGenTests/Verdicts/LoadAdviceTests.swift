@@ -33,7 +33,7 @@ private func result(_ words: String..., factors: [String: [Double]], blocks: Int
             ])
         #expect(
             found.conclusion.hasPrefix(
-                "Choose uring for pipelined reads that miss every cache. Choose posix for consumers that catch up "
+                "Choose uring for pipelined reads that miss every cache. Choose posix for a consumer that catches up "
                     + "from the disk. No side was clearly better for "))
         let advice = Dictionary(uniqueKeysWithValues: found.loadAdvice.map { ($0.load.name, $0.text) })
         let (reads, writes) = (try #require(advice["cold reads"]), try #require(advice["kv_write"]))

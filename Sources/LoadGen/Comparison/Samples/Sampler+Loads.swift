@@ -11,18 +11,19 @@ extension Sampler {
         [
             advised(
                 .ingest, for: "large batches of records", stage: "log",
-                "A large append syncs its own file, and waits for the disk under both backends."),
+                "Each large append syncs its own file. The ring submits a thread's waiting appends together."),
             advised(
                 .keyWrite, for: "durable writes of keys", stage: "log",
                 "Keys have one log, and a single write and its sync are the same system calls under both backends."),
             advised(
                 .keyRead, Self.pipelined + [.keys(100_000), .valueBytes(1024), .coldPageCache], name: "cold reads",
                 for: "pipelined reads that miss every cache",
-                "The ring hands all waiting reads to the disk at once. With posix, a thread waits for each read."),
+                "The ring hands many waiting reads to the disk at once. With posix, a thread waits for each read."),
             advised(
-                .backlog, [.nodes(1), .partitions(64), .recordBytes(1024), .wire(.kafka), .coldPageCache],
-                name: "catch-up", for: "consumers that catch up from the disk",
-                "A consumer reads large pieces of a log in order, so there are few reads for the ring to combine."),
+                .backlog,
+                [.nodes(1), .partitions(64), .recordBytes(1024), .wire(.kafka), .connections(1), .coldPageCache],
+                name: "catch-up", for: "a consumer that catches up from the disk",
+                "The ring reads the partitions of a Fetch at once. With posix, they are read one after another."),
             advised(
                 .produce, [.partitions(64), .clients(256)], name: "many partitions", for: "writes to many partitions",
                 stage: "log", "Under both backends, small appends to many logs share one write of the journal."),
@@ -51,7 +52,7 @@ extension Sampler {
             advised(
                 .keyWrite, Self.pipelined + [.valueSizes(32...4096), window], name: "large entries",
                 for: "values of up to 4 KiB through many flushes", stage: "apply", adding: tails,
-                "A large value costs more to copy and to write than to allocate."),
+                "An entry is one allocation whatever its size, while the work of copying and writing it grows."),
         ]
     }
 

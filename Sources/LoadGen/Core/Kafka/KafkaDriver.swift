@@ -13,6 +13,8 @@ package struct KafkaDriver: BatchClient {
     static let timeoutMs: Int32 = 30_000
     /// As much as Strata's gRPC stream sends in one message, and as Kafka's clients ask of one partition.
     private static let fetchBytes: Int32 = 1024 * 1024
+    /// What Kafka's clients ask of all partitions together.
+    private static let fetchBytesMax: Int = 50 * 1024 * 1024
     /// How long a broker holds the fetch of a reader that has all there is.
     private static let followWaitMs: Int32 = 200
     private static let replicasUsual: Int = 3
@@ -86,26 +88,38 @@ package struct KafkaDriver: BatchClient {
         throw LoadGenError.cluster(code.text(message))
     }
 
-    /// Returns a connection to a partition's leader, and the first offset that the leader has.
-    func leader(_ topic: String, _ partition: UInt32) async throws -> (connection: KafkaConnection, first: Int64) {
+    /// Returns a connection to a partition's leader, and the first offsets of that partition and of those `others`
+    /// that the same broker leads.
+    func leader(
+        _ topic: String, _ partition: UInt32, others: Set<UInt32> = []
+    ) async throws -> (connection: KafkaConnection, first: [UInt32: Int64]) {
         let what = "find the leader of \(topic)-\(partition)"
-        var request = ListOffsetsRequest()
-        request.topics = [ListOffsetsRequest.Topic()]
-        request.topics[0].name = topic
-        request.topics[0].partitions = [ListOffsetsRequest.Partition()]
-        request.topics[0].partitions[0].index = Int32(clamping: partition)
-        request.topics[0].partitions[0].timestamp = ListOffsetsRequest.earliest
         return try await retrying(what) {
             let known = try await metadata([topic])
             try Self.check(known.topics.first?.errorCode ?? .unknownTopicOrPartition, what)
-            let leader = known.topics.first?.partitions.first { $0.index == partition }?.leaderID ?? -1
+            let all = known.topics.first?.partitions ?? []
+            let leader = all.first { $0.index == partition }?.leaderID ?? -1
+            let led = others.intersection(all.filter { $0.leaderID == leader }.map { UInt32(clamping: $0.index) })
+                .union([partition])
+            var request = ListOffsetsRequest()
+            request.topics = [ListOffsetsRequest.Topic()]
+            request.topics[0].name = topic
+            request.topics[0].partitions = led.map { index in
+                var asked = ListOffsetsRequest.Partition()
+                (asked.index, asked.timestamp) = (Int32(clamping: index), ListOffsetsRequest.earliest)
+                return asked
+            }
             let connection = try await KafkaConnection(
                 to: try Self.address(of: leader, in: known), access: access)
             do {
-                let found = try await connection.ask(request).topics.first?
-                    .partitions.first
-                try Self.check(found?.errorCode ?? .unknownServerError, what)
-                return (connection, found?.offset ?? 0)
+                let answers = try await connection.ask(request).topics.first?.partitions ?? []
+                var first: [UInt32: Int64] = [:]
+                for index in led {
+                    let found = answers.first { $0.index == index }
+                    try Self.check(found?.errorCode ?? .unknownServerError, what)
+                    first[index] = found?.offset
+                }
+                return (connection, first)
             } catch {
                 connection.close()
                 throw error
@@ -172,70 +186,92 @@ package struct KafkaDriver: BatchClient {
         topic: String, partition: UInt32, following start: UInt64?,
         _ body: @escaping @Sendable ([UInt8]) throws -> UInt64?
     ) async throws {
-        let what = "read \(topic)-\(partition)"
-        var position = start.map { Int64(clamping: $0) }
+        try await readBatches(topic: topic, partitions: [partition], following: start, body)
+    }
+
+    /// Reads as one consumer: each fetch asks a broker for all of `partitions` that it leads. Brokers take turns.
+    /// - Precondition: only a single partition is followed.
+    package func readBatches(
+        topic: String, partitions: [UInt32], following start: UInt64?, _ body: ([UInt8]) throws -> UInt64?
+    ) async throws {
+        precondition(start == nil || partitions.count == 1, "the first broker's turn would never end")
+        var unread = Set(partitions)
+        var positions: [UInt32: Int64] = start.map { [partitions[0]: Int64(clamping: $0)] } ?? [:]
         // Each attempt that gets further has the whole time-out again.
-        var isAtEnd = false
-        while !isAtEnd {
-            isAtEnd = try await retrying(what) {
-                let (connection, first) = try await leader(topic, partition)
+        while let partition = unread.min() {
+            try await retrying("read \(topic)-\(partition)") {
+                let (connection, first) = try await leader(topic, partition, others: unread)
                 defer { connection.close() }
-                let begin = position ?? first
-                var offset = begin
-                defer { position = offset }
+                let begin = first.merging(positions.filter { first[$0.key] != nil }) { $1 }
+                var offsets = begin
+                defer { positions.merge(offsets) { $1 } }
                 do {
-                    try await read(topic, partition, from: &offset, on: connection, follows: start != nil, body)
-                    return true
-                } catch let error as LoadGenError where error.isTransient && offset > begin {
-                    return false
+                    let goesOn = try await read(topic, from: &offsets, on: connection, follows: start != nil, body)
+                    unread = goesOn ? unread.subtracting(first.keys) : []
+                } catch let error as LoadGenError where error.isTransient && offsets != begin {
+                    return
                 }
             }
         }
     }
 
     /// Like Kafka's own consumers, it sends the next fetch before `body` looks at the last one's batches.
+    /// - Returns: false if `body` has asked to stop.
     private func read(
-        _ topic: String, _ partition: UInt32, from offset: inout Int64, on connection: KafkaConnection, follows: Bool,
+        _ topic: String, from offsets: inout [UInt32: Int64], on connection: KafkaConnection, follows: Bool,
         _ body: ([UInt8]) throws -> UInt64?
-    ) async throws {
-        let what = "read \(topic)-\(partition)"
-        var request = FetchRequest()
-        request.minBytes = 1
-        if follows { request.maxWaitMs = Self.followWaitMs }
-        request.maxBytes = Self.fetchBytes
-        request.topics = [FetchRequest.Topic()]
-        request.topics[0].name = topic
-        request.topics[0].partitions = [FetchRequest.Partition()]
-        request.topics[0].partitions[0].index = Int32(clamping: partition)
-        request.topics[0].partitions[0].maxBytes = Self.fetchBytes
-        func fetch(_ offset: Int64) throws -> EventLoopFuture<FetchResponse> {
-            request.topics[0].partitions[0].fetchOffset = offset
-            return try connection.send(request)
-        }
-        var next: EventLoopFuture<FetchResponse>? = try fetch(offset)
+    ) async throws -> Bool {
+        let what = "read \(topic)"
+        // The partitions that are not at their end, with their next offsets.
+        var wanted = offsets
+        var next: EventLoopFuture<FetchResponse>? = try connection.send(Self.fetch(topic, wanted, follows: follows))
         while let answer: FetchResponse = try await next?.get() {
             try Self.check(answer.errorCode, what)
-            guard let found: FetchResponse.Partition = answer.topics.first?.partitions.first else {
+            guard let parts = answer.topics.first?.partitions, !parts.isEmpty else {
                 // A broker answers so while it throttles a client.
                 try await Task.sleep(for: .milliseconds(min(max(answer.throttleTimeMs, 0), Self.timeoutMs)))
                 throw LoadGenError.cluster("the broker's answers are empty")
             }
-            try Self.check(found.errorCode, what)
-            guard offset < found.highWatermark else {
-                next = follows && !Task.isCancelled ? try fetch(offset) : nil
-                continue
+            var (batches, hasEnd): ([(partition: UInt32, bytes: [UInt8], end: Int64)], Bool) = ([], false)
+            for found in parts {
+                let partition = UInt32(clamping: found.index)
+                try Self.check(found.errorCode, "\(what)-\(partition)")
+                guard var offset = wanted[partition] else { continue }
+                if let (bytes, end) = Self.wholeBatches(found.records), end > offset {
+                    batches.append((partition, bytes, end))
+                    offset = end
+                }
+                hasEnd = hasEnd || offset >= found.highWatermark
+                wanted[partition] = follows || offset < found.highWatermark ? offset : nil
             }
-            guard let (bytes, end) = Self.wholeBatches(found.records), end > offset else {
-                throw LoadGenError.cluster("the broker sends no batch at offset \(offset)")
-            }
-            next = follows || end < found.highWatermark ? try fetch(end) : nil
-            offset = end
-            do {
-                guard try body(bytes) != nil else { return }
-            } catch {
-                throw error as? LoadGenError ?? LoadGenError.failed("could not \(what): \(error)")
+            guard hasEnd || !batches.isEmpty else { throw LoadGenError.cluster("the broker sends no batch") }
+            let isDone = wanted.isEmpty || (follows && batches.isEmpty && Task.isCancelled)
+            next = isDone ? nil : try connection.send(Self.fetch(topic, wanted, follows: follows))
+            for batch in batches {
+                offsets[batch.partition] = batch.end
+                do {
+                    guard try body(batch.bytes) != nil else { return false }
+                } catch {
+                    throw error as? LoadGenError ?? LoadGenError.failed("could not \(what): \(error)")
+                }
             }
         }
+        return true
+    }
+
+    private static func fetch(_ topic: String, _ offsets: [UInt32: Int64], follows: Bool) -> FetchRequest {
+        var request = FetchRequest()
+        request.minBytes = 1
+        if follows { request.maxWaitMs = followWaitMs }
+        request.maxBytes = Int32(min(offsets.count * Int(fetchBytes), fetchBytesMax))
+        request.topics = [FetchRequest.Topic()]
+        request.topics[0].name = topic
+        request.topics[0].partitions = offsets.sorted { $0.key < $1.key }.map { index, offset in
+            var asked = FetchRequest.Partition()
+            (asked.index, asked.fetchOffset, asked.maxBytes) = (Int32(clamping: index), offset, fetchBytes)
+            return asked
+        }
+        return request
     }
 
     /// Drops the cut batch with which a broker may fill an answer.

@@ -203,7 +203,7 @@ extension Suite {
         let isBacklog = workload.workload == .backlog
         let reads = ReadScenarioPlan(
             ingest: load.plan, form: isBacklog ? .batches : .records,
-            secondsMax: isBacklog ? Self.preparationSecondsMax : plan.writeSeconds)
+            secondsMax: isBacklog ? Self.preparationSecondsMax : plan.writeSeconds, consumers: workload.connections)
         let live = begin(workload, "what was written, from its beginning")
         var result = try Blocking.run { try await ReadScenario.run(reads, live: live) }
         result.scenario = workload.workload.row

@@ -47,8 +47,10 @@ package struct WorkloadOptions: ParsableArguments {
     var keySize: Int?
 
     @Option(
-        help:
-            "For keys: connections that the clients share (default: one each; by grpc and etcd, one for each thread).",
+        help: """
+            For keys: connections that the clients share (default: one each; by grpc and etcd, one for each thread). \
+            For backlog by kafka: consumers that share a topic's partitions (default: one for each).
+            """,
         transform: TypedOption.count)
     var connections: Int?
 
@@ -291,6 +293,11 @@ package struct WorkloadOptions: ParsableArguments {
         guard sizes.upperBound * plan.shape.records <= WorkloadPlan.batchBytesMax else {
             throw .usage("--batch times --record-size must be at most 8 MiB")
         }
+        plan.connections = connections
+        try OptionValue.check("connections", connections ?? 1, 1...suite.partitions)
+        guard connections == nil || wireProtocol == .kafka else {
+            throw .usage("only Kafka's Fetch reads several partitions: add --protocol kafka to --connections")
+        }
         guard [.grpc, .kafka].contains(wireProtocol ?? .grpc) else {
             throw .usage("records go by --protocol grpc or kafka")
         }
@@ -383,7 +390,7 @@ package struct WorkloadOptions: ParsableArguments {
         var given: [(name: String, isGiven: Bool, isOfUse: Bool)] = [
             ("mix", mix != nil, hasKeys), ("distribution", distribution != nil, hasKeys),
             ("keys", keys != nil, hasKeys), ("key-size", keySize != nil, hasKeys),
-            ("connections", connections != nil, hasKeys), ("ttl", ttl != nil, hasKeys),
+            ("connections", connections != nil, hasKeys || workload == .backlog), ("ttl", ttl != nil, hasKeys),
             ("scan-length", scanLength != nil, hasKeys), ("topics", topics != nil, hasTopics),
             ("record-size", recordSize != nil, hasTopics), ("record-keys", recordKeys != nil, hasTopics),
             ("compression", compression != nil, hasTopics), ("replicas", replicas != nil, hasTopics),

@@ -130,6 +130,7 @@ package struct WorkloadPlan: Hashable, Sendable {
                 ("tombstones", workload == .compact ? "\(shape.tombstonePercent)" : nil),
                 ("batch", "\(shape.records)"), ("compression", "\(shape.compression)"),
                 ("acks", workload == .produce || workload == .ingest ? acks.rawValue : nil),
+                ("connections", connections.map(String.init)),
                 ("readers", workload == .fanout ? "\(readers)" : nil),
                 ("clients", rate == nil && suite.rates == nil ? "\(suite.clients)" : batchesInFlight.map(String.init)),
                 ("topic-setting", pairs.isEmpty ? nil : "[\(pairs.joined(separator: ", "))]"),
