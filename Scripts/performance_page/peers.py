@@ -102,7 +102,7 @@ def names(pair: Pair, verdict: str) -> str:
     for name, row in pair.rows.items():
         operation, _, quantity = name.rpartition(" ")
         if quantity not in ("p99", "CPU") or operation not in pair.rows:
-            operation, quantity = name, "rate" if f"{name} p99" in pair.rows else ""
+            operation, quantity = name, "rate" if pair.rows.keys() & {f"{name} p99", f"{name} CPU"} else ""
         if row["verdict"] == verdict:
             operations.setdefault(operation, []).append(quantity)
     return "; ".join(name + (f" ({', '.join(own)})" if any(own) else "") for name, own in operations.items()) or "–"

@@ -39,7 +39,7 @@ PLAN: tuple[Measurement, ...] = (
     Measurement("stages", "stages-1", "run kv_write --clients 1 --duration 10", 15),
     Measurement("stages", "stages-64", "run kv_write --clients 64 --duration 10", 15),
     single("backends", "compare backends --quick --budget 420s", 420),
-    single("allocators", "compare allocators --quick --rows '=skiplist;=kv_write;entries' --budget 600s", 600),
+    single("allocators", "compare allocators --quick --rows '=skiplist;=kv_write;entries' --blocks 14", 610),
     single("latency-keys", f"sweep kv_write --protocol resp --rates 2k,10k,20k,30k,40k {SWEEP}", 165),
     single("latency-records", f"sweep produce --protocol grpc {RECORD_RATES} {SWEEP}", 200),
     single("latency-kafka", f"sweep produce --protocol kafka {RECORD_RATES} {SWEEP}", 200),

@@ -172,7 +172,7 @@ QUESTIONS: dict[str, Question] = {
         "[Measuring](Measuring.md#where-one-writes-time-goes) defines the stages."),
     "backends": Question(
         "Does io_uring make a server faster?", ["backends"], sides, "Each row's ratio of uring to posix",
-        "Each run starts new servers. In catch-up, the window fills the topic, and the readers take all of it. "
+        "Each run starts new servers. In catch-up, the window fills the topic, and the consumer reads all of it. "
         "[Decision 8](Decisions/0008-what-goes-through-the-ring.md) says what goes through the ring."),
     "allocators": Question(
         "Does the allocator matter on a server?", ["allocators"], sides, "Each row's ratio to the system's allocator",

@@ -27,4 +27,7 @@ def is_quotable(result: Result, row: Document) -> bool:
     # A store's percentile covers a fixed amount of work with all its compactions, and no window.
     if not re.search(r" p99(\.9+)?$", row["row"]) or row["row"].startswith("storage "):
         return True
+    # The events of a burst have no window either, and take less than a second.
+    if row["row"].endswith(": events p99"):
+        return False
     return (window_seconds(result, row) or 0) * len(row["samples"]["side"]) >= SECONDS_MIN
