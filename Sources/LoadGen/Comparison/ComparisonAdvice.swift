@@ -83,7 +83,7 @@ struct LoadAdvice {
 }
 
 extension ComparisonReport {
-    /// One for each measured load that has advice. A comparison that is not valid or not whole has none.
+    /// One for each measured load that has advice. An invalid or failed comparison has none.
     var loadAdvice: [LoadAdvice] {
         guard isValid, failures.isEmpty else { return [] }
         return (loads ?? []).compactMap { load in
