@@ -75,7 +75,8 @@ struct LoadAdvice {
         else { return nil }
         let others = stages.map { "\(NumberText.threeDigits($0.other)) ms with \($0.otherSide)" }
         return "With \(first.baselineSide), a write spends \(NumberText.threeDigits(first.baseline)) of its "
-            + "\(NumberText.threeDigits(whole.baseline)) ms \(place). That stage takes \(ComparisonText.listed(others))."
+            + "\(NumberText.threeDigits(whole.baseline)) ms \(place). "
+            + "That stage takes \(ComparisonText.listed(others))."
     }
 
     /// Ends the name of the row with a write's mean time.
