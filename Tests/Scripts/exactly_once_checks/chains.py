@@ -40,7 +40,7 @@ FENCED_BY_GROUP: str = r"ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|CommitFailed"
 # or if librdkafka drops a broker during a call. librdkafka calls a subscribed topic unknown while its cache lacks it.
 OUTAGE: str = (r"TIMED_OUT|Timeout|TimedOut|_TRANSPORT|KafkaConnection|NodeNotReady|LeaderNotAvailable|"
                r"NotLeaderForPartition|NOT_LEADER_FOR_PARTITION|_UNKNOWN_PARTITION|_DESTROY|librdkafka-5511|"
-               r"Subscribed topic not available")
+               r"Subscribed topic not available|DbClosedError-after-lost-partitions")
 
 
 @dataclasses.dataclass(frozen=True)

@@ -9,7 +9,16 @@ def count(number: str, state: State) -> str:
     return f"{number} {total}"
 
 
-application = Application(
+class Counter(Application):
+    """When its session ends, Quix Streams 3.28 closes its stores, but keeps the checkpoint that uses them."""
+    has_lost_partitions: bool = False
+
+    def _on_lost(self, *arguments: object) -> None:
+        self.has_lost_partitions = True
+        super()._on_lost(*arguments)
+
+
+application = Counter(
     broker_address=orders.BOOTSTRAP, consumer_group="chain", auto_offset_reset="earliest",
     processing_guarantee="exactly-once", state_dir=f"{orders.NAME}.state", commit_interval=orders.PAUSE_SECONDS,
     consumer_extra_config=orders.CONSUMER, producer_extra_config=orders.PRODUCER)
@@ -26,5 +35,6 @@ except Exception as failure:
     while error:
         causes += [each for each in (*error.args, getattr(error, "error", None)) if isinstance(each, KafkaError)]
         error = error.__context__
-    orders.report(causes[-1].name() if causes else type(failure).__name__, [failure, *causes])
+    name = type(failure).__name__ + ("-after-lost-partitions" if application.has_lost_partitions else "")
+    orders.report(causes[-1].name() if causes else name, [failure, *causes])
     raise
