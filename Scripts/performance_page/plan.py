@@ -32,19 +32,20 @@ def single(name: str, command: str, seconds: int) -> Measurement:
 SWEEP: str = "--duration 30 --slo 'p99<50ms,errors<0.1%'"
 RECORD_RATES: str = "--rates 25k,100k,200k,300k,500k"
 # Each count divides the number of clients, so all sides have equally many batches in flight.
-PARTITION_SIDES: str = " ".join(f"--side 'name={count} --partitions {count}'" for count in (1, 4, 16, 64, 256))
+PARTITION_SIDES: str = " ".join(f"--side 'name={count} --partitions {count}'" for count in (1, 16, 64, 256))
 
 # With a --budget, LoadGen gives the blocks to the rows that have no verdict yet.
 PLAN: tuple[Measurement, ...] = (
     Measurement("stages", "stages-1", "run kv_write --clients 1 --duration 10", 15),
     Measurement("stages", "stages-64", "run kv_write --clients 64 --duration 10", 15),
-    single("backends", "compare backends --quick --budget 420s", 420),
+    single("backends", "compare backends --quick --rows '=ingest;=kv_write;cold reads;catch-up;many' --budget 420s",
+           420),
     single("allocators", "compare allocators --quick --rows '=skiplist;=kv_write;entries' --blocks 14", 610),
     single("latency-keys", f"sweep kv_write --protocol resp --rates 2k,10k,20k,30k,40k {SWEEP}", 165),
     single("latency-records", f"sweep produce --protocol grpc {RECORD_RATES} {SWEEP}", 200),
     single("latency-kafka", f"sweep produce --protocol kafka {RECORD_RATES} {SWEEP}", 200),
-    single("partitions", f"compare run produce --clients 256 {PARTITION_SIDES} --quick --duration 2 --budget 260s",
-           265),
+    single("partitions", f"compare run produce --clients 256 {PARTITION_SIDES} --warmup 5 --duration 2 --blocks 7",
+           280),
     single("failover-kill", "failover --fault kill --trials 30", 70),
     single("failover-pause", "failover --fault pause --trials 30", 70),
     single("failover-cut", "failover --fault partition --trials 30", 70),

@@ -30,6 +30,7 @@ private func result(_ words: String..., factors: [String: [Double]], blocks: Int
             factors: [
                 "cold reads": [1, 2.5], "cold reads context switches": [1, 0.1], "cold reads server CPU": [1, 0.6],
                 "catch-up": [1, 0.6], "kv_write kernel time": [1, 0.01], "kv_write stage log": [0.3, 0.3],
+                "many partitions server CPU": [1, 0.5],
             ])
         #expect(
             found.conclusion.hasPrefix(

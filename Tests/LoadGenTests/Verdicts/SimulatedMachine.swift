@@ -86,7 +86,7 @@ final class SimulatedMachine: ComparisonMachine {
         let rows = measurement.rows.enumerated().map { ComparedRow($1.name, $1.quantity, isPrimary: $0 == 0) }
         // With the start and the end of its processes.
         let known: [String: Double] = [
-            "skiplist": 1, "failover": 4, "cold reads": 6.5, "catch-up": 3, "many partitions": 3, "small entries": 5,
+            "skiplist": 1, "failover": 4, "cold reads": 6.5, "catch-up": 3, "many partitions": 6.5, "small entries": 5,
         ]
         let runSeconds = known[measurement.name] ?? 2
         return Measurement(name: measurement.name, sides: Array(["A", "B", "C"].prefix(sides)), rows: rows) {

@@ -23,10 +23,13 @@ extension Sampler {
                 .backlog,
                 [.nodes(1), .partitions(64), .recordBytes(1024), .wire(.kafka), .connections(1), .coldPageCache],
                 name: "catch-up", for: "a consumer that catches up from the disk",
-                "The ring reads the partitions of a Fetch at once. With posix, they are read one after another."),
+                "The ring reads the partitions of a Fetch at once, but these reads are large and few."),
+            // A node needs some seconds to make its journal. Until then, each log syncs its own file.
             advised(
-                .produce, [.partitions(64), .clients(256)], name: "many partitions", for: "writes to many partitions",
-                stage: "log", "Under both backends, small appends to many logs share one write of the journal."),
+                .produce, [.partitions(64), .clients(256), .warmup(4)], name: "many partitions",
+                for: "writes to many partitions", stage: "log", countsCosts: false,
+                "Small appends to many logs share one write of the journal under both backends. The ring serves "
+                    + "those that sync their own files, as all do in the first seconds of such a load."),
         ]
     }
 
@@ -58,20 +61,21 @@ extension Sampler {
 
     /// - Parameters:
     ///   - stage: the stage of a write that the option changes; nil for a load that only reads.
+    ///   - countsCosts: false if the warm-up, which costs include, is unlike the window.
     ///   - figures: further rows that count for the advice.
     private func advised(
         _ load: Workload, _ options: [RunOption] = [], name: String? = nil, for purpose: String, stage: String? = nil,
-        adding figures: KeyValuePairs<String, RunFigure> = [:], _ mechanism: String
+        countsCosts: Bool = true, adding figures: KeyValuePairs<String, RunFigure> = [:], _ mechanism: String
     ) -> Measurement {
         let name = name ?? load.row
         var rows = figures.map { ComparedRow("\(name) \($0)", of: $1) }
-        var causes: [RunFigure?] = load == .skiplist ? [] : [.userTime, .kernelTime, .contextSwitches]
+        var causes: [RunFigure?] = load == .skiplist || !countsCosts ? [] : [.userTime, .kernelTime, .contextSwitches]
         if let stage {
             rows.append(ComparedRow("\(name) \(LoadAdvice.wholeWrite)", of: .meanLatency, detail: RowDetail()))
             causes.append(.stage(stage))
         }
         rows += Self.details(of: load, name: name).filter { causes.contains($0.figure) }
-        var measurement = workload(.run(load), options, name: name, adding: rows)
+        var measurement = workload(.run(load), options, name: name, countsCosts: countsCosts, adding: rows)
         measurement.load = AdvisedLoad(
             name: name, purpose: purpose, mechanism: mechanism,
             command: ComparisonText.shellLine(["run", load.row] + options.map(\.word)),

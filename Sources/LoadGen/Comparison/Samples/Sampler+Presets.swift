@@ -30,7 +30,7 @@ extension Sampler {
     static func tour(of kind: ComparisonKind) -> Set<String> {
         switch kind {
         case .aa: ["kv_write"]
-        case .backends: ["skiplist", "ingest", "kv_write", "cold reads", "catch-up", "many partitions"]
+        case .backends: ["skiplist", "kv_write", "cold reads", "catch-up", "many partitions"]
         case .allocators: ["skiplist", "kv_write", "small entries"]
         case .keys: ["expiry", "history"]
         case .engines, .transports, .security: ["ingest", "kv_write", "kv_read", "failover"]

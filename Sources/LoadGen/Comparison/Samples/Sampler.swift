@@ -37,10 +37,11 @@ struct Sampler {
     /// - Parameters:
     ///   - name: begins the names of the rows, in place of the workload's name.
     ///   - isPaced: the rate is given, so the latency tells the sides apart.
+    ///   - countsCosts: false shows the processor time, but bases no advice on it.
     ///   - more: rows after the usual ones. A row that a run has no figure for is left out of the result.
     func workload(
         _ subject: Subject, _ options: [RunOption] = [], name: String? = nil, isPaced: Bool = false,
-        readsBack: Bool = false, adding more: [ComparedRow] = []
+        readsBack: Bool = false, countsCosts: Bool = true, adding more: [ComparedRow] = []
     ) -> Measurement {
         assert(subject.isWorkload, "only run and failover write a sample")
         let name = name ?? subject.name
@@ -59,7 +60,11 @@ struct Sampler {
             (lengths, compared) = ([.duration(size.skipListSeconds)], [.allocator])
         default: break
         }
-        let rows = figures.enumerated().map { ComparedRow(name + $1.suffix, of: $1.1, isPrimary: $0 == 0) } + more
+        let usual = figures.enumerated().map { place, figure in
+            let detail = figure.1 == .processor && !countsCosts ? RowDetail() : nil
+            return ComparedRow(name + figure.suffix, of: figure.1, isPrimary: place == 0, detail: detail)
+        }
+        let rows = usual + more
         // A debug build must not rebuild itself here. Its check release_build voids the comparison.
         let flags: [RunOption] = size.isQuick ? [.debugOk, .quick] : [.debugOk]
         // Only reading back shows that transactions were atomic.
