@@ -41,7 +41,7 @@ PLAN: tuple[Measurement, ...] = (
     single("backends", "compare backends --quick --rows '=ingest;=kv_write;cold reads;catch-up;many' --budget 420s",
            420),
     single("allocators", "compare allocators --quick --rows '=skiplist;=kv_write;entries' --blocks 14", 610),
-    single("latency-keys", f"sweep kv_write --protocol resp --rates 2k,10k,20k,30k,40k {SWEEP}", 165),
+    single("latency-keys", f"sweep kv_write --protocol resp --clients 512 --rates 2k,10k,20k,30k,40k {SWEEP}", 165),
     single("latency-records", f"sweep produce --protocol grpc {RECORD_RATES} {SWEEP}", 200),
     single("latency-kafka", f"sweep produce --protocol kafka {RECORD_RATES} {SWEEP}", 200),
     single("partitions", f"compare run produce --clients 256 {PARTITION_SIDES} --warmup 5 --duration 2 --blocks 7",

@@ -187,7 +187,7 @@ QUESTIONS: dict[str, Question] = {
         "What do more partitions cost?", ["partitions"], partitions,
         "Rate and processor time over the number of partitions",
         "Each dot is a run, and the line joins the medians. Batches of 100 records wait for their answers, equally "
-        "many on each side. The processor time includes the warm-up, in which the nodes have no journal yet."),
+        "many on each side. The processor time includes the warm-up, during which the nodes make their journals."),
     "failover": Question(
         "How long do writes stop when a leader fails?", list(FAULTS), failover, "The gap of each trial, by fault",
         "A killed process closes its sockets, which tells the other nodes at once. After a pause or a cut they wait "
