@@ -33,7 +33,11 @@ struct SoakPlan: Sendable {
 struct NodeHoldings: Hashable, Sendable {
     var memoryBytes: UInt64
     var openFiles: Int
+    /// Without the journal.
     var diskBytes: UInt64
+
+    /// A node makes its journal when a load first needs it, which can be at any time. The file never grows.
+    private static let journalPaths: Set<String> = ["node/journal", "node/journal.new"]
 
     /// Nil when the process is gone.
     static func of(_ pid: pid_t, folder: String) -> NodeHoldings? {
@@ -44,11 +48,11 @@ struct NodeHoldings: Hashable, Sendable {
             memoryBytes: usage.residentBytes, openFiles: files.count, diskBytes: allocatedBytes(below: folder))
     }
 
-    /// Sums the allocated bytes of all files, skipping files that are deleted meanwhile.
+    /// Sums the allocated bytes of the other files, skipping those that are deleted meanwhile.
     private static func allocatedBytes(below folder: String) -> UInt64 {
         guard let paths = FileManager.default.enumerator(atPath: folder) else { return 0 }
         var sum: UInt64 = 0
-        for case let path as String in paths {
+        for case let path as String in paths where !journalPaths.contains(path) {
             var status = stat()
             if lstat("\(folder)/\(path)", &status) == 0 { sum += UInt64(max(status.st_blocks, 0)) * 512 }
         }
