@@ -14,6 +14,7 @@ final class PeerServers {
     private let folder: String
 
     static let startSeconds = 20.0
+    static let clusterStartsMax: Int = 5
 
     /// Each process gets two ports: one for clients and one for its peers.
     private init(folder: String, nodes: Int, seed: UInt64) throws(LoadGenError) {
@@ -107,6 +108,36 @@ final class PeerServers {
     /// NATS with a JetStream stream on all nodes.
     /// - Parameter isDurable: it syncs before it answers; see ``syncsNATS(version:)``.
     static func nats(
+        _ path: String, nodes: Int, isDurable: Bool, folder: String, seed: UInt64
+    ) throws(LoadGenError) -> PeerServers {
+        // Some new clusters of NATS 2.10 keep answering "no suitable peers for placement", and waiting does not help.
+        try firstReady(of: nodes > 1 ? clusterStartsMax : 1, in: folder) { folder throws(LoadGenError) in
+            try startNATS(path, nodes: nodes, isDurable: isDurable, folder: folder, seed: seed)
+        }
+    }
+
+    /// Repeats a start whose servers did not become ready. Each start gets an empty folder below `folder`.
+    static func firstReady<Servers>(
+        of startsMax: Int, in folder: String, _ start: (String) throws(LoadGenError) -> Servers
+    ) throws(LoadGenError) -> Servers {
+        var starts = 0
+        while true {
+            starts += 1
+            let own = "\(folder)/start\(starts)"
+            do {
+                try FileManager.default.createDirectory(atPath: own, withIntermediateDirectories: true)
+            } catch {
+                throw .failed("can't make \(own): \(error.localizedDescription)")
+            }
+            do throws(LoadGenError) {
+                return try start(own)
+            } catch {
+                guard case .cluster = error, starts < startsMax else { throw error }
+            }
+        }
+    }
+
+    private static func startNATS(
         _ path: String, nodes: Int, isDurable: Bool, folder: String, seed: UInt64
     ) throws(LoadGenError) -> PeerServers {
         let servers = try PeerServers(folder: folder, nodes: nodes, seed: seed)
