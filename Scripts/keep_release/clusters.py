@@ -114,6 +114,12 @@ def write_further_settings(contents: Contents) -> None:
         "flush.messages": "1000", "flush.ms": "2000", "segment.index.bytes": "5000000", "preallocate": "false"})
 
 
+def write_kafka_settings(contents: Contents) -> None:
+    contents.create_topic("moved", 1, 3, {
+        "index.interval.bytes": "8192", "file.delete.delay.ms": "1000", "compression.zstd.level": "7",
+        "max.message.bytes": str(20 << 20)})
+
+
 def write_transactions(contents: Contents) -> None:
     """The last transaction stays open. The backup has it, and puts it into the files of its coordinator's store."""
     def transact(name: str, commits: bool, stays_open: bool = False) -> None:
@@ -264,6 +270,8 @@ def write(server: pathlib.Path, work: pathlib.Path, engine: str) -> list[pathlib
     if level >= 6:
         contents.join_classic("classic", "events", 11)
         contents.keyspace = Keyspace(nodes, contents.keys, has_history=engine == "lsm")
+    if level >= 8:
+        write_kafka_settings(contents)
     if level >= 7:
         write_compacted_topic(contents)
         write_further_settings(contents)
