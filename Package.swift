@@ -396,10 +396,11 @@ let package = Package(
         tests("NodeTests", node + ["Memory", "SimulatedIO", "SteppedNodes"]),
         support(
             "NodeSimulation", in: "Tests/Simulation/NodeSimulation",
-            node + ["LabKit", "SimulatedIO"], engineSettings),
+            node + ["LabKit", "ReplicatedStore", "SimulatedIO"], engineSettings),
         tests(
             "SimulationTests",
             node + ["LabKit", "NodeSimulation", "SimulatedIO"]),
+        tests("WholeClusterTests", ["NodeSimulation"]),
         tests(
             "ServerTests",
             node + [

@@ -33,6 +33,9 @@ final class CounterOracle: Sendable {
         state = Mutex(State(clients: Array(repeating: Client(), count: clients)))
     }
 
+    var doneCounts: [UInt64] { state.withLock { $0.clients.map(\.done) } }
+    var problems: [String] { state.withLock { $0.problems } }
+
     private static func key(_ client: Int) -> [UInt8] { Array("counter-\(client)".utf8) }
     private static func amount(_ sequence: UInt64) -> Int64 { Int64(sequence % 7) - 2 }
 

@@ -104,3 +104,14 @@ struct SimulatedBackup {
         node.fileSystem.crash()
     }
 }
+
+extension SimulatedNode {
+    /// Makes this node, which is down, go on with the data folder of another cluster's node, as `Server recover` does.
+    func takeOver(from survivor: SimulatedNode) throws {
+        try DiskImage(of: "data", on: survivor.fileSystem).restore("data", on: fileSystem)
+        _ = try ClusterRestore.takeOver(
+            "data", member: member, founders: survivor.formed.founders, clusterID: formed.id,
+            unixMilliseconds: SimulatedBackup.restoreTime, fileSystem: fileSystem)
+        fileSystem.crash()
+    }
+}

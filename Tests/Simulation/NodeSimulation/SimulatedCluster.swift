@@ -55,12 +55,17 @@ final class SimulatedCluster {
     /// The nodes' setting, from their next start on.
     var history: Bool?
 
+    /// Changes a node's options before each start.
+    let configure: (inout Node.Options) -> Void
+
     init(
         seed: UInt64, size: Int = 3, leaseReads: Bool = false, snapshots: SnapshotSettings? = nil,
         featureLevel: UInt32 = FeatureLevel.supported, partitionsMax: Int? = nil, runsKeyUpkeep: Bool = false,
         diskBytes: [Int] = [], history: Bool? = nil, isShortOfProcessors: Bool = false,
-        cleaningLimits: LogCleaner.Limits = LogCleaner.Limits()
+        cleaningLimits: LogCleaner.Limits = LogCleaner.Limits(),
+        configure: @escaping (inout Node.Options) -> Void = { _ in }
     ) throws {
+        self.configure = configure
         self.cleaningLimits = cleaningLimits
         self.runsKeyUpkeep = runsKeyUpkeep
         self.history = history
@@ -89,7 +94,7 @@ final class SimulatedCluster {
     }
 
     /// A new node, which was told of the cluster and is no member yet.
-    func addNode(named name: String) throws -> SimulatedNode {
+    func addNode(named name: String, diskBytes: Int? = nil) throws -> SimulatedNode {
         let member = Member.joining(name: name, incarnation: "incarnation-of-\(name)", address: "\(name):1")
         let membership = ClusterMembership(
             version: 0, members: (nodes.map(\.member) + [member]).map { ClusterMember($0) }, removed: [])
@@ -97,6 +102,7 @@ final class SimulatedCluster {
             member: member,
             formed: FormedCluster(id: formed.id, founders: formed.founders, membership: membership),
             fileSystem: SimulatedFileSystem(seed: world.random.next()), cluster: self)
+        node.fileSystem.capacityBytes = diskBytes
         nodes.append(node)
         try node.start()
         return node

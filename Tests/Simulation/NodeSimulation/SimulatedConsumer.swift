@@ -83,7 +83,7 @@ final class SimulatedConsumer: Sendable {
             heartbeat.ownedPartitions = Array(state.owned.keys)
             return (heartbeat, offsets)
         }
-        let node = cluster.nodes[state.withLock { $0.target }].node
+        let node = cluster.nodes[state.withLock { $0.target } % cluster.nodes.count].node
         if let heartbeat { send(heartbeat, to: node, in: cluster, others) }
         if !commit.isEmpty { send(commit, to: node) }
     }

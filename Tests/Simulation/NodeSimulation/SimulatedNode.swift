@@ -1,7 +1,6 @@
 // One node of the simulated cluster: the shipped engine, with the world's events in place of its threads and clocks.
 import Base
 import Broker
-import Cluster
 import FileIO
 import GroupService
 import KeyValue
@@ -12,6 +11,8 @@ import Storage
 import StrataNode
 import Synchronization
 import Testing
+
+@testable import Cluster
 
 /// Queues the tasks that a node would run on its own threads, until the world runs them.
 final class SimulatedExecutor: BlockingExecutor {
@@ -38,6 +39,7 @@ final class ReportBox: Sendable {
         content.withLock { $0.filter { $0.kind == kind }.map(\.text) }
     }
     func removeAll() { content.withLock { $0.removeAll() } }
+    func drain() -> [(kind: Diagnostics.Kind, text: String)] { content.withLock { exchange(&$0, with: []) } }
 }
 
 /// Set when an event is posted to a sleeping host.
@@ -68,8 +70,14 @@ final class SimulatedNode: HostEnvironment {
     unowned let cluster: SimulatedCluster
     /// The rack that the node reports from its next start on.
     var rack: String?
-    /// The cluster as a handshake would have described it.
-    let formed: FormedCluster
+    /// The cluster as a handshake would have described it, or as the node has stored it since.
+    var formed: FormedCluster
+    /// Runs after each start, before the first turn.
+    var didStart: () -> Void = {}
+    /// Whether the store is maintained in a few turns. Otherwise the test must do it.
+    var maintainsAtRandom: Bool = true
+    /// What each entry costs a worker that applies it, as if it had to read a slow disk.
+    var applyTime: UInt64 = 0
     private(set) var node: Node?
     /// Whether the node has learned of its removal.
     private(set) var hasDeparted = false
@@ -166,6 +174,7 @@ final class SimulatedNode: HostEnvironment {
         options.expectsRegistry = hasRun
         options.history = cluster.history
         options.wallClock = { [wallClock, world = cluster.world.clock] in wallClock.milliseconds(at: world) }
+        cluster.configure(&options)
         clock.now.store(cluster.world.now, ordering: .relaxed)
         node = try Node(
             cluster: formed, member: member, options: options, fileSystem: fileSystem, inbox: inbox,
@@ -180,6 +189,7 @@ final class SimulatedNode: HostEnvironment {
         }
         scheduleTurn(after: 0)
         if cluster.runsKeyUpkeep { scheduleKeyUpkeep(after: 0) }
+        didStart()
     }
 
     /// Runs one step of the cleaner, also of one that is held. Returns false if it has no work.
@@ -207,7 +217,7 @@ final class SimulatedNode: HostEnvironment {
         cluster.world.after(delay) { [weak self] in
             guard let self, epoch == self.epoch, let keeper = node?.keyMaintenance else { return }
             let now = cluster.world.now
-            guard now >= pausedUntil else { return scheduleKeyUpkeep(after: pausedUntil - now) }
+            guard now >= pausedUntil else { return scheduleKeyUpkeep(after: wait(until: pausedUntil)) }
             clock.now.store(now, ordering: .relaxed)
             for work in executor.takeAll() { work() }
             scheduleKeyUpkeep(after: keeper.poll())
@@ -271,16 +281,19 @@ final class SimulatedNode: HostEnvironment {
         }
     }
 
+    /// The time until a fault ends, or until it is time to look again at one without an end.
+    private func wait(until end: UInt64) -> UInt64 { end == .max ? Self.pollInterval : end - cluster.world.now }
+
     private func turn() {
         guard let node, let inbox else { return }
-        guard cluster.world.now >= pausedUntil else { return scheduleTurn(after: pausedUntil - cluster.world.now) }
+        guard cluster.world.now >= pausedUntil else { return scheduleTurn(after: wait(until: pausedUntil)) }
         clock.now.store(cluster.world.now, ordering: .relaxed)
         let calls = fileSystem.counters
         let due = node.host.poll(now: cluster.world.now)
         // This runs in millions of turns, where `#expect` would take most of the time.
         if fileSystem.counters != calls { Issue.record("the host's thread must never touch the disk") }
         for work in executor.takeAll() { work() }
-        if cluster.world.random.chance(0.02) { _ = try? node.store?.performMaintenance() }
+        if maintainsAtRandom, cluster.world.random.chance(0.02) { _ = try? node.store?.performMaintenance() }
         if cluster.world.random.chance(0.1) { for work in journaling.takeAll() { work() } }
         if cluster.world.now >= nextPoll {
             nextPoll = cluster.world.now + Self.pollInterval
@@ -310,9 +323,14 @@ final class SimulatedNode: HostEnvironment {
         storageQueue = []
         if cluster.syncTime > 0 { return runOneByOne(StorageTurn(storageUnderWay).batches.flatMap(\.self), epoch) }
         var delay = UInt64.random(in: 100_000...cluster.syncDelayMax, using: &cluster.world.random)
-        if diskStalledUntil > cluster.world.now { delay += diskStalledUntil - cluster.world.now }
+        if diskStalledUntil > cluster.world.now { delay += wait(until: diskStalledUntil) }
+        finishStorage(after: delay, epoch)
+    }
+
+    private func finishStorage(after delay: UInt64, _ epoch: Int) {
         cluster.world.after(delay) { [weak self] in
             guard let self, epoch == self.epoch else { return }
+            guard diskStalledUntil < .max else { return finishStorage(after: Self.pollInterval, epoch) }
             perform(storageUnderWay)
             storageUnderWay = []
             storageBusy = false
@@ -362,8 +380,15 @@ final class SimulatedNode: HostEnvironment {
         let delayMax: UInt64 = cluster.world.random.chance(0.1) ? 2_000_000 : 100_000
         cluster.world.after(UInt64.random(in: 5_000...delayMax, using: &cluster.world.random)) { [weak self] in
             guard let self, epoch == self.epoch else { return }
-            post(.applied(task.perform()), lane: .control)
+            let outcome = task.perform()
+            finish(outcome, entriesLeft: outcome.applied.count, epoch)
         }
+    }
+
+    private func finish(_ outcome: ApplyOutcome, entriesLeft: Int, _ epoch: Int) {
+        guard epoch == self.epoch else { return }
+        guard applyTime > 0, entriesLeft > 0 else { return post(.applied(outcome), lane: .control) }
+        cluster.world.after(applyTime) { [weak self] in self?.finish(outcome, entriesLeft: entriesLeft - 1, epoch) }
     }
 
     func submit(_ task: SnapshotTask) {

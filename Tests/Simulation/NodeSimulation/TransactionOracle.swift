@@ -24,6 +24,9 @@ final class TransactionOracle {
         /// A stable offset that passed one of its records before the commit was asked for. Only an abort allows that.
         fileprivate var passedBy: String?
 
+        /// Whether it is a batch outside any transaction.
+        var isPlain: Bool { name.hasPrefix("plain/") }
+
         fileprivate init(name: String) { self.name = name }
     }
 

@@ -32,6 +32,8 @@ final class TransactionRun {
     var nodes: [SimulatedNode] { cluster.nodes }
     var world: SimulatedWorld { cluster.world }
 
+    init(on cluster: SimulatedCluster) { self.cluster = cluster }
+
     /// - Parameter speed: how many times faster than Raft's clock logs are maintained. Partitions then also ask sooner
     ///   about their open transactions.
     init(seed: UInt64, size: Int = 3, speed: UInt64 = 1, limits: LogCleaner.Limits = CompactionRun.tiny) throws {
@@ -39,9 +41,17 @@ final class TransactionRun {
             seed: seed, size: size, snapshots: .small, cleaningLimits: limits)
         cluster.maintenanceSpeed = speed
         cluster.skippedMilliseconds = 1_700_000_000_000
+        try createTopics()
+        try createCoordinators()
+    }
+
+    func createTopics() throws {
         try createTopic(Self.left.topic, partitions: 2)
         try createTopic(Self.table.topic, ["cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0"])
-        // The first request for a group creates the coordinators.
+    }
+
+    /// The first request for a group creates the coordinators.
+    func createCoordinators() throws {
         let offset = NamedOffset(topic: Self.left.topic, partition: 0, offset: 0)
         try cluster.ask { $0.consumerGroups.setOffsets([offset], of: Self.group, completion: $1) }
     }
@@ -105,7 +115,7 @@ final class TransactionRun {
         }
     }
 
-    private func findLeader(of partition: NamedPartition, mayStray: Bool = false) -> SimulatedNode? {
+    func findLeader(of partition: NamedPartition, mayStray: Bool = false) -> SimulatedNode? {
         let leaders = nodes.filter { status(of: partition, on: $0)?.role == .leader }
         if mayStray { return leaders.randomElement(using: &world.random) }
         return leaders.filter { !cluster.isolated.contains($0.member.id) && $0.pausedUntil <= world.now }
@@ -323,7 +333,7 @@ final class TransactionRun {
         return readers[0].records.map(\.key)
     }
 
-    private func read(_ partition: NamedPartition, maxBytes: Int = 4_000) throws -> [CommittedReader] {
+    func read(_ partition: NamedPartition, maxBytes: Int = 4_000) throws -> [CommittedReader] {
         let start = try offsets(of: partition).logStartOffset
         let readers = [.own, .kafka].map { CommittedReader($0, of: partition, from: start, oracle: oracle) }
         for reader in readers { try advance(reader, maxBytes: maxBytes) }
@@ -341,6 +351,14 @@ final class TransactionRun {
         if try stableOffset() == nil { open.append(Self.group) }
         return open
             + nodes.filter { $0.node?.consumerGroups.transactionStatistics.openCount ?? 0 > 0 }.map(\.member.name)
+    }
+
+    /// Gives the oracle all that these readers have got. They must be at the ends of their partitions.
+    func judge(_ readers: [CommittedReader]) {
+        for reader in readers {
+            oracle.finish(
+                reader.records, of: reader.partition, from: reader.start, isCompacted: reader.partition == Self.table)
+        }
     }
 
     /// Waits until nothing is open. Then every replica leads in turn and is read, and all lose their power and are read
@@ -363,10 +381,7 @@ final class TransactionRun {
         let committed = try stableOffset()
         try cutPower(of: nodes.filter(\.isUp))
         for partition in used { readers += try read(partition) }
-        for reader in readers {
-            oracle.finish(
-                reader.records, of: reader.partition, from: reader.start, isCompacted: reader.partition == Self.table)
-        }
+        judge(readers)
         try #require(oracle.problems == [], sourceLocation: place)
         #expect(try stableOffset() == committed, sourceLocation: place)
         #expect(try openParts() == [], sourceLocation: place)

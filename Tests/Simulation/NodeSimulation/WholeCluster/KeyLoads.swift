@@ -1,0 +1,139 @@
+// The loads on keys, each with the oracle that judges it.
+import Base
+import Cluster
+import KeyValue
+import LabKit
+import Storage
+import StrataNode
+import Testing
+
+/// Clients that run beside any others.
+protocol SimulatedLoad: AnyObject {
+    /// The requests that each client has completed, by its name.
+    var progress: [String: Int] { get }
+    /// Takes the answers, and sends what is due.
+    func advance()
+    /// Ends the load on a healed cluster, and adds what its oracle has found to the story.
+    func finish() throws
+}
+
+final class KeyspaceLoad: SimulatedLoad {
+    private let site: ClusterSite
+    private let nemesis: Nemesis
+    private let clients: KeyspaceOracle
+    private var watchers: [SimulatedWatcher] = []
+    private var history: KeyspaceHistory = KeyspaceHistory()
+
+    init(_ site: ClusterSite, nemesis: Nemesis) throws {
+        (self.site, self.nemesis, clients) = (site, nemesis, KeyspaceOracle(site.cluster, seed: site.plan.seed))
+        let (records, revision) = try readAll()
+        history.initial = records
+        // A member that has not yet begun to keep revisions would rightly refuse a watch.
+        site.world.run(for: 200 * SimulatedTime.millisecond)
+        watchers = (0..<2).map { SimulatedWatcher(site.cluster, member: $0, from: revision + 1) }
+    }
+
+    var progress: [String: Int] {
+        var progress = [
+            "the clients of the keyspace": clients.calls.count { $0.outcome != .unknown && $0.outcome != .notApplied }
+        ]
+        for (number, watcher) in watchers.enumerated() { progress["watcher \(number)"] = Int(watcher.told.next) }
+        return progress
+    }
+
+    func advance() { advance(beginsCalls: true) }
+
+    private func advance(beginsCalls: Bool) {
+        clients.advance(beginsCalls: beginsCalls)
+        for watcher in watchers { watcher.advance() }
+    }
+
+    private func run(until isDone: () -> Bool) -> Bool {
+        for _ in 0..<1500 where !isDone() {
+            advance(beginsCalls: false)
+            site.world.run(for: 20 * SimulatedTime.millisecond)
+        }
+        return isDone()
+    }
+
+    private func readAll() throws -> (records: [KeyspaceHistory.Record], revision: UInt64) {
+        let (request, start) = (clients.plan.readAll, site.world.now)
+        let answer: KeyspaceAnswer = try site.cluster.ask {
+            $0.keyValue.perform(
+                KeyspaceOracle.request(request), session: nil, consistency: .linearizable, completion: $1)
+        }
+        let outcome = KeyspaceOracle.outcome(answer, of: request)
+        history.calls.append(KeyspaceHistory.Call(request, outcome, start: start, end: site.world.now))
+        guard case .found(let records, let revision) = outcome else { throw RequestError.unavailable("\(outcome)") }
+        return (records, revision)
+    }
+
+    func finish() throws {
+        if !run(until: { clients.isIdle }) { site.story.fail("each request gets its answer", "one on keys got none") }
+        // All leases end, and all deadlines but those that a wrong clock has set.
+        site.world.run(for: 8 * SimulatedTime.second)
+        let (records, revision) = try readAll()
+        history.last = (records, revision)
+        _ = run { watchers.allSatisfy { $0.told.next > revision } }
+        history.calls += clients.calls
+        history.watchers = watchers.map(\.told)
+        history.clockFaults = nemesis.clockFaults
+        let verdict = KeyspaceChecker.check(history)
+        if !verdict.isClean { site.story.fail("the keyspace has one history", "\(verdict.line); \(verdict.examples)") }
+        for problem in clients.problems + clients.wrongPlainReads(in: history) + watchers.flatMap(\.problems) {
+            site.story.fail("answers about keys are right", problem)
+        }
+    }
+}
+
+final class CounterLoad: SimulatedLoad {
+    private let site: ClusterSite
+    private let oracle: CounterOracle = CounterOracle(clients: 2)
+
+    init(_ site: ClusterSite) { self.site = site }
+
+    var progress: [String: Int] {
+        Dictionary(uniqueKeysWithValues: oracle.doneCounts.enumerated().map { ("counter \($0)", Int($1)) })
+    }
+
+    func advance() { oracle.advance(in: site.cluster) }
+
+    /// Each answer has the sum of all increments before it, so the answers of the healed cluster prove the rest.
+    func finish() {
+        for problem in oracle.problems { site.story.fail("a write in a session is applied once", problem) }
+    }
+}
+
+/// Overwrites a few keys with large values. On small disks, it first fills over half of each.
+final class BulkLoad: SimulatedLoad {
+    private let site: ClusterSite
+    private let stored: Mailbox<Bool>
+    private var storedCount: Int = 0
+
+    init(_ site: ClusterSite) throws {
+        (self.site, stored) = (site, Mailbox(site.world))
+        for number in 0..<(site.plan.diskBytes ?? 0) * 52 / 100 / 32_768 {
+            let (key, value) = (Array("ballast/\(1000 + number)".utf8), noise(32_768))
+            _ = try site.cluster.ask { $0.keyValue.put(key: key, value: value, completion: $1) }
+            site.world.run(for: 10 * SimulatedTime.millisecond)
+        }
+    }
+
+    var progress: [String: Int] { ["the writer of large values": storedCount] }
+
+    func advance() {
+        storedCount += stored.drain().count
+        let key = Array("bulk/\(site.world.random.below(20))".utf8)
+        site.pick(site.running)?.node.node?.keyValue.put(key: key, value: noise(1_600)) { [stored] in
+            if case .success = $0 { stored.post(true) }
+        }
+    }
+
+    func finish() {}
+
+    /// Bytes that don't compress.
+    private func noise(_ count: Int) -> [UInt8] {
+        var random = SeededRandom(seed: site.world.random.next())
+        return (0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+    }
+}

@@ -1,0 +1,182 @@
+// Breaks the cluster with the faults of the plan, and ends each after a while or when it is told to. Damage never ends:
+// the cluster must mend it. One replica of each group is never damaged.
+import Base
+import Cluster
+import FileIO
+import Raft
+import SimulatedIO
+
+final class Nemesis {
+    private struct Active {
+        let fault: ClusterPlan.Fault
+        let server: SimulatedServer
+        let until: UInt64
+        let end: () -> Void
+    }
+
+    /// The faults that a node may keep while the others must serve without it.
+    private static let lasting: [ClusterPlan.Fault] = [
+        .crash, .pause, .cut, .oneWayCut, .diskStall, .slowReads, .slowFlush, .fullDisk,
+    ]
+
+    private let site: ClusterSite
+    private var active: [Active] = []
+    private var nextFault: UInt64 = 0
+    /// The nodes whose files may be damaged, and those whose files were.
+    private let fragile: [NodeID]
+    private(set) var damaged: Set<NodeID> = []
+    /// Nodes that hear the others, but whose own messages are lost.
+    private var muted: Set<NodeID> = []
+    /// The times in which some clock was wrong.
+    private(set) var clockFaults: [ClosedRange<UInt64>] = []
+
+    private var world: SimulatedWorld { site.world }
+
+    init(_ site: ClusterSite) {
+        self.site = site
+        fragile = site.servers.map(\.id).shuffled(using: &site.world.random).suffix(site.plan.damagesMajority ? 2 : 1)
+        site.cluster.admits = { [unowned self] _, _, from, _ in !muted.contains(from) }
+    }
+
+    /// Whether a fault keeps this node down, so that nobody may start it.
+    func holdsDown(_ server: SimulatedServer) -> Bool { has([.crash, .powerCut], server) }
+
+    /// Whether a fault explains that this node's process has ended.
+    func explainsFailure(of server: SimulatedServer) -> Bool { has([.crashInWrite, .fullDisk], server) }
+
+    private func has(_ faults: [ClusterPlan.Fault], _ server: SimulatedServer) -> Bool {
+        active.contains { $0.server === server && faults.contains($0.fault) }
+    }
+
+    /// Ends the faults whose time is over, and perhaps begins one.
+    func advance() throws {
+        end { $0.until <= world.now }
+        guard world.now >= nextFault, let fault = site.pick(site.plan.faults) else { return }
+        nextFault = world.now + site.milliseconds(50...900)
+        // While a majority is broken, little happens. So most faults hit the nodes that have one already.
+        let broken = site.servers.filter { server in active.contains { $0.server === server } }
+        let isEnough = !broken.isEmpty && broken.count >= site.servers.count / 2 && site.chance(0.7)
+        let leader = site.servers.filter { $0.node === site.cluster.leader }
+        guard let server = site.pick(isEnough ? broken : site.chance(0.3) ? leader : site.servers) else { return }
+        let isLong = broken.isEmpty && site.servers.count > 1 && Self.lasting.contains(fault) && site.chance(0.4)
+        try begin(fault, at: server, for: site.milliseconds(isLong ? 3000...12000 : 50...1500))
+    }
+
+    /// Repairs all nodes but a minority of each group, and breaks those for good. Returns them.
+    func repairMajority() throws -> [SimulatedServer] {
+        let (suffering, configurations) = (active.map(\.server), site.configurations.map(\.configuration))
+        var broken: [SimulatedServer] = []
+        for server in suffering + site.servers.shuffled(using: &world.random) {
+            guard site.servers.contains(where: { $0 === server }), !broken.contains(where: { $0 === server }) else {
+                continue
+            }
+            // A damaged replica may have lost entries, so it does not count for a majority.
+            let unable = damaged.union((broken + [server]).map(\.id))
+            let voters = configurations.flatMap { [$0.voters, $0.outgoing] }.filter { !$0.isEmpty }
+            let isKnown = site.running.count > site.servers.count / 2
+            if isKnown, voters.allSatisfy({ $0.count { !unable.contains($0) } > $0.count / 2 }) {
+                broken.append(server)
+            }
+        }
+        end { fault in !broken.contains { $0 === fault.server } || !Self.lasting.contains(fault.fault) }
+        let choices = site.plan.faults.filter(Self.lasting.contains)
+        for server in broken where !has(Self.lasting, server) {
+            try begin(site.pick(choices) ?? .crash, at: server, for: 0)
+        }
+        return broken
+    }
+
+    func repairAll() { end { _ in true } }
+
+    private func end(where isOver: (Active) -> Bool) {
+        let over = active.filter(isOver)
+        active.removeAll(where: isOver)
+        for fault in over {
+            site.story.tell("\(fault.fault) of \(fault.server.name) ends")
+            fault.end()
+        }
+    }
+
+    private func begin(_ fault: ClusterPlan.Fault, at server: SimulatedServer, for duration: UInt64) throws {
+        guard fault != .damage else { return try damage() }
+        for victim in fault == .powerCut ? site.servers : [server] where !has([fault], victim) {
+            site.story.tell("\(fault) of \(victim.name)")
+            site.story.count(fault)
+            let end = try inflict(fault, on: victim)
+            active.append(Active(fault: fault, server: victim, until: world.now + duration, end: end))
+        }
+    }
+
+    /// Returns what ends the fault.
+    private func inflict(_ fault: ClusterPlan.Fault, on server: SimulatedServer) throws -> () -> Void {
+        let (node, cluster, id) = (server.node, site.cluster, server.id)
+        switch fault {
+        case .crash, .powerCut, .damage:
+            node.crash()
+            return {}
+        case .crashInWrite:
+            node.fileSystem.cutPower(afterChanges: 1 + world.random.below(30))
+            return { if node.isUp { node.crash() } else { node.fileSystem.crash() } }
+        case .pause:
+            node.pausedUntil = .max
+            return { node.pausedUntil = 0 }
+        case .cut:
+            cluster.isolated.append(id)
+            return { cluster.isolated.removeAll { $0 == id } }
+        case .oneWayCut:
+            muted.insert(id)
+            return { [unowned self] in muted.remove(id) }
+        case .loss:
+            cluster.lossProbability = 0.05
+            return { cluster.lossProbability = 0 }
+        case .diskStall:
+            node.diskStalledUntil = .max
+            return { node.diskStalledUntil = 0 }
+        case .slowReads:
+            node.applyTime = site.milliseconds(5...60)
+            return { node.applyTime = 0 }
+        case .slowFlush:
+            server.flushesSlowly = true
+            return { server.flushesSlowly = false }
+        case .fullDisk:
+            return try fill(node.fileSystem)
+        case .clock:
+            node.setWallClock(aheadMilliseconds: site.pick([-3_600_000, -300, 300, 3_600_000]) ?? 0)
+            return { [unowned self, begun = world.now] in
+                node.setWallClock(aheadMilliseconds: 0)
+                clockFaults.append(begun...world.now)
+            }
+        }
+    }
+
+    /// Leaves less free space than the disk's reserve, as another program's files would.
+    private func fill(_ disk: SimulatedFileSystem) throws -> () -> Void {
+        let capacity = disk.capacityBytes
+        disk.capacityBytes = 1 << 40
+        let used = (1 << 40) - Int(try disk.space(at: "data")?.freeBytes ?? 0)
+        disk.capacityBytes = min(used + used / 25, capacity ?? .max)
+        return { disk.capacityBytes = capacity }
+    }
+
+    /// Flips one bit of a table, of a segment, or of any other file.
+    private func damage() throws {
+        guard let server = site.pick(site.servers.filter { fragile.contains($0.id) }), !has([.crashInWrite], server)
+        else { return }
+        let disk = server.node.fileSystem
+        let endings = site.pick([[".sst", ".data"], [".log"], [".log"], [""]]) ?? []
+        let paths = try Self.files(below: "data", on: disk).filter { path in endings.contains(where: path.hasSuffix) }
+        guard let path = site.pick(paths), let end = try disk.readFile(path)?.lastIndex(where: { $0 != 0 }) else {
+            return
+        }
+        let position = UInt64(world.random.below(end + 1))
+        try disk.damage(path, at: position, mask: 1 << UInt8(world.random.below(8)))
+        damaged.insert(server.id)
+        site.story.tell("damage of \(server.name): byte \(position) of \(end + 1) in \(path)")
+        site.story.count(ClusterPlan.Fault.damage)
+    }
+
+    private static func files(below path: String, on disk: SimulatedFileSystem) throws -> [String] {
+        guard let names = try? disk.list(path) else { return [path] }
+        return try names.flatMap { try files(below: "\(path)/\($0)", on: disk) }
+    }
+}

@@ -1,0 +1,73 @@
+// Says what a cluster still lacks to be whole: each group is led, runs on the nodes that should have it, and its
+// replicas agree on their members and their content.
+import Broker
+import Cluster
+import Raft
+import StrataNode
+
+struct ReplicaJudge {
+    let site: ClusterSite
+
+    /// The first thing that is not as it should be, apart from the content; nil if there is none.
+    var flaw: String? {
+        guard let membership = site.membership, site.running.count == site.servers.count else {
+            return "a node is down"
+        }
+        for server in site.servers {
+            guard let node = server.node.node, node.host.members.current == membership,
+                membership.member(server.id) != nil
+            else { return "\(server.name) knows other members" }
+            if let outage = node.statuses.outages.first { return "\(outage.name): \(site.describe(outage.group))" }
+            guard let health = server.health, health.isReady else {
+                let why = server.health.flatMap { $0.problem ?? $0.lag } ?? ""
+                return "\(server.name) is not ready: \(why); \(site.describe(.keyValue))"
+            }
+        }
+        return groups.lazy.compactMap { flaw(of: $0.id, named: $0.name, on: $0.holders) }.first
+    }
+
+    private var groups: [(id: GroupID, name: String, holders: [SimulatedServer])] {
+        let partitions = (site.running.first?.node.node?.topics.records ?? []).flatMap { topic in
+            topic.partitions.enumerated().map { number, partition in
+                (
+                    partition.group, "\(topic.name)-\(number)",
+                    site.servers.filter { topic.isHeld(UInt32(number), by: $0.id) }
+                )
+            }
+        }
+        return [GroupID.controller, .keyValue].map { ($0, "\($0)", site.servers) } + partitions
+    }
+
+    private func flaw(of group: GroupID, named name: String, on holders: [SimulatedServer]) -> String? {
+        let statuses = holders.compactMap { $0.node.node?.statuses.status(of: group) }
+        guard statuses.count == holders.count, let leader = statuses.first(where: { $0.role == .leader }),
+            statuses.allSatisfy({ $0.leader == leader.leader && $0.appliedIndex == leader.lastIndex })
+        else { return "\(name) is not led, or a replica lags: \(site.describe(group))" }
+        let seen = holders.compactMap { $0.node.node?.host.groupMemberships.first { $0.group == group }?.configuration }
+        guard seen.allSatisfy({ $0 == seen[0] && !$0.isJoint && Set($0.members) == Set(holders.map(\.id)) }) else {
+            return "the replicas of \(name) have other members than \(holders.map(\.id)): \(seen)"
+        }
+        return nil
+    }
+
+    /// Reads each replica whole. Returns the first that can't be read or differs from another; nil if there is none.
+    func difference() throws -> String? {
+        for (group, name, holders) in groups {
+            let nodes = holders.map(\.node)
+            let first = nodes.compactMap { $0.node?.statuses.status(of: group)?.firstIndex }.max()
+            let last = nodes.compactMap { $0.node?.statuses.status(of: group)?.appliedIndex }.min()
+            var hashes: [GroupStateHash] = []
+            for node in nodes {
+                guard let hasher = node.stateHash else { return "\(node.member.name) is down" }
+                switch try site.cluster.answer({
+                    hasher.stateHash(group: group, index: last, from: first, completion: $0)
+                }) {
+                case .success(let hash): hashes.append(hash)
+                case .failure(let error): return "\(name) can't be read on \(node.member.name): \(error)"
+                }
+            }
+            if Set(hashes).count > 1 { return "the replicas of \(name) differ: \(hashes)" }
+        }
+        return nil
+    }
+}

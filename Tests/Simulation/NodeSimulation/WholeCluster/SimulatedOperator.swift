@@ -1,0 +1,151 @@
+// The operator of a simulated cluster, who restarts, adds, drains and removes nodes by the manual, one step at a time.
+// Nodes that have ended are started, as a supervisor would. Nothing is repaired unless a node's message says how.
+import Broker
+import Cluster
+import FileIO
+import Raft
+import SimulatedIO
+import StrataNode
+import Synchronization
+
+final class SimulatedOperator {
+    /// Does the next part of a step, and returns true when the step is complete.
+    private typealias Task = () throws -> Bool
+
+    private let site: ClusterSite
+    private let nemesis: Nemesis
+    private var task: Task?
+    private var nextLook: UInt64 = 0
+    private var addedCount: Int = 0
+
+    private var world: SimulatedWorld { site.world }
+    private var story: ClusterStory { site.story }
+    var isIdle: Bool { task == nil }
+
+    init(_ site: ClusterSite, nemesis: Nemesis) { (self.site, self.nemesis) = (site, nemesis) }
+
+    /// - Parameters:
+    ///   - continues: whether the step under way goes on.
+    ///   - begins: whether a new step of the plan may begin.
+    func advance(continues: Bool, begins: Bool) throws {
+        guard world.now >= nextLook else { return }
+        nextLook = world.now + site.milliseconds(50...250)
+        for server in site.servers { try supervise(server) }
+        if continues, try task?() == true { task = nil }
+        if begins, task == nil, site.chance(0.2), let step = site.pick(site.plan.steps) { try begin(step) }
+    }
+
+    private func supervise(_ server: SimulatedServer) throws {
+        let node = server.node
+        if node.hasDeparted {
+            story.tell("\(server.name) has left")
+            return site.retire(server)
+        }
+        if let failure = node.node?.host.failure {
+            story.tell("\(server.name) ends: \(failure)")
+            if !nemesis.explainsFailure(of: server) { story.fail("a node ends only if its disk fails", failure) }
+            node.crash()
+        }
+        guard !node.isUp, !nemesis.holdsDown(server) else { return }
+        do {
+            try node.start()
+            story.tell("\(server.name) starts")
+        } catch let error as NodeError {
+            story.tell("\(server.name) does not start: \(error)")
+            guard !nemesis.explainsFailure(of: server) else { return node.fileSystem.crash() }
+            if try !obey(error.description, at: server) { story.fail("a refusal names its remedy", "\(error)") }
+        }
+    }
+
+    // MARK: Repairs
+
+    /// Runs the command that a node's message names, with the node stopped. Returns false if it names none.
+    private func obey(_ message: String, at server: SimulatedServer) throws -> Bool {
+        guard message.contains("Server storage repair --registry") else { return false }
+        story.tell("the operator writes the registry of \(server.name) anew")
+        server.node.stop()
+        _ = try GroupRegistry.rebuild(directory: "data", fileSystem: server.node.fileSystem)
+        return true
+    }
+
+    // MARK: Planned steps
+
+    func begin(_ step: ClusterPlan.Step) throws {
+        guard let server = site.pick(site.running), let node = server.node.node else { return }
+        switch step {
+        case .restart:
+            task = restart(server)
+        case .add:
+            guard site.servers.count < 5 else { return }
+            addedCount += 1
+            return task = add(try site.add("added\(addedCount)"))
+        case .remove:
+            guard site.membership?.voters.count ?? 0 > 3, site.membership?.member(server.id) != nil else { return }
+            task = drainAndRemove(server)
+        case .move:
+            guard site.servers.count > 3, let topic = site.pick(node.topics.records.filter { !$0.isInternal }) else {
+                return
+            }
+            let names = site.servers.shuffled(using: &world.random).prefix(3).map(\.name)
+            node.broker.place(topic: topic.name, partition: 0, on: names, isDryRun: false) { _ in }
+        case .transfer:
+            node.administration.transfer(group: nil, to: server.name) { _ in }
+        }
+        story.tell("the operator: \(step) \(server.name)")
+        story.count(step)
+    }
+
+    private func restart(_ server: SimulatedServer) -> Task {
+        let (node, epoch, end) = (server.node, server.node.epoch, world.now + 5 * SimulatedTime.second)
+        let handedOver = Mailbox<Bool>(world)
+        server.isStopping = true
+        node.post(.run { $0.handOver(patience: SimulatedTime.second) { handedOver.post($0) } }, lane: .control)
+        return { [world] in
+            guard node.epoch == epoch else { return true }
+            guard !handedOver.drain().isEmpty || world.now >= end else { return false }
+            // A process that hangs is killed.
+            if node.pausedUntil > world.now || node.diskStalledUntil > world.now { node.crash() } else { node.stop() }
+            return true
+        }
+    }
+
+    private func add(_ server: SimulatedServer) -> Task {
+        story.tell("the operator: add \(server.name)")
+        story.count(ClusterPlan.Step.add)
+        return { [unowned self] in
+            guard !holds({ $0.member(server.id) != nil }, orSend: .add(server.node.member, .voter), but: server) else {
+                return site.configurations.allSatisfy {
+                    $0.group >= .firstPartition || $0.configuration.voters.contains(server.id)
+                }
+            }
+            return false
+        }
+    }
+
+    private func drainAndRemove(_ server: SimulatedServer) -> Task {
+        { [unowned self] in
+            let isDemoted = { (members: ClusterMembership) in !members.voters.contains(server.id) }
+            guard holds(isDemoted, orSend: .setRole(name: server.name, .learner), but: server) else { return false }
+            let others = site.running.filter { $0 !== server }.flatMap { $0.node.node?.host.groupMemberships ?? [] }
+            guard site.running.count == site.servers.count,
+                !others.contains(where: { ($0.configuration.voters + $0.configuration.outgoing).contains(server.id) }),
+                holds({ $0.member(server.id) == nil }, orSend: .remove(name: server.name), but: server)
+            else { return false }
+            // A node that was away at the time never learns of its removal from the log. Its peers refuse it.
+            if site.servers.contains(where: { $0 === server }), site.chance(0.1) { site.retire(server) }
+            return !site.servers.contains { $0 === server }
+        }
+    }
+
+    /// Whether the members are as wanted. If not, it sends the command to some other node.
+    private func holds(
+        _ isWanted: (ClusterMembership) -> Bool, orSend command: MembershipCommand, but server: SimulatedServer
+    ) -> Bool {
+        let others = site.running.filter { $0 !== server }.compactMap(\.node.node)
+        if let newest = others.map(\.host.members.current).max(by: { $0.version < $1.version }), isWanted(newest) {
+            return true
+        }
+        site.pick(others)?.administration.change(command) { _ in }
+        return false
+    }
+}

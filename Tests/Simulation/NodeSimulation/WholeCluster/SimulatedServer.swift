@@ -1,0 +1,73 @@
+// What the server adds to a node: its status for probes, the store's maintenance, and the members that it stores for
+// its next start. It also has the faults of one machine that the node itself can't see.
+import Cluster
+import Raft
+import ReplicatedStore
+import Storage
+import StrataNode
+
+final class SimulatedServer {
+    let node: SimulatedNode
+    /// Nil while the node is down.
+    private(set) var status: NodeStatusReader?
+    var flushesSlowly: Bool = false
+    /// Whether the operator has told it to stop, and it still hands its groups over.
+    var isStopping: Bool = false
+    private var snapshotsCounted: UInt64 = 0
+
+    var name: String { node.member.name }
+    var id: NodeID { node.member.id }
+    private var world: SimulatedWorld { node.cluster.world }
+
+    init(_ node: SimulatedNode) {
+        self.node = node
+        node.maintainsAtRandom = false
+        node.didStart = { [unowned self] in begin() }
+        if node.isUp { begin() }
+    }
+
+    /// What `/status` would say; nil if it would not answer.
+    var health: NodeStatus? { node.isUp && node.pausedUntil <= world.now ? status?.status() : nil }
+
+    /// The snapshots that the node has installed since the last call.
+    func drainSnapshots() -> Int {
+        guard let received = node.node?.host.snapshotCounters.received else { return 0 }
+        return Int(received - exchange(&snapshotsCounted, with: received))
+    }
+
+    private func begin() {
+        guard let running = node.node else { return }
+        (isStopping, snapshotsCounted, node.maintenanceStuck) = (false, 0, nil)
+        status = NodeStatusReader(node: running, cluster: node.formed, member: node.member)
+        status?.catchUp.start()
+        running.host.membershipObserver = { [unowned node] in
+            guard $0.version >= node.formed.membership.version else { return }
+            node.formed = FormedCluster(id: node.formed.id, founders: node.formed.founders, membership: $0)
+        }
+        maintain(epoch: node.epoch, progressedAt: world.now)
+    }
+
+    private func maintain(epoch: Int, progressedAt: UInt64) {
+        world.after(20 * SimulatedTime.millisecond) { [weak self] in
+            guard let self, node.epoch == epoch, let store = node.node?.store else { return }
+            let isWaiting = flushesSlowly && world.now < progressedAt + 8 * SimulatedTime.second
+            node.maintenanceStuck = isWaiting && store.needsBackpressure ? progressedAt : nil
+            guard !isWaiting, node.pausedUntil <= world.now else {
+                return maintain(epoch: epoch, progressedAt: progressedAt)
+            }
+            do throws(StorageError) {
+                for _ in 0..<20 { guard try store.performMaintenance() else { break } }
+            } catch {
+                guard error.isOnlyLackOfSpace else { return fail(error) }
+            }
+            maintain(epoch: epoch, progressedAt: world.now)
+        }
+    }
+
+    private func fail(_ error: StorageError) {
+        let (reason, isNodes) = ("the store's background work failed: \(error)", error.scope == .node)
+        node.post(
+            .run { if isNodes { $0.stop(because: reason) } else { $0.setUnavailable(.keyValue, because: reason) } },
+            lane: .control)
+    }
+}

@@ -1,0 +1,190 @@
+// One seed of the simulation of whole clusters. It has four phases:
+//
+// 1. The loads run while faults come and go, and the operator takes steps.
+// 2. A majority is repaired, and the other nodes stay broken. Each client must make progress.
+// 3. All nodes are repaired. The replicas must become whole and equal, and the oracles judge what the clients saw.
+// 4. Some seeds then lose the cluster. The operator makes a new one by the manual, which must be as good.
+//
+// The second phase is that of TigerBeetle's simulator: while faults come and go, a later one often hides a standstill.
+import Base
+import Cluster
+import FileIO
+import KeyValue
+import Storage
+import StrataNode
+
+final class WholeClusterRun {
+    /// The time in which each client must make progress once a majority works.
+    static let progressTime: UInt64 = 20 * SimulatedTime.second
+    /// The time in which a repaired cluster must be whole.
+    static let healingTime: UInt64 = 60 * SimulatedTime.second
+
+    let site: ClusterSite
+    private let nemesis: Nemesis
+    private let keeper: SimulatedOperator
+    private let health: HealthOracle
+    private var loads: [any SimulatedLoad] = []
+
+    private var plan: ClusterPlan { site.plan }
+    private var story: ClusterStory { site.story }
+    private var world: SimulatedWorld { site.world }
+
+    /// Runs a seed to its end, or until a phase has failed.
+    static func run(seed: UInt64, isLive: Bool = false) -> (story: ClusterStory, hash: UInt64) {
+        let (plan, story) = (ClusterPlan(seed: seed), ClusterStory(isLive: isLive))
+        story.tell("\(plan)")
+        do {
+            let run = try WholeClusterRun(plan, size: plan.size, story: story)
+            defer { for server in run.site.servers { server.node.crash() } }
+            try run.go()
+            return (story, run.world.hash)
+        } catch {
+            story.fail("a healed cluster answers", "\(error)")
+            return (story, 0)
+        }
+    }
+
+    private init(_ plan: ClusterPlan, size: Int, story: ClusterStory) throws {
+        site = try ClusterSite(plan, size: size, story: story)
+        nemesis = Nemesis(site)
+        keeper = SimulatedOperator(site, nemesis: nemesis)
+        health = HealthOracle(site)
+    }
+
+    private func go() throws {
+        try beginLoads()
+        try run(for: plan.faultTime) {
+            try nemesis.advance()
+            try keeper.advance(continues: true, begins: true)
+            if site.chance(0.005) { for case let topics as TopicLoads in loads { topics.disturb() } }
+            return false
+        }
+        let broken = try nemesis.repairMajority()
+        story.tell("PHASE: all nodes are repaired but [\(broken.map(\.name).joined(separator: ", "))]")
+        guard try demandProgress() else { return }
+        nemesis.repairAll()
+        story.tell("PHASE: all nodes are repaired")
+        let running = exchange(&loads, with: loads.filter { $0 is TopicLoads })
+        guard try demand("the operator's step ends", { keeper.isIdle ? nil : ReplicaJudge(site: site).flaw ?? "" }),
+            try demand(
+                "each node serves again",
+                { site.servers.first { $0.health?.isReady != true }.map { _ in ReplicaJudge(site: site).flaw ?? "" } })
+        else { return }
+        for load in running { try load.finish() }
+        loads = []
+        guard try demandWholeReplicas(), let ending = plan.ending else { return }
+        try replaceCluster(by: ending)
+    }
+
+    private func beginLoads() throws {
+        guard try demandWholeReplicas() else { return }
+        if plan.loads.contains(.bulk) { loads.append(try BulkLoad(site)) }
+        if plan.loads.contains(.keyspace) { loads.append(try KeyspaceLoad(site, nemesis: nemesis)) }
+        if plan.loads.contains(.counters) { loads.append(CounterLoad(site)) }
+        if plan.loads.contains(.reads) { loads.append(ReadOracle(site)) }
+        if plan.hasTopics { loads.append(try TopicLoads(site)) }
+        for load in plan.loads { story.count(load) }
+        story.tell("PHASE: faults")
+    }
+
+    /// Runs the loads until `step` returns true, or for `duration`. Returns whether it did.
+    @discardableResult
+    private func run(for duration: UInt64, probes: Bool = true, _ step: () throws -> Bool) throws -> Bool {
+        let end = world.now + duration
+        while world.now < end {
+            if try step() { return true }
+            for load in loads { load.advance() }
+            if probes { health.advance() }
+            world.run(for: plan.pace)
+            for server in site.servers {
+                for (kind, text) in server.node.reports.drain() { story.note(kind, text, from: server.name) }
+                story.count(ClusterStory.Repair.snapshot, times: server.drainSnapshots())
+            }
+        }
+        return false
+    }
+
+    private var progress: [String: Int] {
+        loads.reduce(into: ["a client of any healthy node": health.servedCount]) {
+            $0.merge($1.progress, uniquingKeysWith: +)
+        }
+    }
+
+    private func demandProgress() throws -> Bool {
+        func supervise() throws -> Bool {
+            try keeper.advance(continues: false, begins: false)
+            return false
+        }
+        // Answers that were on their way don't count.
+        try run(for: SimulatedTime.second, supervise)
+        var (waiting, nextLook) = (progress, world.now)
+        try run(for: Self.progressTime) {
+            _ = try supervise()
+            guard world.now >= nextLook else { return false }
+            nextLook = world.now + 250 * SimulatedTime.millisecond
+            let now = progress
+            waiting = waiting.filter { now[$0.key, default: 0] < $0.value + 3 }
+            return waiting.isEmpty && !health.hasDoubts
+        }
+        guard !waiting.isEmpty else { return true }
+        let state = "\(site.describe(.keyValue)) | \(site.describe(.firstPartition))"
+        story.fail("each client makes progress with a majority", "\(waiting.keys.sorted()) made none: \(state)")
+        return false
+    }
+
+    /// Waits until `flaw` finds none. Returns false, and notes the last one, if it still does after the healing time.
+    private func demand(_ promise: String, _ flaw: () throws -> String?) throws -> Bool {
+        var (last, nextLook): (String?, UInt64) = (nil, 0)
+        let isKept = try run(for: Self.healingTime, probes: false) {
+            try keeper.advance(continues: true, begins: false)
+            guard world.now >= nextLook else { return false }
+            last = try flaw()
+            nextLook = world.now + 200 * SimulatedTime.millisecond
+            return last == nil
+        }
+        if !isKept { story.fail(promise, last ?? "") }
+        return isKept
+    }
+
+    private func demandWholeReplicas() throws -> Bool {
+        let judge = ReplicaJudge(site: site)
+        return try demand("the replicas become whole and equal") { try judge.flaw ?? judge.difference() }
+    }
+
+    // MARK: A new cluster
+
+    /// Goes on with one node from a backup or from a survivor's folder, and lets it grow to three. Then it is lost.
+    private func replaceCluster(by ending: ClusterPlan.Ending) throws {
+        guard let survivor = site.pick(site.servers)?.node,
+            let before = try survivor.node?.store?.get(Self.lastKey) ?? writeLastKey()
+        else { return }
+        let backup = ending == .restore ? try SimulatedBackup(of: site.cluster, isInOldOrder: false) {} : nil
+        for server in site.servers { server.node.crash() }
+        let next = try WholeClusterRun(plan, size: 1, story: story)
+        defer { for server in next.site.servers { server.node.crash() } }
+        let first = next.site.servers[0]
+        story.tell("PHASE: \(ending) from \(survivor.member.name)")
+        story.count(ending)
+        first.node.crash()
+        if let backup { try backup.restore(on: first.node) } else { try first.node.takeOver(from: survivor) }
+        guard try next.demandWholeReplicas() else { return }
+        for _ in 0..<2 {
+            try next.keeper.begin(.add)
+            guard try next.demand("the operator's step ends", { next.keeper.isIdle ? nil : "a node is not added" })
+            else { return }
+        }
+        guard try next.demandWholeReplicas() else { return }
+        next.site.retire(first)
+        let after = try next.site.cluster.ask {
+            $0.keyValue.get(key: Self.lastKey, consistency: .linearizable, completion: $1)
+        }
+        if after != before { story.fail("a new cluster has the old one's keys", "the last one is \(after ?? [])") }
+    }
+
+    private static let lastKey: [UInt8] = Array("last".utf8)
+
+    private func writeLastKey() throws -> [UInt8]? {
+        _ = try site.cluster.ask { $0.keyValue.put(key: Self.lastKey, value: [7], completion: $1) }
+        return try demandWholeReplicas() ? [7] : nil
+    }
+}

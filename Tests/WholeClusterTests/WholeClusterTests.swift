@@ -1,0 +1,38 @@
+// The simulation of whole clusters. Docs/Testing.md says what a seed chooses, and how to run one again.
+import Foundation
+import SuiteTraits
+import Testing
+
+@testable import NodeSimulation
+
+@Suite(.shared(minutes: 180))
+struct WholeClusterTests {
+    static let environment = ProcessInfo.processInfo.environment
+    static let first = environment["STRATA_CLUSTER_FIRST"].flatMap { UInt64($0) } ?? 0
+    static let count = environment["STRATA_CLUSTER_SEEDS"].flatMap { UInt64($0) } ?? (isLongTier ? 2_000 : usualCount)
+    /// The seeds below this one have each kind of event.
+    static let usualCount: UInt64 = 60
+
+    @Test func aClusterKeepsItsPromisesAndHeals() {
+        var counts: [String: Int] = [:]
+        for seed in Self.first..<Self.first + Self.count {
+            // A failed assertion ends the process, so the seed is named before it runs.
+            try? FileHandle.standardError.write(contentsOf: Data("\(ClusterPlan(seed: seed))\n".utf8))
+            let story = WholeClusterRun.run(seed: seed, isLive: Self.count == 1).story
+            counts.merge(story.counts, uniquingKeysWith: +)
+            guard let problem = story.problems.first else { continue }
+            let lines = Self.count == 1 ? [] : story.lines
+            Issue.record("seed \(seed): \(problem.promise)\n\(lines.joined(separator: "\n"))")
+        }
+        print(ClusterStory.kinds.map { "\($0) \(counts[$0, default: 0])" }.joined(separator: ", "))
+        if Self.first == 0 && Self.count >= Self.usualCount || Self.count >= 1_000 {
+            #expect(ClusterStory.kinds.filter { counts[$0] == nil } == [], "these never happened")
+        }
+    }
+
+    @Test(.enabled(if: count == usualCount, "it does not depend on the chosen seeds"))
+    func theSameSeedIsTheSameRun() {
+        let runs = (0..<2).map { _ in WholeClusterRun.run(seed: 4) }
+        #expect(runs[0].hash == runs[1].hash && runs[0].story.lines == runs[1].story.lines)
+    }
+}
