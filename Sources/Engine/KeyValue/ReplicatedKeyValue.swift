@@ -153,7 +153,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
 
     package func confirmAtOnce(_ consistency: ReadConsistency) -> Bool {
         if case .stale = consistency {
-            return store != nil && !inbox.hasAnsweredEarly.load(ordering: .sequentiallyConsistent)
+            return store != nil && !inbox.lagsAnswers.load(ordering: .sequentiallyConsistent)
         }
         guard inbox.holdsKeysAlone.load(ordering: .sequentiallyConsistent) else { return false }
         inbox.counters.reads.add(1, ordering: .relaxed)
@@ -169,7 +169,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
         switch consistency {
         case .stale:
             if confirmAtOnce(.stale) { return completion(.success(())) }
-            return inbox.deliver([.ask(orFail: completion) { $0.afterEarlyAnswers { completion(.success(())) } }])
+            mode = .local
         case .linearizable: mode = .confirmed
         case .lease: mode = .lease
         case .bounded(let milliseconds): mode = .heard(within: UInt64(milliseconds) * 1_000_000)

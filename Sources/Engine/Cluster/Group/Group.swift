@@ -60,7 +60,7 @@ final class Group {
         // The log may prove a commit index above the applied one. The node must apply up to it before it can lead.
         applier = Applier(committed: core.commitIndex, log: log, machine: machine, context: context)
         let base = (seed >> 32) << 32
-        reads = GroupReads(group: id, context: context, seed: base)
+        reads = GroupReads(group: id, core: core, applied: applied, context: context, seed: base)
         snapshots = machine.snapshotStore.map { GroupSnapshots(store: $0, log: log, context: context, seed: base) }
     }
 
@@ -129,7 +129,7 @@ final class Group {
         applier.expireWaiters(now: now)
     }
 
-    private var hasNoQueuedRequests: Bool { proposer.queue.isEmpty && reads.queue.isEmpty && !applier.hasWaiters }
+    private var hasNoQueuedRequests: Bool { proposer.queue.isEmpty && reads.isEmpty && !applier.hasWaiters }
 
     /// Whether the group sleeps, needs no turn, and has no request that could time out.
     var needsNoTicks: Bool { core.isAsleep && !slot.isDirty && hasNoQueuedRequests && proposer.writes.isEmpty }
@@ -316,10 +316,14 @@ final class Group {
         guard seals.isDue(now: now, allowsBusy: allowsBusy), log.isIdle, let seal = seals.due(now: now) else {
             return nil
         }
-        log.seal(seal)
+        log.seal(seal, commit: sealedCommit)
         context.schedule.touch(self)
         return seal
     }
+
+    /// The commit index to store with a seal. After a restart without a majority, the node can then apply that much, and
+    /// serve stale reads of keys.
+    var sealedCommit: LogIndex { id == .keyValue ? min(core.commitIndex, core.durableIndex) : 0 }
 
     /// Returns false if the damage is already watched. Many reads may hit the same damage.
     func beginWatchingDamage() -> Bool { !exchange(&isDamageWatched, with: true) }
@@ -383,7 +387,7 @@ final class Group {
         proposer.close(refusal, unknown: unknown)
         reads.expire(now: .max)
         applier.expireWaiters(now: .max)
-        assert(proposer.queue.isEmpty && proposer.writes.isEmpty && reads.queue.isEmpty, "every request is answered")
+        assert(proposer.queue.isEmpty && proposer.writes.isEmpty && reads.isEmpty, "every request is answered")
     }
 
     /// Whether a log write, an apply task or a snapshot task is running. Log reads don't count.

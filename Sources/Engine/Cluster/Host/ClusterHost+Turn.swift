@@ -153,6 +153,7 @@ extension ClusterHost {
             let error = groups.outages.outage(of: id)?.error ?? .unavailable("the group is not on this node yet")
             return request.completion(.failure(error))
         }
+        if request.mode == .local { return group.reads.serveLocally(request, in: group) }
         if case .heard(let bound) = request.mode, group.core.role != .leader {
             let contact = liveness.provenContact(with: group.core.leader)
             return group.reads.serve(request, stalenessBound: bound, nodeContact: contact, in: group)

@@ -183,11 +183,6 @@ public final class ClusterHost: HostPart {
         group.applier.whenApplied(index ?? 0, in: group, deadline: now + settings.requestTimeout, body)
     }
 
-    /// Calls `body` once the store of keys shows the writes that this node has answered, or else at their deadline.
-    package func afterEarlyAnswers(_ body: @escaping @Sendable () -> Void) {
-        if let group = groups[.keyValue] { group.reads.afterEarlyAnswers(in: group, body) } else { body() }
-    }
-
     /// Retries the parked proposals. From now on they go on only while the rights are current and unchanged.
     package func resumeParked(under rights: any UserRights) { router.parked.resume(under: rights) }
 

@@ -119,7 +119,7 @@ final class GroupTable: HostPart {
     /// Seals all logs at once, at shutdown.
     func sealLogs() {
         for group in unsealed {
-            group.log.seal(.end)
+            group.log.seal(.end, commit: group.sealedCommit)
             var requests: [StorageRequest] = []
             group.log.drainRequests(into: &requests)
             for request in requests { environment.submit(request) }

@@ -61,8 +61,8 @@ final class HostContext {
     /// See ``HostInbox/holdsKeysAlone``.
     func setHoldsKeysAlone(_ isAlone: Bool) { inbox.holdsKeysAlone.store(isAlone, ordering: .sequentiallyConsistent) }
 
-    /// See ``HostInbox/hasAnsweredEarly``.
-    func setHasAnsweredEarly(_ has: Bool) { inbox.hasAnsweredEarly.store(has, ordering: .sequentiallyConsistent) }
+    /// See ``HostInbox/lagsAnswers``.
+    func setLagsAnswers(_ lags: Bool) { inbox.lagsAnswers.store(lags, ordering: .sequentiallyConsistent) }
 
     func beginTurn(at time: UInt64) { now = time }
 

@@ -141,9 +141,9 @@ public final class HostInbox: Sendable {
     /// This node is the key-value group's only member, and has applied every write that any client has seen. A read
     /// that finds this true after it has arrived needs no confirmation.
     package let holdsKeysAlone = Atomic<Bool>(false)
-    /// The store may lack a write of keys that this node has answered. A stale read that finds this true must wait for
-    /// ``ClusterHost/afterEarlyAnswers(_:)``.
-    package let hasAnsweredEarly: Atomic<Bool> = Atomic(false)
+    /// The store may lack a write of keys that this node has shown or acknowledged. A stale read that finds this true
+    /// must ask the host, with ``ReadRequest/Mode/local``.
+    package let lagsAnswers: Atomic<Bool> = Atomic(false)
     /// Until this time on the host's clock, the node's threads count as waiting for processors. The host then saves
     /// work at the cost of its followers' freshness.
     package let shortOfProcessorsUntil: Atomic<UInt64> = Atomic(0)

@@ -182,10 +182,11 @@ final class LogPipeline: LogReader {
     }
 
     /// Writes a sync marker or records the durable position, after all earlier requests.
-    func seal(_ seal: StorageRequest.Seal) {
+    func seal(_ seal: StorageRequest.Seal, commit: LogIndex = 0) {
         finishRequest()
         begin()
         request?.seal = seal
+        request?.sealedCommit = commit
     }
 
     /// Answers a proposal with `base` once the current request is durable.

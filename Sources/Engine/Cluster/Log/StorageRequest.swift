@@ -34,6 +34,8 @@ public struct StorageRequest: Sendable {
     public var frames: [FrameBatch] = []
     /// The seal to write. It precedes this request's entries and does not cover them.
     public var seal: Seal?
+    /// A commit index that a seal of the end stores, if it is higher than the stored one.
+    var sealedCommit: LogIndex = 0
     /// How durable the entries must be when the request completes.
     public var durability: WriteDurability
     /// Messages that may leave once this is durable, and wait for nothing else.
@@ -84,6 +86,7 @@ public struct StorageRequest: Sendable {
             record.floor = log.durableEnd
             if seal == .end {
                 record.unsyncedIn = 0
+                record.commit = max(record.commit, sealedCommit)
                 try hardStateFile.settle(record)
             } else {
                 try store(nil, floor: record.floor)

@@ -1,23 +1,38 @@
-// A group's reads. The reads of one turn share one ReadIndex confirmation, or use the leader's lease. Two kinds of read
-// need no confirmation, and this type keeps the evidence for both: a follower's bounded-staleness read, and any read of
-// the keys on their only member.
+// A group's reads. The reads of one turn share one ReadIndex confirmation, or use the leader's lease. Three kinds of
+// read need no confirmation, and this type keeps the evidence for them: a stale read, a follower's bounded-staleness
+// read, and any read of the keys on their only member. None of them may miss what this node has shown or acknowledged.
 import Raft
 
 final class GroupReads {
+    /// The most stale reads that wait. A request of an event loop holds all reads of one pass.
+    static let heldMax: Int = 16_384
+
     private(set) var queue: ReadQueue
     /// See ``HostInbox/holdsKeysAlone``.
     private var isAlone: Bool = false {
         didSet { context.setHoldsKeysAlone(isAlone) }
     }
     private var contact: LeaderContact = LeaderContact()
-    /// The newest write that was answered before this node had applied it, and how long reads may wait for it.
-    private var earlyAnswer: (index: LogIndex, deadline: UInt64)?
+    /// The newest entry that this node may have shown before its start. It applies only entries that are on its own
+    /// disk, so the log's end is a bound. Nil once that is applied.
+    private var shownBefore: LogIndex?
+    private var wasRecovering: Bool = false
+    /// The newest write that was answered before this node had applied it. Nil once it is applied.
+    private var answeredEarly: LogIndex?
+    /// Stale reads that wait for those two.
+    private var held: [ReadRequest] = []
     private let id: GroupID
     private let context: HostContext
 
-    init(group: GroupID, context: HostContext, seed: UInt64) {
+    init(group: GroupID, core: borrowing RaftCore, applied: LogIndex, context: HostContext, seed: UInt64) {
         (id, self.context, queue) = (group, context, ReadQueue(contextSeed: seed))
+        guard id == .keyValue else { return }
+        if core.lastIndex > applied || core.isRecovering { shownBefore = core.lastIndex }
+        wasRecovering = core.isRecovering
+        context.setLagsAnswers(shownBefore != nil)
     }
+
+    var isEmpty: Bool { queue.isEmpty && held.isEmpty }
 
     // MARK: confirmed reads
 
@@ -52,6 +67,7 @@ final class GroupReads {
     func serve(in group: Group) {
         allowUnconfirmed(in: group)
         assert(!isAlone || group.leadsAlone, "only a sole member reads without a confirmation")
+        if lagsAnswers { serveHeld(in: group) }
         for request in queue.drainServable(applied: group.applier.applied) { request.completion(.success(())) }
     }
 
@@ -59,6 +75,11 @@ final class GroupReads {
         for request in queue.drainExpired(now: now) {
             request.completion(.failure(.unavailable("no leader confirmed the read in time")))
         }
+        guard !held.isEmpty else { return }
+        let expired = held.filter { $0.deadline <= now }
+        held.removeAll { $0.deadline <= now }
+        let why = "this node has not yet applied all that it has shown or acknowledged; try again, or ask another node"
+        for request in expired { request.completion(.failure(.unavailable(why))) }
     }
 
     // MARK: stale reads on a follower
@@ -84,27 +105,40 @@ final class GroupReads {
             let why = "this node has not heard its leader within \(limit) ms; ask another node or allow more staleness"
             return request.completion(.failure(.unavailable(why)))
         }
-        afterEarlyAnswers(in: group) { request.completion(.success(())) }
+        serveLocally(request, in: group)
     }
 
     /// Whether to pass the leader's answer on before this node has applied the write. After a start it first replays
     /// its log, and writers should not wait for that. Reads that need no confirmation then wait in their place.
-    func answersEarly(_ held: HeldAnswer) -> Bool {
+    func answersEarly(_ answer: HeldAnswer) -> Bool {
         guard id == .keyValue, contact.last == 0 else { return false }
-        earlyAnswer = (max(held.applied, earlyAnswer?.index ?? 0), max(held.deadline, earlyAnswer?.deadline ?? 0))
-        context.setHasAnsweredEarly(true)
+        answeredEarly = max(answer.applied, answeredEarly ?? 0)
+        context.setLagsAnswers(true)
         return true
     }
 
-    /// Calls `body` once the store shows the writes that were answered early, or else at their deadline.
-    func afterEarlyAnswers(in group: Group, _ body: @escaping @Sendable () -> Void) {
-        guard id == .keyValue else { return body() }
-        if let (index, deadline) = earlyAnswer, index > group.applier.applied, deadline > context.now {
-            return group.applier.whenApplied(index, in: group, deadline: deadline) { _ in body() }
+    private var lagsAnswers: Bool { shownBefore != nil || answeredEarly != nil }
+
+    /// Serves a read once the store shows all that this node has shown or acknowledged. It fails at its deadline.
+    func serveLocally(_ request: ReadRequest, in group: Group) {
+        guard lagsAnswers else { return request.completion(.success(())) }
+        guard held.count < Self.heldMax else { return request.completion(.failure(.tooManyReads)) }
+        held.append(request)
+        context.schedule.touch(group)
+    }
+
+    private func serveHeld(in group: Group) {
+        let (applied, last) = (group.applier.applied, group.core.lastIndex)
+        if let shown = shownBefore {
+            // A replica that has lost entries has them again when its recovery ends. A leader may also cut the log.
+            let bound = wasRecovering ? last : min(shown, last)
+            wasRecovering = group.core.isRecovering
+            shownBefore = wasRecovering || applied < bound ? bound : nil
         }
-        earlyAnswer = nil
-        context.setHasAnsweredEarly(false)
-        body()
+        if applied >= answeredEarly ?? 0 { answeredEarly = nil }
+        guard !lagsAnswers else { return }
+        context.setLagsAnswers(false)
+        for request in exchange(&held, with: []) { request.completion(.success(())) }
     }
 
     // MARK: reads on the only member

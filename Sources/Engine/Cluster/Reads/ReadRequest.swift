@@ -11,6 +11,8 @@ public struct ReadRequest: Sendable {
         /// Bounded staleness: the last contact with the leader is at most `within` nanoseconds old. A leader uses
         /// ReadIndex instead.
         case heard(within: UInt64)
+        /// The state is at least as new as any that this node has shown, also before a restart. No leader is asked.
+        case local
     }
     /// The freshness that this read requires.
     public var mode: Mode
