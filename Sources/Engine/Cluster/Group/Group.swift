@@ -400,7 +400,10 @@ final class Group {
         guard let first = message.entries.first, let last = message.entries.last else {
             var message = message
             // In a heartbeat, `rejectHint` carries the first offset kept, so that a full follower can free space.
-            if message.kind == .heartbeat { message.rejectHint = machine.startOffset }
+            // `logTerm` carries the commit index, so that a follower knows how far it is behind.
+            if message.kind == .heartbeat {
+                (message.rejectHint, message.logTerm) = (machine.startOffset, applier.committed)
+            }
             guard mustStayBehindEntries(message) else { return context.outbox.add(control: message, of: id) }
             return sendInOrder(message, frames: FrameBatch())
         }

@@ -238,7 +238,8 @@ extension ClusterHost {
         }
         guard message.from == group.core.leader else { return }
         if message.kind == .heartbeat { disks.discardRemoved(by: message, in: group) }
-        group.reads.noteContact(message, in: group)
+        // After a pause of this process, a message may be as old as the pause.
+        if !liveness.peers.isInDoubt(peer, now: now) { group.reads.noteContact(message, in: group) }
     }
 
     private func receive(_ echo: Echo, from peer: NodeID) {

@@ -42,7 +42,8 @@ final class Liveness: HostPart {
 
     /// The last contact with a peer; 0 if there was none since this process last paused, which resets all contacts.
     func provenContact(with peer: NodeID?) -> UInt64 {
-        peers.lastContact(of: peer).flatMap { $0 > stalls.pauseEnd ? $0 : nil } ?? 0
+        guard let peer, !peers.isInDoubt(peer, now: now) else { return 0 }
+        return peers.lastContact(of: peer).flatMap { $0 > stalls.pauseEnd ? $0 : nil } ?? 0
     }
 
     func noteContact(with peer: NodeID) { peers.hear(peer, now: now) }

@@ -1,6 +1,6 @@
 // Tracks the last time at which a follower had everything that its leader had committed. Bounded-staleness reads use it
-// (like Consul's last contact). Only appends carry the full commit index; heartbeats cap it at the follower's match
-// index. So heartbeats alone don't prove that a new or lagging node is fresh.
+// (like Consul's last contact). A heartbeat of an older version has the commit index only up to the follower's match
+// index, so such heartbeats alone don't prove that a new or lagging node is fresh.
 import Raft
 
 struct LeaderContact {
@@ -28,7 +28,9 @@ struct LeaderContact {
         }
         update(applied: applied)
         if isBehind { return }
-        if pending == nil { pending = (message.kind == .append ? message.commit : max(message.commit, lastIndex), now) }
+        if pending == nil {
+            pending = (message.kind == .append ? message.commit : max(message.leaderCommit, lastIndex), now)
+        }
         update(applied: applied)
     }
 
@@ -41,4 +43,9 @@ struct LeaderContact {
         last = max(last, known.at)
         pending = nil
     }
+}
+
+extension Message {
+    /// The leader's commit index, as far as an append or a heartbeat shows it.
+    var leaderCommit: LogIndex { kind == .heartbeat ? max(commit, logTerm) : commit }
 }
