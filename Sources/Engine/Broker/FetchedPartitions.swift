@@ -24,7 +24,7 @@ package struct FetchPosition: Hashable, Sendable {
 package struct FetchedPartitions: Sendable {
     /// The answer for one position.
     package struct Part: Sendable {
-        /// The term of this replica's newest entry; nil if it can't serve the partition.
+        /// The term of the leader that this replica follows or is; nil if it can't serve the partition.
         package let term: UInt64?
         package let batches: Result<FetchedBatches, RequestError>
     }
@@ -49,10 +49,13 @@ package struct FetchedPartitions: Sendable {
     }
 
     /// Blocks on the disk, unless `maxBytes` is nil: it then reads only the partitions' offsets.
-    /// - Parameter confirmed: the partitions whose leader a majority has confirmed. Only these know their end.
+    /// - Parameters:
+    ///   - confirmed: the partitions whose leader a majority has confirmed. Only these know their end.
+    ///   - term: a partition's Raft term, which is ahead of its entries while its disk hangs.
     init(
         reading sources: [Result<Partition, RequestError>], at positions: [FetchPosition], maxBytes: Int?,
-        isolation: Isolation, confirmed: Set<GroupID>, damaged: (GroupID, SegmentedLogError) -> Void
+        isolation: Isolation, confirmed: Set<GroupID>, term: (GroupID) -> UInt64?,
+        damaged: (GroupID, SegmentedLogError) -> Void
     ) {
         self.isolation = isolation
         var windows = maxBytes.map { Self.windows(sources, positions, isolation, bytesMax: $0) } ?? [:]
@@ -67,7 +70,7 @@ package struct FetchedPartitions: Sendable {
                     guard confirmed.contains(local.group), local.isBeyondLog(position.offset) else { return found }
                     throw local.outside(position.offset, found)
                 }
-                parts.append(Part(term: local.appliedTerm, batches: batches))
+                parts.append(Part(term: max(local.appliedTerm, term(local.group) ?? 0), batches: batches))
             }
         }
     }

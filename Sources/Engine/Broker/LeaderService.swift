@@ -106,12 +106,12 @@ extension ReplicatedBroker: LeaderService {
         _ sources: [Result<Partition, RequestError>], _ positions: [FetchPosition], _ maxBytes: Int,
         _ isolation: Isolation, confirmed: Set<GroupID>, _ completion: @escaping @Sendable (FetchedPartitions) -> Void
     ) {
-        let inbox = inbox
+        let (inbox, statuses) = (inbox, statuses)
         let collect: @Sendable (_ maxBytes: Int?) -> FetchedPartitions = { maxBytes in
             FetchedPartitions(
-                reading: sources, at: positions, maxBytes: maxBytes, isolation: isolation, confirmed: confirmed
-            ) {
-                group, damage in
+                reading: sources, at: positions, maxBytes: maxBytes, isolation: isolation, confirmed: confirmed,
+                term: { statuses.status(of: $0)?.term }
+            ) { group, damage in
                 inbox.post(.run { $0.noteDamage(of: group, "\(damage)") }, lane: .control)
             }
         }

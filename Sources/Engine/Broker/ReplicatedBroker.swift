@@ -351,7 +351,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
             throw Self.opening(topic, number)
         }
         guard status.role == .leader else {
-            guard replica == .any else { throw .notLeader(leader: leader(of: group)) }
+            guard replica == .any, !status.isBehind else { throw .notLeader(leader: leader(of: group)) }
             guard let partition = topics.partition(group), partition.appliedTerm > 0, offset <= partition.highWatermark
             else { throw .unavailable("the replica of \(topic)-\(number) on \(member.name) is behind; ask the leader") }
             return partition

@@ -65,6 +65,8 @@ public final class Diagnostics: Sendable {
         case slowSync = "slow_sync"
         /// The cluster's feature level rose, so newer commands may be used.
         case featureLevelRaised = "feature_level_raised"
+        /// A peer's Unix time differs from this node's by more than a second.
+        case clockSkew = "clock_skew"
 
         /// How much this kind matters.
         public var severity: Severity {
@@ -73,7 +75,7 @@ public final class Diagnostics: Sendable {
                 .diskHasRoom, .featureLevelRaised:
                 .notice
             case .tornTail, .unreadableCommand, .undecodableBatch, .checkpointFailed, .snapshotFailed, .logReadFailed,
-                .acceptFailed, .storageStalled, .removalFailed, .cleaningFailed:
+                .acceptFailed, .storageStalled, .removalFailed, .cleaningFailed, .clockSkew:
                 .warning
             case .damagedReplica, .groupUnavailable, .maintenanceStalled, .quorumLost, .diskLow, .diskFull: .error
             }

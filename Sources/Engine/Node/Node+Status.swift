@@ -54,7 +54,8 @@ public final class NodeStatusReader: NodeStatusService {
                 outages: outages)
         }
         let leader = members.address(of: group.leader)
-        let trouble = failure ?? stall ?? (leader == nil ? "no leader is known" : controllerProblem)
+        let trouble =
+            failure ?? stall ?? (leader == nil ? "no leader is known" : controllerProblem ?? problem(of: group))
         return NodeStatus(
             nodeID: member.name, clusterID: clusterID, state: failure == nil ? Self.name(of: group.role) : "failed",
             term: group.term,
@@ -66,8 +67,19 @@ public final class NodeStatusReader: NodeStatusService {
         inbox.counters.lacksController.load(ordering: .relaxed) ? "the controller's leader can't be reached" : nil
     }
 
-    /// The problem to report while the store's maintenance is stalled.
+    /// Why the replica of the keys can't serve, although it has a leader.
+    private func problem(of keys: GroupStatus) -> String? {
+        if inbox.counters.isUnheard.load(ordering: .relaxed) { return "this node's messages don't reach the leader" }
+        // A node with a full disk reports that in `disk`, and serves what it has.
+        guard keys.isBehind, inbox.diskRoom != .full else { return nil }
+        return "this node is seconds behind the leader of the keys"
+    }
+
+    /// The problem to report while the disk or the store's maintenance is stalled.
     private var stall: String? {
+        if inbox.counters.isStorageStuck.load(ordering: .relaxed) {
+            return "the disk does not finish a write of the log"
+        }
         guard inbox.counters.maintenanceStalled.load(ordering: .relaxed) != 0 else { return nil }
         return "the store's background work makes no progress, and writes wait for it"
     }

@@ -63,6 +63,12 @@ public final class Node {
         package var coordinators: CoordinatorSettings = CoordinatorSettings()
         /// The disk's reserve when the node started.
         var reserveBytes: UInt64 = DiskSpace.reserveBytesMax
+        var hostSettings: ClusterHost.Settings {
+            var settings = settings
+            settings.wallClock = wallClock
+            return settings
+        }
+
         /// Creates the default options for a data folder.
         public init(directory: String, seed: UInt64) {
             self.directory = directory
@@ -110,7 +116,7 @@ public final class Node {
         let topics = TopicTable()
         let host = ClusterHost(
             member: member, members: MembershipTable(cluster.membership, own: member), founders: cluster.founders,
-            settings: options.settings, seed: options.seed, inbox: inbox, environment: environment
+            settings: options.hostSettings, seed: options.seed, inbox: inbox, environment: environment
         ) { group, status in
             statuses.set(status, of: group)
         }

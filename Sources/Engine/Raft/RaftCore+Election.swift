@@ -333,9 +333,11 @@ extension RaftCore {
         resign(&ready)
     }
 
-    /// Ends a candidacy or leadership. A leader asks its best follower to take over, if it has all committed entries.
+    /// Ends a candidacy or leadership. A leader asks the target of its transfer, or else its best follower, to take
+    /// over, if that has all committed entries.
     mutating func resign(_ ready: inout Ready) {
-        if role == .leader, let successor = mostCompletePeer, progress[successor].match >= commitIndex {
+        let chosen = transferTarget.flatMap { slot(of: $0) }.flatMap { progress[$0].match >= commitIndex ? $0 : nil }
+        if role == .leader, let successor = chosen ?? mostCompletePeer, progress[successor].match >= commitIndex {
             // This TimeoutNow names no log end: the leadership ends here, so the message can't become stale.
             ready.messages.append(message(.timeoutNow, to: progress[successor].id))
         }

@@ -27,6 +27,12 @@ extension HostCounters {
             "strata_maintenance_stalled", .gauge,
             "1 while the store's background work finishes nothing although writes wait for it.", maintenanceStalled)
         write(
+            "strata_apply_lag_seconds", .gauge, "The longest that a store of this node has waited to apply a commit.",
+            applyLagMilliseconds, scale: 1e-3)
+        write(
+            "strata_clock_skew_seconds", .gauge, "The largest difference between the clocks of this node and a peer.",
+            clockSkewMilliseconds, scale: 1e-3)
+        write(
             "strata_committed_commands_total", .counter,
             "Commands that clients were told are committed, by this node as leader.", committedCommands)
         write("strata_reads_total", .counter, "Reads that asked the leader for confirmation or by its lease.", reads)

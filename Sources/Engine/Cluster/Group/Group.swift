@@ -26,6 +26,7 @@ final class Group {
     /// The core's output, until `absorb` has carried it out.
     private var ready: Ready = Ready()
     private(set) var seals: SealTimer = SealTimer()
+    private(set) var lag: ApplyLag = ApplyLag()
     /// When this node last began to lead the group, or to hand it over, on the host's clock.
     private(set) var ledSince: UInt64 = 0
     /// The log is damaged, and the host periodically checks whether the replica can be rebuilt.
@@ -338,6 +339,18 @@ final class Group {
         guard softState.role == .leader else { return }
         HostCounters.add(to: context.counters.leaderships)
         ledSince = context.now
+        lag.note(leaderCommit: 0)
+    }
+
+    func note(leaderCommit: LogIndex) { lag.note(leaderCommit: leaderCommit) }
+
+    /// Whether the replica lags too far to serve.
+    var isBehind: Bool { lag.nanoseconds >= ApplyLag.unfitToServe }
+
+    func measureLag() {
+        let wasBehind = isBehind
+        lag.sample(committed: applier.committed, applied: applier.applied, now: context.now)
+        if isBehind != wasBehind { context.schedule.touch(self) }
     }
 
     /// Transfers the leadership if `successor` has nearly caught up, and returns whether it did. ``ledSince`` starts
@@ -359,10 +372,11 @@ final class Group {
     /// Tells `observer` the visible state when it has changed.
     /// - Returns: true when role or leader have changed since the last time.
     func publish(_ observer: (GroupID, GroupStatus) -> Void) -> Bool {
-        let status = GroupStatus(
+        var status = GroupStatus(
             role: core.role, term: core.term, leader: core.leader, commitIndex: applier.committed,
             appliedIndex: applier.applied, lastIndex: core.lastIndex, firstIndex: log.file.firstIndex,
             tailBytes: log.memoryBytes)
+        status.isBehind = isBehind
         guard status != publishedStatus else { return false }
         publishedStatus = status
         observer(id, status)

@@ -19,6 +19,8 @@ public struct GroupStatus: Hashable, Sendable {
     public var firstIndex: LogIndex
     /// Bytes of entries held in memory.
     public var tailBytes: Int
+    /// Whether the replica has been behind its leader for so long that other nodes should serve its readers.
+    package var isBehind: Bool = false
 
     /// Creates a status from its fields.
     public init(

@@ -158,7 +158,8 @@ extension ClusterHost {
             let contact = liveness.provenContact(with: group.core.leader)
             return group.reads.serve(request, stalenessBound: bound, nodeContact: contact, in: group)
         }
-        if disks.lacksEntries(group) {
+        // Neither replica would get to the read before its time is over.
+        if disks.lacksEntries(group) || group.lag.nanoseconds > settings.requestTimeout && group.core.role != .leader {
             return request.completion(.failure(.notLeader(leader: member(group.core.leader)?.memberAddress)))
         }
         group.reads.append(request)
@@ -238,6 +239,7 @@ extension ClusterHost {
         }
         guard message.from == group.core.leader else { return }
         if message.kind == .heartbeat { disks.discardRemoved(by: message, in: group) }
+        if message.kind == .heartbeat || message.kind == .append { group.note(leaderCommit: message.leaderCommit) }
         // After a pause of this process, a message may be as old as the pause.
         if !liveness.peers.isInDoubt(peer, now: now) { group.reads.noteContact(message, in: group) }
     }
@@ -295,6 +297,7 @@ extension ClusterHost {
         outbox.addHeartbeats(to: others)
         liveness.watchQuorum()
         liveness.watchController()
+        liveness.watchLag()
     }
 
     /// Lets this removed node stop once its forwarded writes are answered, or at `deadline`.

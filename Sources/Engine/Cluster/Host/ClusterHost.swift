@@ -4,6 +4,7 @@
 //
 // The host's state belongs to its parts, which are listed below. A part calls only the parts before it in that list,
 // and never the host. The host decides in which order they act, and offers them to the rest of the node.
+import Base
 public import FileIO
 public import Raft
 public import SegmentedLog
@@ -32,6 +33,8 @@ public final class ClusterHost: HostPart {
         public var snapshots = SnapshotSettings()
         /// How far this node lets the cluster's feature level rise.
         public var featureLevel = FeatureLevel.supported
+        /// Unix time in milliseconds. The host only compares it with that of its peers.
+        package var wallClock: @Sendable () -> Int64 = WallClock.unixMilliseconds
         /// Creates the default settings.
         public init() { raft.quiesceTicks = 100 }
     }

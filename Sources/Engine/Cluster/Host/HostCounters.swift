@@ -17,6 +17,14 @@ public final class HostCounters: Sendable {
     public let maintenanceStalled = Atomic<UInt64>(0)
     /// True while the controller's leader has been missing for longer than an election takes.
     package let lacksController: Atomic<Bool> = Atomic(false)
+    /// True while a write of a log has been under way for seconds.
+    package let isStorageStuck: Atomic<Bool> = Atomic(false)
+    /// True while the leader of the keys does not hear this node, although this node hears it.
+    package let isUnheard: Atomic<Bool> = Atomic(false)
+    /// The longest time for which a replica with a store has known of a committed entry without applying it.
+    package let applyLagMilliseconds: Atomic<UInt64> = Atomic(0)
+    /// The largest proven difference between this node's Unix time and that of a live peer.
+    package let clockSkewMilliseconds: Atomic<UInt64> = Atomic(0)
     /// Whether this node hears a majority of the cluster's voters, itself included.
     package let hearsMajority: Atomic<Bool> = Atomic(true)
     /// The number of commands that this node, as leader, acknowledged as committed.

@@ -57,7 +57,7 @@ final class Leaderships: HostPart {
     }
 
     /// The order of candidates after the leader's node is lost. The preferred leader comes first. The rest is rotated
-    /// by group, to spread leaderships evenly. Members with a nearly full disk come last.
+    /// by group, to spread leaderships evenly. Members that lag or have a nearly full disk come last.
     private func heirs(of group: Group) -> [NodeID] {
         var others = group.core.voters.filter(liveness.isAlive)
         guard !others.isEmpty else { return [] }
@@ -67,7 +67,7 @@ final class Leaderships: HostPart {
         if let preferred = group.members.assigned?.preferredLeader, let place = others.firstIndex(of: preferred) {
             others.insert(others.remove(at: place), at: 0)
         }
-        let low = context.lowMembers
+        let low = context.lowMembers.union(others.filter(liveness.lags))
         return others.filter { !low.contains($0) } + others.filter(low.contains)
     }
 
@@ -79,10 +79,11 @@ final class Leaderships: HostPart {
 
     // MARK: transfers
 
-    /// Picks the next leader. A voter that stays, has missed no heartbeat and has disk space comes first.
+    /// Picks the next leader. A voter that stays, has missed no heartbeat, keeps up and has disk space comes first.
     func successor(of group: Group) -> NodeID? {
         let target = group.target(orElse: desired.target)
         return group.successor(for: target) { liveness.isPunctual($0) && liveness.canLead($0) }
+            ?? group.successor(for: target) { liveness.isPunctual($0) && !liveness.lags($0) }
             ?? group.successor(for: target, where: liveness.isPunctual)
             ?? group.successor(for: target) ?? group.core.successor()
     }
@@ -96,7 +97,7 @@ final class Leaderships: HostPart {
 
     /// Hands over a group that this node leads, if another member would lead it better. Returns whether it did.
     func yieldIfDue(_ group: Group) -> Bool {
-        yieldForDiskSpace(group) || yieldForController(group)
+        yieldForDiskSpace(group) || yieldForController(group) || yieldForLag(group)
             || group.yieldToPreferredLeader(after: Self.preferredLeaderDelay, isAlive: liveness.canLead)
     }
 
@@ -115,6 +116,15 @@ final class Leaderships: HostPart {
             let successor = successor(of: group), liveness.canLead(successor)
         else { return false }
         return group.yield(to: successor)
+    }
+
+    /// Hands a group to a voter that keeps up with applying, if this node does not.
+    private func yieldForLag(_ group: Group) -> Bool {
+        guard group.lag.nanoseconds >= ApplyLag.unfitToLead, !group.isTransferring,
+            let successor = successor(of: group), liveness.canLead(successor)
+        else { return false }
+        // The log of a successor that keeps up is long enough, however many entries this node has proposed meanwhile.
+        return resign(from: group)
     }
 
     /// See ``ClusterHost/requestTransfer(of:to:)``.

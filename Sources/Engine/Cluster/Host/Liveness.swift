@@ -1,4 +1,4 @@
-// What a node knows about its own health and that of its peers: pauses of its process, a stalled disk, silent peers,
+// What a node knows about its own health and that of its peers: pauses of its process, a stalled disk, lag, silent peers,
 // and round-trip times. All groups share this knowledge, so a sleeping group needs no heartbeats of its own.
 import Raft
 import Synchronization
@@ -15,8 +15,13 @@ final class Liveness: HostPart {
     private(set) var peers: PeerWatch = PeerWatch()
     private(set) var roundTrips: RoundTrips
     private(set) var stalls: StallWatch = StallWatch()
+    private var clocks: ClockWatch = ClockWatch()
     /// The time since which this node has known no leader of the controller.
     private var controllerMissingSince: UInt64?
+    /// The groups that have committed entries to apply. They may sleep meanwhile.
+    private var lagging: [GroupID] = []
+    /// Whether this node has told its peers that it lags.
+    private var lags: Bool = false
 
     init(context: HostContext, groups: GroupTable) {
         (self.context, self.groups) = (context, groups)
@@ -35,9 +40,10 @@ final class Liveness: HostPart {
         return peers.lastContact(of: peer).map { now - $0 < limit } ?? false
     }
 
-    /// Whether a peer is alive, has disk space for new data, and can confirm users and topics.
+    /// Whether a peer is alive, keeps up, has disk space for new data, and can confirm users and topics.
     func canLead(_ peer: NodeID) -> Bool {
         peers.lastContact(of: peer) != nil && !peers.lackingRoom.contains(peer) && !peers.lacksController(peer)
+            && !peers.lags(peer)
     }
 
     /// The last contact with a peer; 0 if there was none since this process last paused, which resets all contacts.
@@ -102,23 +108,37 @@ final class Liveness: HostPart {
     func sendEcho(to peer: NodeID, answering time: UInt64? = nil, isFarewell: Bool = false) {
         let echo = Echo(
             time: time ?? now, isAnswer: time != nil, lacksRoom: context.isDiskLow, isFarewell: isFarewell,
-            lacksController: lacksController)
+            lacksController: lacksController, lags: lags, wallTime: UInt64(clamping: settings.wallClock()))
         outbox.add(echo, from: member.id, to: peer)
     }
 
     /// Records a peer's echo or answer. Returns true if it proves that the peer has outlived this node's last pause.
     func note(_ echo: Echo, from peer: NodeID) -> Bool {
         peers.note(lacksRoom: echo.lacksRoom, peer)
-        peers.note(lacksController: echo.lacksController, peer)
+        peers.note(echo, from: peer, now: now)
         guard echo.isAnswer else { return false }
         roundTrips.note(answerTo: echo.time, from: peer, now: now)
+        compareClock(echo, of: peer)
         return peers.endDoubt(of: peer, askedAt: echo.time)
+    }
+
+    private func compareClock(_ answer: Echo, of peer: NodeID) {
+
+        guard answer.time <= now, answer.time > stalls.pauseEnd,
+            let skew = clocks.note(answer.wallTime, of: peer, own: settings.wallClock(), roundTrip: now - answer.time)
+        else { return }
+        context.diagnostics.report(
+            .clockSkew,
+            "the clock of \(context.member(peer)?.name ?? "\(peer)") is \(skew.magnitude / 1000) s "
+                + "\(skew > 0 ? "ahead of" : "behind") this node's. A leader whose clock is ahead expires keys and removes "
+                + "records early: set the clocks with NTP")
     }
 
     /// Sends the echoes that are due, and adapts all groups' election timeouts to the answers so far.
     func measureRoundTrips(to others: [NodeID]) {
         guard roundTrips.isEchoDue(now: now, isIdle: schedule.awake.isEmpty) else { return }
         let alive = peers.alive
+        context.counters.clockSkewMilliseconds.store(clocks.largestSkew(among: alive), ordering: .relaxed)
         for peer in others where alive.contains(peer) { sendEcho(to: peer) }
         guard roundTrips.updatePace(alive: alive, settings: settings) else { return }
         for group in groups.all { group.setPace(roundTrips.pace) }
@@ -149,11 +169,45 @@ final class Liveness: HostPart {
         for peer in peers.known { sendEcho(to: peer) }
     }
 
+    /// Whether a node is behind with applying, as far as this one knows.
+    func lags(_ node: NodeID) -> Bool { node == member.id ? lags : peers.lags(node) }
+
+    /// Measures how far the replicas are behind, and tells the peers when this node begins or ceases to lag.
+    func watchLag() {
+        var (behind, longest): ([GroupID], UInt64) = ([], 0)
+        for group in schedule.awake + lagging.compactMap({ groups[$0] }).filter({ !$0.slot.isAwake }) {
+            group.measureLag()
+            guard !group.lag.isEmpty else { continue }
+            behind.append(group.id)
+            // A partition applies at no cost, so its lag says nothing about the node's other groups.
+            if group.machine.replay == .everyEntry { longest = max(longest, group.lag.nanoseconds) }
+        }
+        lagging = behind
+        context.counters.applyLagMilliseconds.store(longest / 1_000_000, ordering: .relaxed)
+        let isLagging = longest >= ApplyLag.noticeable || stalls.isStorageStalled || stalls.isMaintenanceStalled
+        if exchange(&lags, with: isLagging) != isLagging {
+            for peer in peers.alive { sendEcho(to: peer) }
+        }
+        context.counters.isUnheard.store(isUnheard, ordering: .relaxed)
+    }
+
+    /// Whether the leader of the keys has long answered no echo, although its own messages arrive. The first release
+    /// answers none.
+    private var isUnheard: Bool {
+        guard inbox.allows(FeatureLevel.accessControl), let leader = groups[.keyValue]?.core.leader,
+            let answered = peers.lastAnswer(of: leader)
+        else { return false }
+        return now - answered > max(ApplyLag.unfitToServe, 4 * lossTime) + RoundTrips.idleEchoInterval
+    }
+
     /// While the disk or the store's maintenance is stalled, resigns leaderships and prevents campaigns, except as a
     /// sole voter. Called on every tick.
     func watchStorage() {
-        let isStorageNew = stalls.watchStorage(
-            busySince: environment.storageBusySince(), now: now, limit: settings.storageStallLimit.value)
+        let busySince = environment.storageBusySince()
+        let isStorageNew = stalls.watchStorage(busySince: busySince, now: now, limit: settings.storageStallLimit.value)
+        context.counters.isStorageStuck.store(
+            stalls.isStorageStalled && stalls.hasLasted(since: busySince, now: now, ApplyLag.unfitToServe),
+            ordering: .relaxed)
         if isStorageNew {
             HostCounters.add(to: context.counters.storageStalls)
             let limit = settings.storageStallLimit.value / 1_000_000
@@ -175,6 +229,12 @@ final class Liveness: HostPart {
         let interval = UInt64(settings.raft.stallTicks) / 2 * settings.tickInterval
         guard stalls.isNoticeDue(now: now, isNew: isStorageNew || isMaintenanceNew, interval: interval) else { return }
         for group in groups.all where group.core.role != .follower || !group.core.isAsleep {
+            // The core's own choice of a successor compares only the logs.
+            if group.core.role == .leader, group.core.voters.contains(where: peers.lags),
+                let successor = group.core.successor(where: canLead)
+            {
+                group.step(.transferLeadership(to: successor))
+            }
             group.step(.storageStalled)
         }
     }

@@ -29,7 +29,7 @@ public struct NodeStatus: Hashable, Sendable {
     public var leader: MemberAddress?
     /// Whether this node leads the key-value group.
     public var isLeader: Bool
-    /// True when the key-value group has a known leader, storage has not failed, and maintenance is not stalled.
+    /// True when this node keeps up with a leader of the key-value group, and its disk and maintenance work.
     public var isHealthy: Bool
     /// The reason why the node can't serve, if any.
     public var problem: String?

@@ -12,6 +12,9 @@ struct PeerWatch {
         /// Until this time, messages between groups go to the peer by a third node.
         var passedOverUntil: UInt64 = 0
         var lacksController: Bool = false
+        var lags: Bool = false
+        /// When it last answered an echo, and so has heard this node; at first, when it was first heard.
+        var lastAnswer: UInt64
     }
     private var peers: [Peer] = []
     /// The peers whose last echo has reported a nearly full disk.
@@ -41,19 +44,26 @@ struct PeerWatch {
 
     func isPassedOver(_ id: NodeID, now: UInt64) -> Bool { peers.contains { $0.id == id && now < $0.passedOverUntil } }
 
-    mutating func note(lacksController: Bool, _ id: NodeID) {
-        if let position = peers.firstIndex(where: { $0.id == id }) { peers[position].lacksController = lacksController }
+    mutating func note(_ echo: Echo, from id: NodeID, now: UInt64) {
+        guard let position = peers.firstIndex(where: { $0.id == id }) else { return }
+        (peers[position].lacksController, peers[position].lags) = (echo.lacksController, echo.lags)
+        if echo.isAnswer { peers[position].lastAnswer = now }
     }
+
+    func lags(_ id: NodeID) -> Bool { peers.contains { $0.id == id && $0.lags } }
+
+    func lastAnswer(of id: NodeID) -> UInt64? { peers.first { $0.id == id }?.lastAnswer }
 
     func lacksController(_ id: NodeID) -> Bool { peers.contains { $0.id == id && $0.lacksController } }
 
     /// Anything from a peer shows that its node is alive.
     mutating func hear(_ id: NodeID, now: UInt64) {
         if let position = peers.firstIndex(where: { $0.id == id }) {
+            if peers[position].isLost { peers[position].lastAnswer = now }
             peers[position].lastContact = now
             peers[position].isLost = false
         } else {
-            peers.append(Peer(id: id, lastContact: now))
+            peers.append(Peer(id: id, lastContact: now, lastAnswer: now))
         }
     }
 
@@ -69,7 +79,7 @@ struct PeerWatch {
 
     /// Resets all last contacts after a pause of this process, during which peers only seemed silent.
     mutating func excuseAll(now: UInt64) {
-        for position in peers.indices { peers[position].lastContact = now }
+        for position in peers.indices { (peers[position].lastContact, peers[position].lastAnswer) = (now, now) }
     }
 
     /// Doubts that the peers still run, until each answers an echo or `duration` nanoseconds have passed.

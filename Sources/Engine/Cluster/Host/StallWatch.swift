@@ -34,7 +34,7 @@ struct StallWatch {
     }
 
     /// Whether more than `limit` has passed since `since` and since the last process pause.
-    private func hasLasted(since: UInt64?, now: UInt64, _ limit: UInt64) -> Bool {
+    func hasLasted(since: UInt64?, now: UInt64, _ limit: UInt64) -> Bool {
         guard let since else { return false }
         let start = max(since, pauseEnd)
         return now > start && now - start > limit

@@ -103,7 +103,7 @@ final class MembershipReconciler: HostPart {
             }
             if mayYield, yields < Self.yieldsMax, leaderships.yieldIfDue(group) { yields += 1 }
         }
-        return areSettled && yields == 0 && !context.isDiskLow
+        return areSettled && yields == 0 && !context.isDiskLow && !liveness.lags(member.id)
     }
 
     /// Tells the controller which groups no longer need their old replicas.

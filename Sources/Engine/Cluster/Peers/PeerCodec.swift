@@ -19,7 +19,7 @@ enum PeerMessage {
     case leads([LedGroup])
 }
 
-/// A request or response that measures the round-trip time and reports the sender's disk state.
+/// A request or response that measures the round-trip time and reports the sender's troubles and its clock.
 struct Echo: Hashable {
     /// The time of the request, on the requester's clock.
     var time: UInt64
@@ -30,6 +30,10 @@ struct Echo: Hashable {
     var isFarewell = false
     /// The sender has been without the controller's leader for a while.
     var lacksController: Bool = false
+    /// The sender is behind with applying, or its disk hangs.
+    var lags: Bool = false
+    /// The sender's Unix time in milliseconds; 0 from an older version.
+    var wallTime: UInt64 = 0
 }
 
 /// A group that the sender of a message leads, and in which term.
@@ -195,6 +199,8 @@ enum PeerCodec {
         message.reject = echo.lacksRoom
         message.force = echo.isFarewell
         message.commit = echo.lacksController ? 1 : 0
+        message.index = echo.lags ? 1 : 0
+        message.rejectHint = min(echo.wallTime, PeerCodecLimits.positionMax)
         encode(message, group: .echo, frames: FrameBatch(), into: &writer)
     }
 
@@ -344,7 +350,7 @@ enum PeerCodec {
             return .echo(
                 Echo(
                     time: context, isAnswer: isAnswer, lacksRoom: message.reject, isFarewell: message.force,
-                    lacksController: message.commit == 1))
+                    lacksController: message.commit == 1, lags: message.index == 1, wallTime: message.rejectHint))
         }
         guard !reader.isAtEnd else { return .raft(GroupID(rawValue: group), message, FrameBatch()) }
         // No overflow: the index is at most `positionMax`.
