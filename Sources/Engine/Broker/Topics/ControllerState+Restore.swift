@@ -6,17 +6,20 @@ import Raft
 extension ControllerState {
     /// The same topics, settings and users in a cluster whose only member is `member`. Replicas come back as members
     /// are added, for every topic keeps its replication factor.
-    public func restored(on member: Member) -> ControllerState {
-        let membership = ClusterMembership(
-            version: membership.version, members: [ClusterMember(member)], removed: [])
+    public func restored(on member: Member) -> ControllerState { restored(on: member, version: membership.version) }
+
+    /// - Parameter version: the least version of the members of the cluster and of each partition.
+    package func restored(on member: Member, version: UInt64) -> ControllerState {
+        let membership = ClusterMembership(version: version, members: [ClusterMember(member)], removed: [])
         let topics = records.map { topic in
             let holders = topic.isEverywhere ? [] : [member.id]
             let partitions = topic.partitions.map { partition in
-                PartitionRecord(
-                    group: partition.group, replicas: holders, founders: holders, version: partition.version,
+                let own = max(partition.version, version)
+                return PartitionRecord(
+                    group: partition.group, replicas: holders, founders: holders, version: own,
                     initial: GroupMembership(
                         configuration: Configuration(voters: [member.id]),
-                        version: topic.isEverywhere ? membership.version : partition.version))
+                        version: topic.isEverywhere ? version : own))
             }
             return TopicRecord(
                 id: topic.id, name: topic.name, replicationFactor: topic.replicationFactor, settings: topic.settings,

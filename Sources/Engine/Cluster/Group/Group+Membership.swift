@@ -10,7 +10,9 @@ extension Group {
                 scope: .group(passes: false))
         }
         // A group that was restored, or taken over by a survivor, still has changes of its old members in its log.
-        guard index > members.history.base.index else { return }
+        guard index > members.history.base.index, !members.history.membership(asOf: index - 1).outdates(change) else {
+            return
+        }
         members.apply(change, at: index)
         step(.configurationApplied(change.change))
     }

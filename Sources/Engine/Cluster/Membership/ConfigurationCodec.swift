@@ -19,8 +19,15 @@ public struct GroupMembership: Hashable, Sendable {
 
     /// The members after a change. One that the configuration refuses has no effect, on any member.
     func applying(_ change: VersionedChange) -> GroupMembership {
-        guard let next = try? configuration.applying(change.change) else { return self }
+        guard !outdates(change), let next = try? configuration.applying(change.change) else { return self }
         return GroupMembership(configuration: next, version: max(version, change.version))
+    }
+
+    /// Whether a change in the log is one of the cluster from which this one was restored or recovered. No leader
+    /// proposes a change that is older than its members, and the new cluster begins with a version above all old ones.
+    /// The change that leaves a joint configuration has no version.
+    func outdates(_ change: VersionedChange) -> Bool {
+        change.change.steps.isEmpty ? !configuration.isJoint : (1..<max(version, 1)).contains(change.version)
     }
 }
 

@@ -98,9 +98,11 @@ public struct ClusterRestore {
         self.fileSystem = fileSystem
         let gaps = NumberGaps(unixMilliseconds: unixMilliseconds)
         self.gaps = gaps
+        // The logs keep the old cluster's changes of members. A version above theirs makes later replicas skip them.
+        let index = gaps.number(after: controller.point.index)
         state = ControllerSnapshot(
-            controller.state.restored(on: member).skipping(groups: gaps.number, producers: gaps.number),
-            at: SnapshotPoint(index: gaps.number(after: controller.point.index), term: controller.point.term))
+            controller.state.restored(on: member, version: index).skipping(groups: gaps.number, producers: gaps.number),
+            at: SnapshotPoint(index: index, term: controller.point.term))
     }
 
     /// Writes the groups that the controller's state knows; durable on return. After a failure the folder is of no use.
