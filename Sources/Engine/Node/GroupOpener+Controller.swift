@@ -38,10 +38,11 @@ extension GroupOpener {
         let group = try open(files)
         let folder = directory(of: files)
         let damage: String
+        var mayLackEnd = false
         do throws(ControllerSnapshotError) {
             let snapshot = try ControllerSnapshot.load(beside: folder, fileSystem)
             guard let gap = Self.gap(between: snapshot?.point, and: group.log) else { return (group, snapshot) }
-            damage = gap
+            (damage, mayLackEnd) = (gap, true)
         } catch {
             switch error {
             case .unreadable(let error): throw .files(error)
@@ -61,8 +62,8 @@ extension GroupOpener {
                 "\(damage); there is no other replica to rebuild it from, so it stays closed: restore \(folder) from a "
                     + "backup")
         }
-        try beginRebuilding(files, group.hardStateFile, because: damage)
-        return (try openEmpty(files, group.hardStateFile), nil)
+        let end = try beginRebuilding(files, group.hardStateFile, because: damage, mayLackEnd: mayLackEnd)
+        return (try openEmpty(files, group.hardStateFile, lostEnd: end), nil)
     }
 
     /// Describes the gap between the state and the log; nil when the log goes on where the state ends.

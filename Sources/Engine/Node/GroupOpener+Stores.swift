@@ -42,8 +42,9 @@ extension GroupOpener {
                 guard let gap = Self.gap(between: store, and: group.log) else {
                     return opened(files, place, store, group)
                 }
+                let isShort = group.log.lastIndex < store.flushed.index
                 store.close()
-                return try rebuild(files, state, place, because: gap)
+                return try rebuild(files, state, place, because: gap, mayLackEnd: isShort)
             }
             guard group.log.firstIndex == 1 else { return try rebuild(files, state, place, because: storeDamage) }
             diagnostics.report(
@@ -53,16 +54,17 @@ extension GroupOpener {
             return opened(files, place, try openStore(place), group)
         case .damaged(let error):
             store?.close()
-            return try rebuild(files, state, place, because: "\(error)")
+            return try rebuild(files, state, place, because: "\(error)", mayLackEnd: error.code == .incomplete)
         }
     }
 
     private func rebuild(
-        _ files: GroupFiles, _ state: HardStateFile, _ place: StorePlace, because damage: String
+        _ files: GroupFiles, _ state: HardStateFile, _ place: StorePlace, because damage: String,
+        mayLackEnd: Bool = false
     ) throws(NodeError) -> OpenedStore {
-        try beginRebuilding(files, state, because: damage)
+        let end = try beginRebuilding(files, state, because: damage, mayLackEnd: mayLackEnd)
         try setAside(place.storeFolder)
-        let group = try openEmpty(files, state)
+        let group = try openEmpty(files, state, lostEnd: end)
         return opened(files, place, try openStore(place), group)
     }
 

@@ -59,11 +59,14 @@ struct GroupOpener: Sendable {
         var hardStateFile: HardStateFile
         var hardState: HardState { HardState(hardStateFile.record) }
         var history: MembershipHistory
+        /// Where the log ended that a recovering replica has lost, if that is known.
+        var lostEnd: LogFloor?
 
         func start(_ id: GroupID, on host: ClusterHost, machine: any StateMachine, durability: WriteDurability) {
             host.addGroup(
                 id, log: log, hardStateFile: hardStateFile, hardState: hardState, history: history,
                 machine: machine, durability: durability)
+            if let lostEnd { host.noteLostEnd(SnapshotPoint(index: lostEnd.index, term: lostEnd.term), of: id) }
         }
     }
 
@@ -80,15 +83,15 @@ struct GroupOpener: Sendable {
     func open(_ files: GroupFiles, damage: String? = nil) throws(NodeError) -> OpenedGroup {
         let state = try openState(of: files)
         if let damage {
-            try beginRebuilding(files, state, because: damage)
-            return try openEmpty(files, state)
+            let end = try beginRebuilding(files, state, because: damage)
+            return try openEmpty(files, state, lostEnd: end)
         }
         switch try openLog(of: files, state) {
         case .whole(let group):
             return group
         case .damaged(let damage):
-            try beginRebuilding(files, state, because: "\(damage)")
-            return try openAgain(files, state)
+            let end = try beginRebuilding(files, state, because: "\(damage)", mayLackEnd: damage.code == .incomplete)
+            return try openAgain(files, state, lostEnd: end)
         }
     }
 
@@ -151,6 +154,9 @@ struct GroupOpener: Sendable {
                         + "its place", path: state.path)
             }
             let history = try members(of: files, log)
+            // An end that was noted earlier covers neither another loss nor a later recovery.
+            let isCovered = record.isRecovering && !state.mayHaveLostWrites && log.lastIndex >= record.floor.index
+            let lostEnd = try lostEnd(of: files, isCovered: isCovered)
             var reached = record
             // Opening has synced the log.
             reached.unsyncedIn = 0
@@ -161,13 +167,24 @@ struct GroupOpener: Sendable {
                 if state.mayHaveLostWrites { noteLostWrites(of: files, log, history, in: &reached) }
             }
             if reached != record { try state.store(reached) }
-            return .whole(OpenedGroup(log: log, hardStateFile: state, history: history))
+            return .whole(OpenedGroup(log: log, hardStateFile: state, history: history, lostEnd: lostEnd))
         } catch {
             guard error.isDamage else { throw .log(error) }
             if error.path == state.path {
                 throw refusal(files, "\(error); restore the file from a backup" + stateRemedy(files))
             }
             return .damaged(error)
+        }
+    }
+
+    /// Reads the file with the end of a lost log, or removes it unless it `isCovered`.
+    private func lostEnd(of files: GroupFiles, isCovered: Bool) throws(SegmentedLogError) -> LogFloor? {
+        do throws(FileIOError) {
+            if isCovered { return try LostLog.load(from: directory(of: files), fileSystem: fileSystem) }
+            try LostLog.store(nil, in: directory(of: files), fileSystem: fileSystem)
+            return nil
+        } catch {
+            throw SegmentedLogError(.disk, "", path: error.path, cause: error)
         }
     }
 
@@ -225,8 +242,12 @@ struct GroupOpener: Sendable {
     func refusal(_ files: GroupFiles, _ why: String) -> NodeError { .refused(replica: files.title, why: why) }
 
     /// Durably records that the replica can't vote until it has caught up. Call it before replacing the log.
+    /// - Parameter mayLackEnd: whether the damage shows that files of the log were deleted, cut or replaced.
+    /// - Returns: the last entry that the replica has had; nil if that is unknown.
     /// - Throws: ``NodeError/refused(replica:why:)`` when no peer is known to have the data.
-    func beginRebuilding(_ files: GroupFiles, _ state: HardStateFile, because why: String) throws(NodeError) {
+    func beginRebuilding(_ files: GroupFiles, _ state: HardStateFile, because why: String, mayLackEnd: Bool = false)
+        throws(NodeError) -> LogFloor?
+    {
         guard hasPeers(files) else {
             throw refusal(
                 files,
@@ -243,9 +264,12 @@ struct GroupOpener: Sendable {
                 "\(why); it may be the only replica that has all records, so it stays closed until another node leads "
                     + "the partition; if none does, restore the files from a backup" + acceptingLoss(of: files))
         }
+        let end = mayLackEnd ? nil : try lastEntry(of: files, state)
+        let vote = end == nil ? "has no vote" : "votes only for replicas with all its entries"
         diagnostics.report(
-            .damagedReplica,
-            "\(files.title): \(why); it is rebuilt from its peers and has no vote until it has caught up")
+            .damagedReplica, "\(files.title): \(why); it is rebuilt from its peers and \(vote) until it has caught up")
+        try onDisk { () throws(FileIOError) in try LostLog.store(nil, in: directory(of: files), fileSystem: fileSystem)
+        }
         var record = state.record
         record.isRecovering = true
         record.commit = 0
@@ -255,16 +279,37 @@ struct GroupOpener: Sendable {
         } catch {
             throw .log(error)
         }
+        return end
+    }
+
+    /// The last entry that a replica has had, in its log or in one that it has lost before; nil if that is unknown.
+    private func lastEntry(of files: GroupFiles, _ state: HardStateFile) throws(NodeError) -> LogFloor? {
+        let (folder, record) = (directory(of: files), state.record)
+        guard !state.mayHaveLostWrites,
+            let end = LostLog.findEnd(in: folder, floor: record.floor, fileSystem: fileSystem)
+        else { return nil }
+        guard record.isRecovering else { return end }
+        let earlier = try onDisk { () throws(FileIOError) in try LostLog.load(from: folder, fileSystem: fileSystem) }
+        return earlier.map { ($0.term, $0.index) > (end.term, end.index) ? $0 : end }
     }
 
     /// Opens what is left of a damaged log, or an empty one in its place.
-    private func openAgain(_ files: GroupFiles, _ state: HardStateFile) throws(NodeError) -> OpenedGroup {
-        if case .whole(let group) = try openLog(of: files, state) { return group }
-        return try openEmpty(files, state)
+    private func openAgain(_ files: GroupFiles, _ state: HardStateFile, lostEnd: LogFloor?) throws(NodeError)
+        -> OpenedGroup
+    {
+        if case .whole(let group) = try openLog(of: files, state) { return try note(lostEnd, in: group) }
+        return try openEmpty(files, state, lostEnd: lostEnd)
+    }
+
+    private func note(_ lostEnd: LogFloor?, in group: OpenedGroup) throws(NodeError) -> OpenedGroup {
+        try onDisk { () throws(FileIOError) in try LostLog.store(lostEnd, in: group.log.path, fileSystem: fileSystem) }
+        var group = group
+        group.lostEnd = lostEnd
+        return group
     }
 
     /// Sets a damaged log aside and begins with an empty one.
-    func openEmpty(_ files: GroupFiles, _ state: HardStateFile) throws(NodeError) -> OpenedGroup {
+    func openEmpty(_ files: GroupFiles, _ state: HardStateFile, lostEnd: LogFloor?) throws(NodeError) -> OpenedGroup {
         try setAside(directory(of: files))
         do throws(SegmentedLogError) {
             try membershipFile(of: files.name).store(index: 0, membership: files.initial)
@@ -272,7 +317,7 @@ struct GroupOpener: Sendable {
             throw .log(error)
         }
         switch try openLog(of: files, state) {
-        case .whole(let group): return group
+        case .whole(let group): return try note(lostEnd, in: group)
         case .damaged(let error): throw .log(error)
         }
     }

@@ -192,7 +192,7 @@ extension RaftCore {
         let isPre = request.kind == .preVote
         let isFree = vote == request.from || (vote == nil && leader == nil) || (isPre && request.term > term)
         // A recovering member may have lost entries that it acknowledged.
-        let isWhole = !isRecovering || Mutant.isOn(.recoveringVotes)
+        let isWhole = hasAllThatWasLost(request) || Mutant.isOn(.recoveringVotes)
         // The promise to the last leader holds even if the term has advanced since.
         let isPromisedAway = isPromised && !request.force
         let isUpToDate =

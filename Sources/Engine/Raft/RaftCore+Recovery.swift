@@ -6,6 +6,10 @@
 // there. The target covers every entry that the member acknowledged and that is or can be committed. A message sent
 // before the request must never count as the answer. This is the recovery of Viewstamped Replication Revisited, §4.3,
 // with the log in place of the state.
+//
+// A member that knows where its lost log ended still votes, as if it had that log: only for a candidate whose log is
+// at least as up to date. One whole replica can then lead a majority of damaged ones (Alagappan et al., "Protocol-Aware
+// Recovery for Consensus-Based Storage", FAST 2018).
 
 /// The state of one recovery, which begins at startup or when the member detects the loss.
 struct Recovery: Hashable, Sendable {
@@ -23,6 +27,8 @@ struct Recovery: Hashable, Sendable {
     var isMarked = false
     /// Ticks without a leader since the member last asked all peers for a target.
     var leaderlessTicks = 0
+    /// The lost log had no entry after this one; nil if that is unknown.
+    var lostEnd: SnapshotPoint?
 
     init(drawnFrom random: inout SplitMix64) {
         let drawn = ((random.next() & (RaftCore.positionMax - 1)) >> Self.numberShift) << Self.numberShift
@@ -39,8 +45,31 @@ struct Recovery: Hashable, Sendable {
 extension RaftCore {
     /// Whether this member lost log entries and may not vote until a leader has restored them.
     ///
-    /// A sole voter never recovers by itself. Neither does a leaderless group in which a majority is recovering.
+    /// A sole voter never recovers by itself. A leaderless group in which a majority is recovering does so only if
+    /// they know where their logs ended, and a whole member has all of that.
     public var isRecovering: Bool { recovery != nil }
+
+    /// Tells a recovering member the last entry that its log had before the loss, or a later one.
+    package mutating func noteLostEnd(_ end: SnapshotPoint) { recovery?.lostEnd = end }
+
+    /// Whether a candidate has every committed entry that this member may have acknowledged and lost.
+    func hasAllThatWasLost(_ request: Message) -> Bool {
+        guard let recovery else { return true }
+        return recovery.lostEnd.map { (request.logTerm, request.index) >= ($0.term, $0.index) } ?? false
+    }
+
+    /// Whether the other voters can commit without a follower while it is rebuilt. In a group of two, the leader is enough.
+    package func canSpare(_ follower: NodeID) -> Bool {
+        var (voters, able) = (0, 0)
+        for slot in progress.indices where progress[slot].isVoter {
+            voters += 1
+            guard progress[slot].id != follower else { continue }
+            let follows =
+                progress[slot].recentActive && progress[slot].state == .replicate && !progress[slot].isRecovering
+            if progress[slot].id == id || follows { able += 1 }
+        }
+        return able >= min(voters / 2 + 1, voters - 1)
+    }
 
     /// Starts a recovery if a heartbeat shows that this member acknowledged entries that it no longer has.
     mutating func noticeLoss(_ heartbeat: Message) {

@@ -166,6 +166,8 @@ final class Group {
 
     func postponeElection(by ticks: Int) { core.postponeElection(by: ticks) }
 
+    func noteLostEnd(_ end: SnapshotPoint) { core.noteLostEnd(end) }
+
     // MARK: the core's output
 
     /// Carries out what the core has asked for. Entries reach the log in memory before the messages that carry them are

@@ -162,6 +162,9 @@ public final class ClusterHost: HostPart {
         groups.add(group, isSealed: hardStateFile.isSettled && log.isEndMarked)
     }
 
+    /// Tells a replica that is rebuilt where its lost log ended, so that it can vote. Call it right after adding it.
+    package func noteLostEnd(_ end: SnapshotPoint, of id: GroupID) { groups[id]?.noteLostEnd(end) }
+
     /// Whether the group runs here.
     public func hasGroup(_ id: GroupID) -> Bool { groups[id] != nil }
 

@@ -121,8 +121,8 @@ struct StorageRepairCommand: ParsableCommand {
             node of a cluster does better to start with an empty folder and catch up from its peers. With \
             --accept-loss a lone replica that a node refuses goes on with the entries that are left at the front of \
             its log, and the key-value group with what is left of its store and its log; what is damaged is kept \
-            beside it. A replica that lost its vote with unsynced records gets it back. With --registry the list of \
-            the groups that a node holds is written anew.
+            beside it. A replica that has lost entries and therefore can't vote gets its vote back. With --registry \
+            the list of the groups that a node holds is written anew.
             """)
 
     @Option(help: "The damaged store's folder.", transform: TypedOption.path)
@@ -230,7 +230,9 @@ struct StorageRepairCommand: ParsableCommand {
                 of: name, in: data, engine: engine.flatMap(StorageEngineKind.init(rawValue:)),
                 cluster: try DataFolder.storedMember(in: data, fileSystem: disk)?.cluster, fileSystem: disk)
         }
-        if let (member, cluster) = try DataFolder.storedMember(in: data, fileSystem: disk) {
+        if ["keyvalue", "controller"].contains(name) {
+            if try GroupRepair.acceptLoss(ofRebuilt: name, in: data, fileSystem: disk) { return nil }
+        } else if let (member, cluster) = try DataFolder.storedMember(in: data, fileSystem: disk) {
             let founders = cluster.founders
             let report = try GroupRepair.acceptLoss(
                 ofSingleReplica: name, on: member, founders: founders, in: data, fileSystem: disk)
@@ -238,6 +240,7 @@ struct StorageRepairCommand: ParsableCommand {
             if try GroupRepair.acceptLoss(ofUnsyncedRecords: name, founders: founders, in: data, fileSystem: disk) {
                 return nil
             }
+            if try GroupRepair.acceptLoss(ofRebuilt: name, in: data, fileSystem: disk) { return nil }
         }
         throw CommandError.failed(
             "the cluster has \(voters) voters, and \(name) is not on this node alone: start this node and it is "
