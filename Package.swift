@@ -189,7 +189,7 @@ let package = Package(
         engine("Storage", ["Base", "SegmentedLog", "FileIO", "Memory", "CEngine", "CLz4", "CZstd"]),
         engine("Raft"),
         engine("Cluster", ["Base", "Raft", "SegmentedLog", "FileIO", "Memory", "CEngine"]),
-        engine("ReplicatedStore", ["Cluster", "Storage", "SegmentedLog", "Raft", "FileIO"]),
+        engine("ReplicatedStore", ["Base", "Cluster", "Storage", "SegmentedLog", "Raft", "FileIO"]),
         engine(
             "KeyValue", ["Base", "Cluster", "ReplicatedStore", "Storage", "SegmentedLog", "Raft", "FileIO"],
             mutants: "KEYSPACE_MUTANTS"),

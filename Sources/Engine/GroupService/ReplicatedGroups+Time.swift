@@ -86,13 +86,7 @@ extension ReplicatedGroups {
         } catch {
             // The next poll tries again.
             if error.isOnlyLackOfSpace { return }
-            let reason = "the store's background work failed: \(error)"
-            let isNodes = error.scope == .node
-            inbox.post(
-                .run { host in
-                    isNodes
-                        ? host.stop(because: reason) : host.setUnavailable(coordinator.group, because: reason)
-                }, lane: .control)
+            inbox.noteMaintenanceFailure(error, of: coordinator.group)
         }
     }
 

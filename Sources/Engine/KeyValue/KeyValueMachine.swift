@@ -39,7 +39,7 @@ public final class KeyValueMachine: StateMachine {
     private let marker: UInt64
 
     /// The store that sends and installs snapshots.
-    public let snapshotStore: (any SnapshotStore)?
+    public private(set) var snapshotStore: (any SnapshotStore)?
     /// `sessions` and `chains` must be reloaded, after a snapshot or a skipped entry.
     private var mustReadSessions = false
     private let diagnostics: Diagnostics
@@ -161,6 +161,12 @@ public final class KeyValueMachine: StateMachine {
         mustReadSessions = true
         // If the store can't be read, `applied` stays behind, so the next entry tries again and reports the error.
         if let stored = status.takeReceived(at: index) ?? (try? KeyspaceStatus.Stored(store)) { adopt(stored) }
+    }
+
+    /// Begins again with a store that has replaced a damaged one. The machine's group must not run.
+    package func restart(with snapshots: any SnapshotStore) {
+        snapshotStore = snapshots
+        didInstallSnapshot(through: store.applied.index)
     }
 
     private func adopt(_ stored: KeyspaceStatus.Stored) {

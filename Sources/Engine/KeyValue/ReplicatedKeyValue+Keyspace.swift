@@ -2,6 +2,7 @@
 // store, unless they meet a key past its deadline: only an entry may decide that a key is gone, so they are proposed.
 // A long read would meet the log's lower limits there, so it proposes only the deletions, and reads again.
 package import Cluster
+import ReplicatedStore
 import Storage
 
 extension ReplicatedKeyValue {
@@ -44,7 +45,7 @@ extension ReplicatedKeyValue {
     }
 
     package func answerInMemory(_ request: KeyspaceRequest) -> KeyspaceAnswer? {
-        guard let store, case .transaction = request, request.byteCount <= Self.fewKeysBytesMax else {
+        guard let store = readable, case .transaction = request, request.byteCount <= Self.fewKeysBytesMax else {
             return nil
         }
         // The rows are read one by one. They are of one moment if no entry was applied meanwhile.
@@ -60,7 +61,7 @@ extension ReplicatedKeyValue {
         _ request: KeyspaceRequest, unless isAbandoned: @escaping @Sendable () -> Bool,
         completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
     ) {
-        guard let store else { return completion(.failure(Self.outOfService)) }
+        guard let store = readable else { return completion(.failure(Self.outOfService)) }
         guard status.state != nil else {
             return beginRevisions(orFail: completion) {
                 self.read(request, from: store, unless: isAbandoned, completion: completion)
@@ -70,14 +71,15 @@ extension ReplicatedKeyValue {
     }
 
     package func draftInMemory(now: Int64?, bytesMax: Int) -> KeyDraft? {
-        guard let store else { return nil }
+        guard let store = readable else { return nil }
         let sequence = store.lastSequence
         guard let keys = try? StoredKeyspace(rows: RowsInMemory(store: store)) else { return nil }
         return KeyDraft(on: keys, now: now ?? wallClock(), bytesMax: bytesMax) { store.lastSequence == sequence }
     }
 
     package func draft(now: Int64?, unless isAbandoned: @escaping () -> Bool) -> KeyDraft? {
-        guard let store, let keys = try? StoredKeyspace(rows: AbandonableRows(StoreRows(store), unless: isAbandoned))
+        guard let store = readable,
+            let keys = try? StoredKeyspace(rows: AbandonableRows(StoreRows(store), unless: isAbandoned))
         else { return nil }
         return KeyDraft(
             on: keys, now: now ?? wallClock(), bytesMax: KeyspaceLimits.requestBytesMax,
@@ -161,6 +163,7 @@ extension ReplicatedKeyValue {
                 case .metExpired: propose(requests: [request]) { completion($0[0].mapError(\.ofRead)) }
                 }
             } catch {
+                if case .storage(let failure) = error { inbox.noteReadFailure(failure, of: .keyValue) }
                 completion(.failure(rows.wasAbandoned ? Self.abandoned : .storage(error.reason)))
             }
         }

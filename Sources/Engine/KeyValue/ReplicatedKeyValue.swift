@@ -3,6 +3,7 @@
 // A read that may touch the disk happens on the executor for blocking work, never on the host's thread.
 import Base
 public import Cluster
+import ReplicatedStore
 public import Storage
 import Synchronization
 
@@ -10,6 +11,7 @@ import Synchronization
 public final class ReplicatedKeyValue: KeyValueService {
     let inbox: HostInbox
     package let store: (any KeyValueStore)?
+    private let switchable: SwitchableStore?
     let blocking: any BlockingExecutor
     /// Runs reads that walk many keys.
     let scanning: any BlockingExecutor
@@ -39,6 +41,7 @@ public final class ReplicatedKeyValue: KeyValueService {
     ) {
         self.inbox = inbox
         self.store = store
+        switchable = store as? SwitchableStore
         self.status = status ?? KeyspaceStatus(clock: { 0 })
         followsMachine = status != nil
         self.watches = watches
@@ -48,6 +51,9 @@ public final class ReplicatedKeyValue: KeyValueService {
         self.scanning = scanning
         self.wallClock = wallClock
     }
+
+    /// The store for a read of a client; nil while it is rebuilt. A read may have been confirmed before that began.
+    var readable: (any KeyValueStore)? { if let switchable { switchable.readable } else { store } }
 
     /// Validates and proposes a write. With a `session`, a retry is applied only once.
     public func write(
@@ -181,7 +187,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
 
     package func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
         var isLive = true
-        let isKnown = store?.withValueInMemory(of: key) { stored in
+        let isKnown = readable?.withValueInMemory(of: key) { stored in
             guard let stored else { return body(nil) }
             guard let start = valueStart(in: stored) else { return isLive = false }
             #if KEYSPACE_MUTANTS
@@ -201,7 +207,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
     package func withValuesAtOnce(
         of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
     ) -> Int {
-        guard readsAtOnce, let store else { return 0 }
+        guard readsAtOnce, let store = readable else { return 0 }
         let valid = keys.prefix { KeyValueLimits.check(key: $0, valueBytes: 0) == nil }
         let count = store.withValuesInMemory(of: UnsafeBufferPointer(rebasing: valid)) { stored in
             guard let stored else { return body(nil) }
@@ -215,7 +221,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
     package func read(
         _ keys: [[UInt8]], bytesMax: Int, completion: @escaping @Sendable ([Result<[UInt8]?, RequestError>]) -> Void
     ) {
-        guard let store else { return completion(keys.map { _ in .failure(Self.outOfService) }) }
+        guard let store = readable else { return completion(keys.map { _ in .failure(Self.outOfService) }) }
         let isAccepted = blocking.offer { [self] in
             var results: [Result<[UInt8]?, RequestError>] = []
             var expired: [Int] = []
@@ -259,6 +265,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
             if start > 0 { value.removeFirst(start) }
             return .success(value)
         } catch {
+            inbox.noteReadFailure(error, of: .keyValue)
             return .failure(.storage("\(error)"))
         }
     }

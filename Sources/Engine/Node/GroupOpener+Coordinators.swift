@@ -47,7 +47,8 @@ extension GroupOpener {
             return OpenedCoordinator(coordinator: coordinator, snapshots: opened.snapshots, group: opened.group)
         } catch {
             opened.store.close()
-            throw .storage(error)
+            guard error.isDamage, damage == nil else { throw .storage(error) }
+            return try openCoordinator(partition, files, damage: "\(error)")
         }
     }
 }

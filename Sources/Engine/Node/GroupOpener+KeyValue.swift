@@ -19,24 +19,30 @@ extension GroupOpener {
     /// - Parameters:
     ///   - initial: the members that the group began with.
     ///   - blocking: runs the service's reads.
+    ///   - opening: opens the group again if it must be rebuilt.
     ///   - clock: see ``KeyValueMachine/init(store:snapshots:limits:diagnostics:clock:)``.
     func startKeyValue(
         on host: ClusterHost, initial: GroupMembership, blocking: any BlockingExecutor,
-        clock: @escaping @Sendable () -> UInt64
-    ) throws(NodeError) -> ReplicatedKeyValue {
+        opening: any BlockingExecutor, clock: @escaping @Sendable () -> UInt64
+    ) throws(NodeError) -> (service: ReplicatedKeyValue, keeper: KeyValueKeeper?) {
         let started = try startGroup(
             on: host, initial: initial, clock: clock)
         let watches = started.map {
             WatchHub(ring: $0.machine.changes, store: $0.store, blocking: blocking, matching: options.watchMatching)
         }
-        return ReplicatedKeyValue(
+        let service = ReplicatedKeyValue(
             inbox: host.inbox, store: started?.store, status: started?.machine.status, watches: watches,
             blocking: blocking, scanning: options.scanning ?? blocking, wallClock: options.wallClock)
+        guard let started, let watches else { return (service, nil) }
+        let keeper = KeyValueKeeper(
+            opener: self, files: started.files, place: started.place, store: started.store, machine: started.machine,
+            watches: watches, inbox: host.inbox, blocking: opening)
+        return (service, keeper)
     }
 
     private func startGroup(
-        on host: ClusterHost, initial: GroupMembership, clock: @escaping @Sendable () -> UInt64
-    ) throws(NodeError) -> (store: any KeyValueStore, machine: KeyValueMachine)? {
+        on host: ClusterHost, initial: GroupMembership, damage: String? = nil, clock: @escaping @Sendable () -> UInt64
+    ) throws(NodeError) -> (files: GroupFiles, place: StorePlace, store: SwitchableStore, machine: KeyValueMachine)? {
         let wanted = min(Self.segmentBytesMax, options.settings.snapshots.logRetainedBytes / 4)
         let files = GroupFiles(
             name: "keyvalue", folder: "node/keyvalue/log", isIndexed: true, initial: initial,
@@ -48,7 +54,7 @@ extension GroupOpener {
         let state = try openState(of: files)
         let opened: OpenedStore
         do throws(NodeError) {
-            opened = try open(files, state, with: place)
+            opened = try open(files, state, with: place, damage: damage)
         } catch {
             guard error.openingScope == .group(passes: false) else { throw error }
             host.setUnavailable(.keyValue, because: "it can't be opened: \(error)")
@@ -60,11 +66,14 @@ extension GroupOpener {
                 clock: clock, wallClock: options.wallClock, seed: options.seed,
                 ringBytes: min(WatchLimits.ringBytes, host.inbox.memory.changeBytes))
             opened.group.start(.keyValue, on: host, machine: machine, durability: options.durability)
-            return (opened.store, machine)
+            return (files, place, opened.store, machine)
         } catch {
             // The store opened, but its client sessions can't be read.
-            guard error.scope == .group(passes: false) else { throw .storage(error) }
+            guard error.scope != .node else { throw .storage(error) }
             opened.store.close()
+            if error.isDamage, damage == nil {
+                return try startGroup(on: host, initial: initial, damage: "\(error)", clock: clock)
+            }
             host.setUnavailable(.keyValue, because: "its store can't be read: \(error)")
             return nil
         }

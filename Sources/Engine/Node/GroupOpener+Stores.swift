@@ -9,7 +9,7 @@ import Storage
 
 extension GroupOpener {
     /// The location and options of a group's store.
-    struct StorePlace {
+    struct StorePlace: Sendable {
         /// Holds the store and any incoming snapshot.
         var folder: String
         var engine: StorageEngineKind
@@ -18,6 +18,9 @@ extension GroupOpener {
         var logRetainedBytesMax = UInt64.max
         /// Checks that the group's state machine can load from a store.
         var check: @Sendable (any KeyValueStore) throws(StorageError) -> Void
+
+        /// The store that the group has run with, if it is opened again. Its holders keep it, and its content is replaced.
+        var reused: SwitchableStore?
 
         var storeFolder: String { "\(folder)/\(engine.rawValue)" }
     }
@@ -33,9 +36,9 @@ extension GroupOpener {
     func open(
         _ files: GroupFiles, _ state: HardStateFile, with place: StorePlace, damage known: String? = nil
     ) throws(NodeError) -> OpenedStore {
-        if let known { return try rebuild(files, state, place, because: known) }
+        if let known, hasPeers(files) { return try rebuild(files, state, place, because: known) }
         try finishInstall(files, state, place)
-        let (store, storeDamage) = try openStoreIfWhole(place)
+        let (store, storeDamage) = if let known { (SwitchableStore?.none, known) } else { try openStoreIfWhole(place) }
         switch try openLog(of: files, state) {
         case .whole(let group):
             if let store {
@@ -46,7 +49,10 @@ extension GroupOpener {
                 store.close()
                 return try rebuild(files, state, place, because: gap, mayLackEnd: isShort)
             }
-            guard group.log.firstIndex == 1 else { return try rebuild(files, state, place, because: storeDamage) }
+            // Damage that was found while the group ran may be in the log, and not in the store.
+            guard group.log.firstIndex == 1,
+                known == nil || (try? group.log.hash(from: 1, through: group.log.lastIndex)) != nil
+            else { return try rebuild(files, state, place, because: storeDamage) }
             diagnostics.report(
                 .damagedReplica,
                 "\(files.title): \(storeDamage); the store is made anew from the log, which is complete")
@@ -103,9 +109,13 @@ extension GroupOpener {
 
     private func openStore(_ place: StorePlace) throws(NodeError) -> SwitchableStore {
         do throws(StorageError) {
-            return SwitchableStore(
+            func open() throws(StorageError) -> any KeyValueStore {
                 try Storage.openStore(
-                    kind: place.engine, directory: place.storeFolder, fileSystem: fileSystem, options: place.options))
+                    kind: place.engine, directory: place.storeFolder, fileSystem: fileSystem, options: place.options)
+            }
+            guard let store = place.reused else { return SwitchableStore(try open()) }
+            try store.replace(open)
+            return store
         } catch {
             throw .storage(error)
         }

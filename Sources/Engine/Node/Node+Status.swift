@@ -70,6 +70,8 @@ public final class NodeStatusReader: NodeStatusService {
     /// Why the replica of the keys can't serve, although it has a leader.
     private func problem(of keys: GroupStatus) -> String? {
         if inbox.counters.isUnheard.load(ordering: .relaxed) { return "this node's messages don't reach the leader" }
+        // A leader with damage has found nobody to hand over to, and is the best that the cluster has.
+        if keys.isDamaged, keys.role != .leader { return "the store of the keys is damaged, and waits to be rebuilt" }
         // A node with a full disk reports that in `disk`, and serves what it has.
         guard keys.isBehind, inbox.diskRoom != .full else { return nil }
         return "this node is seconds behind the leader of the keys"

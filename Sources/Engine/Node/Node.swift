@@ -144,13 +144,14 @@ public final class Node {
         let opened = try opener.openController(initial: founding, founders: cluster.founders)
         let controller = Self.controller(opened, topics, options, inbox, on: host, keeper)
         // The key-value group is opened after the observers are in place.
-        var watches: WatchHub?
-        Self.connect(host, topics, statuses, inbox, keeper) { watches?.stop() }
+        var keys: (service: ReplicatedKeyValue, keeper: KeyValueKeeper?)?
+        Self.connect(host, topics, statuses, inbox, keeper) { keys }
+        host.nameRemedies { [options] in options.remedy(for: $1, of: topics.name(of: $0), isKeys: $0 == .keyValue) }
         opened.group.start(.controller, on: host, machine: controller, durability: options.durability)
-        let keyValue = try opener.startKeyValue(
-            on: host, initial: founding, blocking: blocking, clock: clock)
-        (self.keyValue, store) = (keyValue, keyValue.store)
-        watches = keyValue.watches
+        let started = try opener.startKeyValue(
+            on: host, initial: founding, blocking: blocking, opening: opening, clock: clock)
+        let keyValue = started.service
+        (self.keyValue, store, keys) = (keyValue, keyValue.store, started)
         keyMaintenance = keyValue.store.map { _ in
             KeyspaceKeeper(of: keyValue, statuses: statuses, history: options.history, clock: clock)
         }
@@ -178,17 +179,18 @@ public final class Node {
     /// Passes the host's news on to the tables and the keeper.
     private static func connect(
         _ host: ClusterHost, _ topics: TopicTable, _ statuses: StatusTable, _ inbox: HostInbox,
-        _ keeper: PartitionKeeper, keysOutOfService: @escaping () -> Void
+        _ keeper: PartitionKeeper, keys: @escaping () -> (service: ReplicatedKeyValue, keeper: KeyValueKeeper?)?
     ) {
         host.connect { id in
-            topics.partition(id).map { "\($0.topic)-\($0.number)" } ?? id.description
+            topics.name(of: id)
         } reopen: { id, damage in
-            keeper.reopening(id, damage: damage)
+            id == .keyValue
+                ? damage.flatMap { keys()?.keeper?.rebuilding(because: $0) } : keeper.reopening(id, damage: damage)
         } outageObserver: { group, outage in
             statuses.set(outage, of: group)
             // Wake the consumers that wait on a partition that is out of service.
             if outage != nil { topics.partition(group)?.endWaiting() }
-            if outage != nil, group == .keyValue { keysOutOfService() }
+            if outage != nil, group == .keyValue { keys()?.service.watches?.stop() }
         } leaderObserver: { group, term, leader in
             statuses.note(leader: leader, of: group, term: term)
             keeper.noteLeaderElsewhere(of: group)
@@ -235,6 +237,28 @@ public final class Node {
                 }, lane: .control)
         }
         inbox.post(.read(.controller, read))
+    }
+}
+
+extension TopicTable {
+    /// A group's name in messages and commands, such as `events-3`.
+    fileprivate func name(of id: GroupID) -> String {
+        if let partition = partition(id) { return "\(partition.topic)-\(partition.number)" }
+        let number = record(TopicRecord.consumerGroups)?.partitions.firstIndex { $0.group == id }
+        return number.map { "\(TopicRecord.consumerGroups)-\($0)" } ?? id.description
+    }
+}
+
+extension Node.Options {
+    /// The command with which an operator goes on without what a replica has lost.
+    fileprivate func remedy(for part: ReplicaPart, of name: String, isKeys: Bool) -> String {
+        guard part == .state, isKeys else {
+            return "stop this node, and accept the loss with: Server storage repair --accept-loss \(name) --data "
+                + directory.shellWord
+        }
+        let store = "\(directory)/node/keyvalue/\(engine.rawValue)"
+        return "restore a backup, or stop this node and save what is readable with: Server storage repair --salvage "
+            + "\(store.shellWord) --to \((store + ".salvaged").shellWord)"
     }
 }
 

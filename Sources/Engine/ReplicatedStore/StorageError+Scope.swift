@@ -4,9 +4,11 @@ import FileIO
 public import Storage
 
 extension StorageError {
-    /// The extent of the failure: a damaged or missing file or a failed read stops the group; a failed write, the node.
+    /// The extent of the failure: damage has the replica rebuilt, and a failed write stops the node. Anything else
+    /// stops the group.
     public var scope: FailureScope {
-        switch self {
+        if isDamage { return .damagedLog }
+        return switch self {
         case .io(let error):
             switch error.operation {
             case .read, .map, .size, .list, .exists: .group(passes: false)
@@ -18,5 +20,17 @@ extension StorageError {
             .exhausted:
             .group(passes: false)
         }
+    }
+}
+
+extension HostInbox {
+    /// Has a replica repaired if a read of its store has met damage. The replica goes on meanwhile.
+    package func noteReadFailure(_ error: StorageError, of group: GroupID) {
+        if error.isDamage { post(.run { $0.noteDamage(of: group, in: .state, "\(error)") }, lane: .control) }
+    }
+
+    /// Takes a replica out of service, or stops the node, because its store can't flush or compact.
+    package func noteMaintenanceFailure(_ error: StorageError, of group: GroupID) {
+        post(.run { $0.fail(group, "the store's background work failed: \(error)", error.scope) }, lane: .control)
     }
 }

@@ -1,5 +1,6 @@
 // An outgoing snapshot is a checkpoint made of hard links. An incoming snapshot replaces the store's folder; a crash at
 // any step leaves either the old or the new store. These calls block, so use threads that may block.
+package import Base
 public import Cluster
 public import FileIO
 public import Raft
@@ -224,4 +225,18 @@ public final class StoreSnapshots: SnapshotStore {
 
 extension StoreSnapshots: SizedSnapshotStore {
     package var snapshotBytes: UInt64 { store.activity.fileBytes + UInt64(store.memory.unwrittenBytes) }
+}
+
+extension StoreSnapshots: ScrubbedSnapshotStore {
+    package var stateBytes: UInt64 { snapshotBytes }
+    package var stateFolder: String? { "\(directory)/\(kind.rawValue)" }
+
+    package func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(SnapshotFailure) -> Int? {
+        do throws(StorageError) {
+            return try store.scrub(&position, bytesMax: bytesMax)
+        } catch {
+            if error.isDamage { throw SnapshotFailure("\(error)") }
+            return nil
+        }
+    }
 }

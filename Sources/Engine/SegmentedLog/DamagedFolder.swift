@@ -43,6 +43,16 @@ public enum DamagedFolder {
         }
     }
 
+    /// Removes the copies of a folder. Returns whether there were any.
+    package static func removeCopies(of folder: String, fileSystem: any FileSystem) throws(FileIOError) -> Bool {
+        var wereAny = false
+        for number in 1...copiesMax where try fileSystem.exists(path(ofCopy: number, of: folder)) {
+            try fileSystem.removeTree(path(ofCopy: number, of: folder))
+            wereAny = true
+        }
+        return wereAny
+    }
+
     /// Sets an existing folder aside for an operator, and never removes it: fails if the most copies exist already.
     /// - Returns: the new path.
     public static func keep(_ folder: String, fileSystem: any FileSystem) throws(SegmentedLogError) -> String {

@@ -9,6 +9,7 @@ public final class SwitchableStore: KeyValueStore {
     private struct State: Sendable {
         var current: any KeyValueStore
         var isSwitching = false
+        var isHidden: Bool = false
         var observer: (@Sendable (any KeyValueStore) throws(StorageError) -> Void)?
     }
     private let state: Mutex<State>
@@ -38,8 +39,21 @@ public final class SwitchableStore: KeyValueStore {
             new.close()
             throw error
         }
-        state.withLock { $0 = State(current: new, observer: $0.observer) }
+        state.withLock { $0 = State(current: new, isHidden: $0.isHidden, observer: $0.observer) }
     }
+
+    /// The current store, for a reader of a client; nil from ``discard()`` until ``reveal()``.
+    package var readable: (any KeyValueStore)? { state.withLock { $0.isHidden ? nil : $0.current } }
+
+    /// Closes the current store, because an empty one is to replace it. That one must not be read before it has caught up.
+    package func discard() {
+        state.withLock { state in
+            (state.isSwitching, state.isHidden) = (true, true)
+            return state.current
+        }.close()
+    }
+
+    package func reveal() { state.withLock { $0.isHidden = false } }
 
     /// Sets the one observer, which sees each replacement before any reader does. If it throws, the replacement fails.
     package func observeReplacement(_ observer: @escaping @Sendable (any KeyValueStore) throws(StorageError) -> Void) {

@@ -83,6 +83,9 @@ package struct NodeOptions: ParsableArguments {
     @Option(name: .customLong("snapshot-rate"), help: Setting.snapshotRate.flagHelp)
     var snapshotRate: String?
 
+    @Option(name: .customLong("scrub-rate"), help: Setting.scrubRate.flagHelp)
+    var scrubRate: String?
+
     @Option(name: .customLong("feature-level"), help: Setting.featureLevel.flagHelp)
     package var featureLevel: String?
 
@@ -132,7 +135,7 @@ package struct NodeOptions: ParsableArguments {
             (.allocator, allocator), (.storeMemory, storeMemory), (.threads, threads), (.leases, leases),
             (.history, history), (.stallLimit, stallLimit),
             (.heartbeatInterval, heartbeatInterval), (.electionTimeout, electionTimeout),
-            (.logRetained, logRetained), (.snapshotRate, snapshotRate),
+            (.logRetained, logRetained), (.snapshotRate, snapshotRate), (.scrubRate, scrubRate),
             (.consoleReports, consoleReports),
             (.featureLevel, featureLevel), (.fault, fault), (.data, data), (.logLevel, logLevel),
             (.logFormat, logFormat), (.traceFile, traceFile), (.traceSampling, traceSampling),

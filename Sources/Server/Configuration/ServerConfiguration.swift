@@ -152,6 +152,7 @@ package struct ServerConfiguration: Sendable {
         if let problem = timing.problem { throw ServerError.configuration(problem) }
         if let bytes = try text(.logRetained).flatMap({ UInt64($0) }) { snapshots.logRetainedBytes = bytes }
         if let bytes = try text(.snapshotRate).flatMap({ UInt64($0) }) { snapshots.bytesPerSecond.value = bytes }
+        if let bytes = try text(.scrubRate).flatMap({ UInt64($0) }) { snapshots.scrubBytesPerSecond.value = bytes }
         if let level = try text(.featureLevel).flatMap({ UInt64($0) }) {
             featureLevel = min(UInt32(clamping: level), featureLevel)
         }
@@ -201,6 +202,7 @@ extension ServerConfiguration {
     package func takeLimits(of newer: ServerConfiguration) {
         storageStallLimit.value = newer.storageStallLimit.value
         snapshots.bytesPerSecond.value = newer.snapshots.bytesPerSecond.value
+        snapshots.scrubBytesPerSecond.value = newer.snapshots.scrubBytesPerSecond.value
     }
 }
 

@@ -144,6 +144,10 @@ package struct Setting: Hashable, Sendable {
         "snapshot", "rate", kind: .number(1...UInt64(Int64.max), unit: "bytes a second"), standard: "134217728",
         isReloadable: true,
         help: "Bytes a second at which each group sends snapshots to nodes that lag too far.")
+    static let scrubRate = Setting(
+        "scrub", "rate", kind: .number(0...UInt64(Int64.max), unit: "bytes a second"), standard: "8388608",
+        isReloadable: true,
+        help: "Bytes a second at which the node reads its files to find damage early; 0 turns that off.")
     package static let featureLevel = Setting(
         "feature", "level", kind: .number(1...UInt64(Int64.max), unit: "level"), standard: "the newest it knows",
         help: "How far this node lets the cluster's feature level rise; keep the old one while you may want to go back "
@@ -175,7 +179,8 @@ package struct Setting: Hashable, Sendable {
             id, address, advertise, port, http, resp, peers, peerPort, join, rack, transport, engine, history,
             compression, io, allocator, storeMemory, threads,
             leases,
-            stallLimit, heartbeatInterval, electionTimeout, logRetained, snapshotRate, featureLevel, fault, data,
+            stallLimit, heartbeatInterval, electionTimeout, logRetained, snapshotRate, scrubRate, featureLevel, fault,
+            data,
             logLevel, logFormat, traceFile, traceSampling, consoleReports,
         ] + ofKafka + ofEtcd + ofListeners + ofAccess
 }

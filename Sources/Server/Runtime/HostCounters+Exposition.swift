@@ -32,6 +32,10 @@ extension HostCounters {
         write(
             "strata_clock_skew_seconds", .gauge, "The largest difference between the clocks of this node and a peer.",
             clockSkewMilliseconds, scale: 1e-3)
+        write("strata_scrub_read_bytes_total", .counter, "Bytes that the scrub has read and checked.", scrubbedBytes)
+        write(
+            "strata_scrub_passes_total", .counter, "Times that the scrub has read all replicas of this node.",
+            scrubPasses)
         write(
             "strata_committed_commands_total", .counter,
             "Commands that clients were told are committed, by this node as leader.", committedCommands)

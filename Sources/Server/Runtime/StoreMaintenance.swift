@@ -12,6 +12,8 @@ final class StoreMaintenance: Sendable {
     static let idleInterval: UInt64 = 50_000_000
     /// Nanoseconds after which a thread tries again what the disk had no space for.
     static let fullDiskInterval: UInt64 = 200_000_000
+    /// The same after damage. The replica is out of service meanwhile.
+    static let damageInterval: UInt64 = 2_000_000_000
     /// Clients' threads run first, but each of these still gets a quarter of a processor that one of them wants.
     static let niceness: Int32 = 5
 
@@ -63,10 +65,13 @@ final class StoreMaintenance: Sendable {
                 while !isStopping.load(ordering: .relaxed), try step() { watch.progress() }
                 watch.progress()
             } catch {
-                guard error.isOnlyLackOfSpace else { return fail(error) }
+                if !error.isOnlyLackOfSpace { inbox.noteMaintenanceFailure(error, of: .keyValue) }
+                // A damaged store may be replaced, and the next one needs these threads.
+                guard error.isOnlyLackOfSpace || error.isDamage else { return fail() }
                 // Entries wait in memory. The node must stay able to lead, because only deletions can help.
                 watch.progress()
-                MonotonicClock.sleep(until: MonotonicClock.now() + Self.fullDiskInterval)
+                MonotonicClock.sleep(
+                    until: MonotonicClock.now() + (error.isDamage ? Self.damageInterval : Self.fullDiskInterval))
                 continue
             }
             let index = store.applied.index
@@ -90,14 +95,9 @@ final class StoreMaintenance: Sendable {
         return true
     }
 
-    private func fail(_ error: StorageError) {
+    private func fail() {
         stop()
         // Nobody waits for a store that is out of service.
         for watch in [flushes, compactions] { watch.begin { false } }
-        let (reason, isNodes) = ("the store's background work failed: \(error)", error.scope == .node)
-        inbox.post(
-            .run { host in
-                if isNodes { host.stop(because: reason) } else { host.setUnavailable(.keyValue, because: reason) }
-            }, lane: .control)
     }
 }

@@ -86,8 +86,6 @@ package final class LogCleaner: Sendable {
     /// Nanoseconds between two searches for work, and before a failed round is tried again.
     static let interval: UInt64 = 250_000_000
     static let retryDelay: UInt64 = 10_000_000_000
-    /// Nanoseconds in which a follower that has asked for the leadership should have it.
-    private static let transferDelay: UInt64 = 500_000_000
     /// The cleaner stops resting when the records that wait for it take this share of the free disk space.
     private static let urgentShare: Double = 0.25
     /// It also stops resting when a round will be late in this many milliseconds.
@@ -215,20 +213,8 @@ package final class LogCleaner: Sendable {
         if error.isDamage { rebuild(partition, because: "\(error)") }
     }
 
-    /// Only a leader knows when its replica may be rebuilt. A follower can't wait until it happens to lead, because its
-    /// log grows while it can't clean. So it asks for the leadership, unless a replica is away.
     private func rebuild(_ partition: Partition, because reason: String) {
-        let group = partition.group
-        let replicas = topics.record(partition.topic)?.partitions.first { $0.group == group }?.replicas ?? []
-        let isAnyAway = inbox.counters.missingReplicas.withLock { $0.silent.contains(where: replicas.contains) }
-        inbox.post(
-            .run { host in
-                host.noteDamage(of: group, reason)
-                guard !isAnyAway, host.requestTransfer(of: group, to: host.member.id) > 0 else { return }
-                host.after(Self.transferDelay) { [weak host, topics = self.topics] in
-                    if topics.partition(group) === partition { host?.noteDamage(of: group, reason) }
-                }
-            }, lane: .control)
+        inbox.post(.run { [group = partition.group] in $0.noteDamage(of: group, in: .state, reason) }, lane: .control)
     }
 }
 

@@ -1,6 +1,7 @@
 // A partition's snapshot: the producer table and the position where the log starts, and the cleaned records of a
 // compacted partition. A follower receives it when it needs entries the log no longer has. Methods block, and may run
 // on the host's thread only if their comment says so.
+package import Base
 public import Cluster
 public import FileIO
 public import Raft
@@ -355,6 +356,33 @@ public final class PartitionSnapshots: SnapshotStore {
             throw SnapshotFailure("\(error)")
         }
         try folder.finish(manifest, with: table.encoded(for: group), log: log, membershipFile: membershipFile)
+    }
+}
+
+extension PartitionSnapshots: ScrubbedSnapshotStore {
+    private var baseFiles: [BaseFile] { partition.base?.view.manifest.files ?? [] }
+    package var stateBytes: UInt64 { baseFiles.reduce(0) { $0 + $1.byteCount } }
+    package var stateFolder: String? { nil }
+
+    package func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(SnapshotFailure) -> Int? {
+        guard let file = position.next(of: baseFiles, number: \.number) else { return nil }
+        let (path, count) = (
+            "\(partition.log.path)/\(file.name)",
+            Int(min(UInt64(bytesMax), file.byteCount - min(file.byteCount, position.offset)))
+        )
+        var problem = "its checksum does not match"
+        do throws(FileIOError) {
+            let bytes = try fileSystem.open(path, .read).read(count: count, at: position.offset)
+            if position.add(bytes, ofFileWith: file.byteCount, checksum: file.checksum) { return count }
+        } catch {
+            guard error.reason == .notFound || error.reason == .device else { return nil }
+            problem = error.description
+        }
+        // The cleaner or a snapshot may have replaced the file meanwhile.
+        guard baseFiles.contains(where: { $0.number == file.number && $0.checksum == file.checksum }) else {
+            return count
+        }
+        throw SnapshotFailure("\(BaseFile.damage(problem, path))")
     }
 }
 

@@ -29,8 +29,10 @@ final class Group {
     private(set) var lag: ApplyLag = ApplyLag()
     /// When this node last began to lead the group, or to hand it over, on the host's clock.
     private(set) var ledSince: UInt64 = 0
-    /// The log is damaged, and the host periodically checks whether the replica can be rebuilt.
-    private var isDamageWatched = false
+    /// What is wrong with the replica's files, while it waits to be rebuilt.
+    private(set) var damage: String?
+    /// When the leader last said that it can spare this replica; 0 if it has said otherwise since.
+    private(set) var sparedAt: UInt64 = 0
     /// The status last sent to the host's observer.
     private var publishedStatus: GroupStatus?
     /// Whether the role or the leader has changed since the last ``publish(_:)``.
@@ -328,10 +330,10 @@ final class Group {
     /// serve stale reads of keys.
     var sealedCommit: LogIndex { id == .keyValue ? min(core.commitIndex, core.durableIndex) : 0 }
 
-    /// Returns false if the damage is already watched. Many reads may hit the same damage.
-    func beginWatchingDamage() -> Bool { !exchange(&isDamageWatched, with: true) }
-
-    func endWatchingDamage() { isDamageWatched = false }
+    func noteDamage(_ reason: String) {
+        damage = reason
+        context.schedule.touch(self)
+    }
 
     // MARK: leadership
 
@@ -344,7 +346,11 @@ final class Group {
         lag.note(leaderCommit: 0)
     }
 
-    func note(leaderCommit: LogIndex) { lag.note(leaderCommit: leaderCommit) }
+    /// Records what an append or a heartbeat of the leader says about this replica.
+    func note(fromLeader message: borrowing Message) {
+        lag.note(leaderCommit: message.leaderCommit)
+        if message.kind == .heartbeat { sparedAt = message.reject ? 0 : context.now }
+    }
 
     /// Whether the replica lags too far to serve.
     var isBehind: Bool { lag.nanoseconds >= ApplyLag.unfitToServe }
@@ -378,7 +384,7 @@ final class Group {
             role: core.role, term: core.term, leader: core.leader, commitIndex: applier.committed,
             appliedIndex: applier.applied, lastIndex: core.lastIndex, firstIndex: log.file.firstIndex,
             tailBytes: log.memoryBytes)
-        status.isBehind = isBehind
+        (status.isBehind, status.isDamaged) = (isBehind, damage != nil)
         guard status != publishedStatus else { return false }
         publishedStatus = status
         observer(id, status)
@@ -416,9 +422,11 @@ final class Group {
         guard let first = message.entries.first, let last = message.entries.last else {
             var message = message
             // In a heartbeat, `rejectHint` carries the first offset kept, so that a full follower can free space.
-            // `logTerm` carries the commit index, so that a follower knows how far it is behind.
+            // `logTerm` carries the commit index, so that a follower knows how far it is behind. `reject` tells it
+            // not to give up its files now, even if they are damaged.
             if message.kind == .heartbeat {
                 (message.rejectHint, message.logTerm) = (machine.startOffset, applier.committed)
+                message.reject = damage != nil || ask { [to = message.to] in !$0.canSpare(to) }
             }
             guard mustStayBehindEntries(message) else { return context.outbox.add(control: message, of: id) }
             return sendInOrder(message, frames: FrameBatch())

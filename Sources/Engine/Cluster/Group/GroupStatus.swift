@@ -21,6 +21,8 @@ public struct GroupStatus: Hashable, Sendable {
     public var tailBytes: Int
     /// Whether the replica has been behind its leader for so long that other nodes should serve its readers.
     package var isBehind: Bool = false
+    /// Whether the replica's files are damaged, and it waits to be rebuilt.
+    package var isDamaged: Bool = false
 
     /// Creates a status from its fields.
     public init(

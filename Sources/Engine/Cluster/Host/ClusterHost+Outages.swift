@@ -35,52 +35,46 @@ extension ClusterHost {
     public var allOutages: [GroupOutage] { groups.outages.all }
 
     /// Handles the failure of a running group: takes the group out of service or stops the node, depending on `scope`.
-    func fail(_ id: GroupID, _ reason: String, _ scope: FailureScope) {
+    package func fail(_ id: GroupID, _ reason: String, _ scope: FailureScope) {
         switch scope {
         case .node: stop(because: "group \(id): \(reason)")
         case .group(let passes):
             guard groups[id] != nil else { return }
             setUnavailable(id, because: reason, retry: passes ? context.callbacks.reopen(id, nil) : nil)
         case .damagedLog:
-            guard groups[id] != nil else { return }
-            setUnavailable(id, because: reason, retry: context.callbacks.reopen(id, reason))
+            guard let group = groups[id] else { return }
+            // A cluster's new voters can't rebuild a store that they have not received yet.
+            let isOnlyCopy =
+                group.machine.replay == .everyEntry && group.core.voters == [member.id]
+                && members.current.voters.count > 1
+            setUnavailable(id, because: reason, retry: isOnlyCopy ? nil : context.callbacks.reopen(id, reason))
         }
     }
 
-    /// Handles damage that a reader found in the log of a group that can otherwise continue.
-    ///
-    /// A leader rebuilds its replica only once all other members have every committed entry. A replica can't vote while
-    /// it is rebuilt, and the group must not wait for two such replicas. Until then, leadership moves to another
-    /// member. A sole voter keeps serving the readable part. Call it on the host's thread.
-    public func noteDamage(of id: GroupID, _ reason: String) {
-        guard let group = groups[id] else { return }
-        diagnostics.report(.damagedReplica, "\(context.callbacks.nameOfGroup(id)): \(reason)")
-        guard group.core.role == .leader, group.core.voters.count > 1 else { return }
-        let isHeldByAll = group.core.progress.allSatisfy { other in
-            other.id == member.id || other.recentActive && other.match >= group.core.commitIndex
-        }
-        if isHeldByAll, let rebuild = context.callbacks.reopen(id, reason) {
-            setUnavailable(id, because: reason, retry: rebuild)
-        } else if leaderships.resign(from: group), group.beginWatchingDamage() {
-            lookAgainAtDamage(of: group, id, reason)
-        }
+    /// Handles damage that a reader found in the log of a group that can otherwise continue. The replica serves the
+    /// readable part until it is mended. Call it on the host's thread.
+    public func noteDamage(of id: GroupID, _ reason: String) { noteDamage(of: id, in: .log, reason) }
+
+    package func noteDamage(of id: GroupID, in part: ReplicaPart, _ reason: String) {
+        if let group = groups[id] { repairs.noteDamage(of: group, in: part, reason) }
     }
 
-    /// Checks again when this node regains leadership as the preferred leader. The others may have caught up by then.
-    private func lookAgainAtDamage(of damaged: Group, _ id: GroupID, _ reason: String) {
-        after(Self.damagePause) { [weak self, weak damaged] in
-            guard let self, let damaged, groups[id] === damaged else { return }
-            if damaged.core.role == .leader {
-                damaged.endWatchingDamage()
-                noteDamage(of: id, reason)
-            } else {
-                lookAgainAtDamage(of: damaged, id, reason)
-            }
-        }
+    /// Takes a replica out of service and has it opened empty, if its owner can do that.
+    func rebuild(_ id: GroupID, because reason: String) {
+        if let retry = context.callbacks.reopen(id, reason) { setUnavailable(id, because: reason, retry: retry) }
     }
 
-    /// Nanoseconds between checks of a damaged replica that could not be rebuilt yet.
-    private static let damagePause: UInt64 = 5_000_000_000
+    /// Handles the outcome of a running group's background task.
+    func finish(_ outcome: SnapshotOutcome, of group: Group) {
+        group.snapshots?.finish(outcome, in: group)
+        if case .scrubbed(let step) = outcome.content, let (part, reason) = scrubber.finish(step, of: group) {
+            repairs.noteDamage(of: group, in: part, "the scrub has found damage: \(reason)")
+        } else if case .discardedCopies(let result) = outcome.content,
+            let reason = repairs.finishRemoval(result, of: group)
+        {
+            rebuild(group.id, because: reason)
+        }
+    }
 
     /// Closes a running or out-of-service group on this node permanently. Call it on the host's thread.
     ///

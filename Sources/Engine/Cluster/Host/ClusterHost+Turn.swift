@@ -140,7 +140,7 @@ extension ClusterHost {
             with(outcome.group) { (group) throws(StateMachineFailure) in try group.applier.finish(outcome, in: group) }
         case .snapshot(let id, let outcome):
             groups.endTask(ofRemoved: id) { $0.snapshots?.endTask() }
-            if let group = groups[id] { group.snapshots?.finish(outcome, in: group) }
+            if let group = groups[id] { finish(outcome, of: group) }
         case .answer(let peer, let request, let result):
             outbox.add(ForwardedResult(request: request, result: result), to: peer)
         case .run(let body), .request(_, let body): body(self)
@@ -239,7 +239,7 @@ extension ClusterHost {
         }
         guard message.from == group.core.leader else { return }
         if message.kind == .heartbeat { disks.discardRemoved(by: message, in: group) }
-        if message.kind == .heartbeat || message.kind == .append { group.note(leaderCommit: message.leaderCommit) }
+        if message.kind == .heartbeat || message.kind == .append { group.note(fromLeader: message) }
         // After a pause of this process, a message may be as old as the pause.
         if !liveness.peers.isInDoubt(peer, now: now) { group.reads.noteContact(message, in: group) }
     }
@@ -279,6 +279,8 @@ extension ClusterHost {
         schedule.dropSleeping()
         for group in schedule.awake where !group.slot.skipsTick() { group.tick() }
         for group in groups.withSnapshots { group.snapshots?.tick(in: group) }
+        for (id, reason) in repairs.tick() { rebuild(id, because: reason) }
+        scrubber.tick()
         router.expireForwarded()
         router.parked.retry()
         if reconciler.tick(mayYield: !handover.isUnderWay) { depart(by: now + MembershipReconciler.lastAnswersTime) }

@@ -66,6 +66,8 @@ public final class ClusterHost: HostPart {
     let handover: Handover
     let reconciler: MembershipReconciler
     let gauges: HostGauges
+    let scrubber: Scrubber
+    let repairs: Repairs
 
     /// The snapshot counters, summed over all groups.
     public var snapshotCounters: SnapshotCounters { context.snapshotCounters }
@@ -106,6 +108,8 @@ public final class ClusterHost: HostPart {
         reconciler = MembershipReconciler(
             context: context, groups: groups, liveness: liveness, leaderships: leaderships, router: router)
         gauges = HostGauges(context: context, groups: groups, liveness: liveness, router: router)
+        scrubber = Scrubber(context: context, groups: groups)
+        repairs = Repairs(context: context, groups: groups, leaderships: leaderships, scrubber: scrubber)
     }
 
     deinit {
@@ -117,8 +121,7 @@ public final class ClusterHost: HostPart {
     /// - Parameters:
     ///   - nameOfGroup: returns a group's display name.
     ///   - reopen: returns a closure that reopens a failed group, or nil to leave it out of service until a restart. If
-    ///     `damage` is set, the log has damage that opening would not detect, and the replica is rebuilt from its
-    ///     peers.
+    ///     `damage` is set, the files have damage that opening would not detect, and the replica is rebuilt.
     ///   - outageObserver: called when a group goes out of service on this node, and with nil when it is back.
     ///   - leaderObserver: called when a peer announces that it leads a group, even one without a replica here.
     ///   - targetsReached: called with the groups led here that have reached their targets, until the targets list no
@@ -140,6 +143,11 @@ public final class ClusterHost: HostPart {
     /// Calls `observer` with each peer that is lost from now on.
     package func observeLosses(_ observer: @escaping (NodeID) -> Void) { context.callbacks.lossObserver = observer }
 
+    /// Sets the words that tell the operator how to go on without a replica's damaged files.
+    package func nameRemedies(by remedy: @escaping (GroupID, ReplicaPart) -> String) {
+        context.callbacks.remedy = remedy
+    }
+
     /// Sets where the host finds the leader of any group, also of one without a replica here.
     package func lookUpLeaders(by lookup: @escaping (GroupID) -> NodeID?) { context.callbacks.leaderOf = lookup }
 
@@ -160,6 +168,7 @@ public final class ClusterHost: HostPart {
             hardState: hardState, history: history, machine: machine, context: context, seed: seed)
         group.setPace(liveness.roundTrips.pace)
         groups.add(group, isSealed: hardStateFile.isSettled && log.isEndMarked)
+        if group.core.isRecovering { repairs.watchRecovery(of: group) }
     }
 
     /// Tells a replica that is rebuilt where its lost log ended, so that it can vote. Call it right after adding it.
@@ -300,4 +309,5 @@ final class HostCallbacks {
     fileprivate(set) var targetsReached: ([ReachedTarget]) -> Void = { _ in }
     fileprivate(set) var lossObserver: (NodeID) -> Void = { _ in }
     fileprivate(set) var leaderOf: (GroupID) -> NodeID? = { _ in nil }
+    fileprivate(set) var remedy: (GroupID, ReplicaPart) -> String = { _, _ in "restore it from a backup" }
 }

@@ -76,6 +76,7 @@ final class DiskPressure: HostPart {
         }
         refusedAppends[group.id] = RefusedAppend(term: append.term, byteCount: byteCount, entryBytes: entryBytes)
         group.reads.noteRefusedEntries()
+        if group.core.isRecovering { context.request(.makeRoom(bytes: nil), for: group.id) }
         return true
     }
 

@@ -27,7 +27,7 @@ public struct GroupOutage: Hashable, Sendable {
 public enum FailureScope: Hashable, Sendable {
     /// The group goes out of service. `passes` means that the cause may be temporary (no free descriptor, a full disk).
     case group(passes: Bool)
-    /// The group's log is damaged and unusable. The replica is rebuilt from its peers.
+    /// The group's log or store is damaged and unusable. The replica is rebuilt from its peers.
     case damagedLog
     /// The disk may have lost written data, so the node must stop.
     case node

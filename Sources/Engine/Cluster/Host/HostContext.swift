@@ -22,6 +22,7 @@ final class HostContext {
     /// The time of the current turn on the host's clock, in nanoseconds.
     private(set) var now: UInt64 = 0
     private var delayed: [(due: UInt64, body: () -> Void)] = []
+    private var repairRequests: [(group: GroupID, request: RepairRequest)] = []
 
     init(
         member: Member, members: MembershipTable, founders: [Member], settings: ClusterHost.Settings,
@@ -65,6 +66,13 @@ final class HostContext {
     func setLagsAnswers(_ lags: Bool) { inbox.lagsAnswers.store(lags, ordering: .sequentiallyConsistent) }
 
     func beginTurn(at time: UInt64) { now = time }
+
+    /// Leaves a request for the next tick, unless the same one waits.
+    func request(_ request: RepairRequest, for group: GroupID) {
+        if !repairRequests.contains(where: { $0 == (group, request) }) { repairRequests.append((group, request)) }
+    }
+
+    func drainRepairRequests() -> [(group: GroupID, request: RepairRequest)] { exchange(&repairRequests, with: []) }
 
     var hasDelayedCalls: Bool { !delayed.isEmpty }
 

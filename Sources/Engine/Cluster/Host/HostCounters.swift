@@ -25,6 +25,9 @@ public final class HostCounters: Sendable {
     package let applyLagMilliseconds: Atomic<UInt64> = Atomic(0)
     /// The largest proven difference between this node's Unix time and that of a live peer.
     package let clockSkewMilliseconds: Atomic<UInt64> = Atomic(0)
+    /// The bytes that the scrub has read, and how often it has read all replicas.
+    package let scrubbedBytes: Atomic<UInt64> = Atomic(0)
+    package let scrubPasses: Atomic<UInt64> = Atomic(0)
     /// Whether this node hears a majority of the cluster's voters, itself included.
     package let hearsMajority: Atomic<Bool> = Atomic(true)
     /// The number of commands that this node, as leader, acknowledged as committed.

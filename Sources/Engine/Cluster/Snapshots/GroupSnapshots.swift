@@ -20,6 +20,8 @@ final class GroupSnapshots {
     private var idleAt: LogIndex?
     /// Submitted tasks whose outcome has not arrived.
     private var taskCount: Int = 0
+    /// The log is damaged at or before this entry, and is trimmed until it begins after it.
+    private var damagedThrough: LogIndex = 0
 
     /// - Parameter seed: differs between starts of a node.
     init(store: any SnapshotStore, log: LogPipeline, context: HostContext, seed: UInt64) {
@@ -62,7 +64,7 @@ final class GroupSnapshots {
         // There may be thousands of groups, and few of them send or receive a snapshot.
         guard context.now >= nextTick else { return }
         defer { nextTick = isIdle ? trimmer.nextCheck : 0 }
-        if group.core.isAsleep, idleAt == group.applier.applied, !needsDiskSpace {
+        if group.core.isAsleep, idleAt == group.applier.applied, !needsDiskSpace, !isLogDamaged {
             trimmer.postpone(now: context.now)
             return
         }
@@ -97,6 +99,12 @@ final class GroupSnapshots {
         handle(outcome, in: group)
     }
 
+    /// Runs a task on the group's files. They stay in place until its outcome has arrived.
+    func submit(_ task: SnapshotTask) {
+        taskCount += 1
+        context.environment.submit(task)
+    }
+
     func endTask() { if hasTasks { taskCount -= 1 } }
 
     private func handle(_ outcome: SnapshotOutcome, in group: Group) {
@@ -115,6 +123,9 @@ final class GroupSnapshots {
             if let sent { context.outbox.noteSent(sent.bytes, to: sent.peer) }
         case .prepared(let files, let result):
             receiver.prepared(files, result, now: now, into: &effects)
+            if case .failure(let failure) = result, let bytes = failure.lackingBytes {
+                context.request(.makeRoom(bytes: bytes), for: source.group)
+            }
         case .written(let files, let result):
             receiver.written(files, result, now: now, into: &effects)
         case .verified where group.applier.isWorking:
@@ -127,6 +138,8 @@ final class GroupSnapshots {
             }
         case .removed(let failure):
             if let failure { effects.problems.append((.trimFailed, "\(failure)")) }
+        case .scrubbed, .discardedCopies:
+            break
         }
         carryOut(effects, in: group)
     }
@@ -153,18 +166,24 @@ final class GroupSnapshots {
             PeerCodec.encode(message, into: &writer)
             context.outbox.sendSnapshot(writer.bytes, to: peer)
         }
-        for task in effects.tasks {
-            taskCount += 1
-            context.environment.submit(task)
-        }
+        for task in effects.tasks { submit(task) }
+        if effects.suspectsFiles { context.request(.verify, for: source.group) }
         for (peer, index) in effects.ended { group.step(.snapshotFinished(peer, index: index)) }
     }
 
     // MARK: the log's beginning
 
+    /// Has the log trimmed past an entry, as soon as the state's files can cover it.
+    func discardLog(through index: LogIndex) {
+        damagedThrough = max(damagedThrough, index)
+        wake()
+    }
+
+    private var isLogDamaged: Bool { log.file.firstIndex <= damagedThrough }
+
     private func trimLog(of group: Group, into effects: inout SnapshotEffects) {
         guard !sender.isCheckpointing, !receiver.isReceiving else { return }
-        let urgent = boundForSpace(of: group)
+        let urgent = isLogDamaged ? group.applier.applied + 1 : boundForSpace(of: group)
         var bound = min(max(trimBound(of: group), urgent), group.applier.applied + 1)
         if let sent = sender.sentIndex { bound = min(bound, sent + 1) }
         let closesSegment = min(urgent, bound) > log.file.index(leaving: 0)

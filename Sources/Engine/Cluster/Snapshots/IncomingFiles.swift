@@ -94,7 +94,9 @@ final class IncomingFiles: Sendable {
         }
         let missing = manifest.byteCount - min(manifest.byteCount, sizes.reduce(0, +))
         guard missing <= max(capacity, Self.smallBytes) else {
-            throw SnapshotFailure("its disk has no room for \(missing >> 20) MiB that are missing")
+            var failure = SnapshotFailure("its disk has no room for \(missing >> 20) MiB that are missing")
+            failure.lackingBytes = missing - capacity
+            throw failure
         }
         return sizes
     }

@@ -17,4 +17,6 @@ struct SnapshotEffects {
     /// Finished outgoing transfers, to report to the core. `index` is the member's new position, or 0 after a failure.
     var ended: [(peer: NodeID, index: LogIndex)] = []
     var problems: [(kind: Diagnostics.Kind, text: String)] = []
+    /// A transfer has failed in a way that damage to this node's files would explain.
+    var suspectsFiles: Bool = false
 }

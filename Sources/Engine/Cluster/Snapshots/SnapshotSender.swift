@@ -40,6 +40,8 @@ struct SnapshotSender {
     /// Bytes that may be read for sending now, as of `refilledAt`.
     private var budget: UInt64 = 0
     private var refilledAt: UInt64 = 0
+    /// No transfer begins before this time, after one that would fail again.
+    private var pausedUntil: UInt64 = 0
 
     /// - Parameter seed: transfers count up from here; differs between starts of a node.
     init(source: SnapshotSource, seed: UInt64) {
@@ -97,7 +99,8 @@ struct SnapshotSender {
     }
 
     private mutating func start(now: UInt64, leadership: Leadership, into effects: inout SnapshotEffects) {
-        guard transfer == nil, let peer = waiting.first, !leadership.isTrimming, !isCheckpointing else { return }
+        guard transfer == nil, let peer = waiting.first, !leadership.isTrimming, !isCheckpointing, now >= pausedUntil
+        else { return }
         guard let kept = checkpoint, kept.manifest.point.index + 1 >= leadership.logStart,
             kept.manifest.point.index >= leadership.snapshotIndex
         else {
@@ -165,7 +168,12 @@ struct SnapshotSender {
                 effects.ended.append((peer, 0))
             }
             waiting = []
+            suspectFiles(now: now, into: &effects)
         }
+    }
+
+    private mutating func suspectFiles(now: UInt64, into effects: inout SnapshotEffects) {
+        (pausedUntil, effects.suspectsFiles) = (now + source.settings.retryInterval, true)
     }
 
     private mutating func dropCheckpoint(into effects: inout SnapshotEffects) {
@@ -193,6 +201,8 @@ struct SnapshotSender {
             if index == 0 {
                 effects.problems.append(
                     (.snapshotFailed, "\(source.group): member \(peer) refused the snapshot: \(reason)"))
+                // It had asked for files, so it may have refused their content.
+                if transfer.attempt > 0 { suspectFiles(now: now, into: &effects) }
             }
             end(index: index, now: now, into: &effects)
             if index == 0 { noteRefusal(now: now, into: &effects) } else { checkpoint?.refusedSince = nil }
@@ -261,7 +271,10 @@ struct SnapshotSender {
         case .failure(let failure):
             effects.problems.append(
                 (.snapshotFailed, "\(source.group): a chunk of a snapshot can't be read: \(failure)"))
-            if current?.attempt == attempt { end(index: 0, now: now, into: &effects) }
+            if current?.attempt == attempt {
+                end(index: 0, now: now, into: &effects)
+                suspectFiles(now: now, into: &effects)
+            }
             return nil
         }
     }

@@ -1,4 +1,4 @@
-// Settings for log retention and snapshot transfers.
+// Settings for log retention, snapshot transfers and the scrub.
 
 /// Tuning of log compaction and of snapshot transfer. Times in nanoseconds.
 public struct SnapshotSettings: Sendable {
@@ -28,6 +28,13 @@ public struct SnapshotSettings: Sendable {
     /// How long a checkpoint is kept for the next member that needs it, or for the next try; the same for received
     /// files.
     public var checkpointLifetime: UInt64 = 30_000_000_000
+    /// The rate at which the node reads its files to find damage, in bytes per second; 0 turns that off.
+    package let scrubBytesPerSecond: AdjustableLimit = AdjustableLimit(usualScrubRate)
+    /// The time before the first pass of the scrub, and the least between two passes.
+    package var scrubPause: UInt64 = 30_000_000_000
+    /// A fiftieth of a slow SSD's rate. A terabyte then takes a day and a half.
+    static let usualScrubRate: UInt64 = 8 << 20
+
     /// Creates the default settings.
     public init() {}
 }

@@ -1,5 +1,6 @@
 // The interface to a state machine's files, for trimming its log and sending snapshots. Blocking calls never run on the
 // host's thread.
+package import Base
 public import FileIO
 public import Raft
 public import SegmentedLog
@@ -61,6 +62,18 @@ package protocol SizedSnapshotStore: SnapshotStore {
     var snapshotBytes: UInt64 { get }
 }
 
+/// A state with files that are written once and may lie unread for long.
+package protocol ScrubbedSnapshotStore: SnapshotStore {
+    /// About the space that the files take. Any thread may read it; it does not block.
+    var stateBytes: UInt64 { get }
+    /// The folder of the files, unless it is the log's.
+    var stateFolder: String? { get }
+    /// Checks about `bytesMax` bytes from `position` on. Blocks.
+    /// - Returns: the bytes read; nil if all files were read, or if they can't be read now.
+    /// - Throws: only for damage.
+    func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(SnapshotFailure) -> Int?
+}
+
 /// A checkpoint on disk.
 public struct SnapshotCheckpoint: Hashable, Sendable {
     /// The folder that holds the checkpoint's files.
@@ -84,6 +97,9 @@ public struct SnapshotCheckpoint: Hashable, Sendable {
 public struct SnapshotFailure: Error, Sendable, CustomStringConvertible {
     /// A sentence that gives the cause.
     public var description: String
+    /// The bytes that the disk lacks for a snapshot, if that is the cause.
+    var lackingBytes: UInt64?
+
     /// Creates a failure with a message.
     public init(_ description: String) { self.description = description }
 }
@@ -131,6 +147,9 @@ public struct SnapshotOutcome: Sendable {
         case verified(IncomingFiles, SnapshotFailure?)
         /// A folder that is not needed any more.
         case removed(SnapshotFailure?)
+        case scrubbed(ScrubStep)
+        /// Whether there were damaged copies to remove.
+        case discardedCopies(Result<Bool, SnapshotFailure>)
     }
     let content: Content
 }

@@ -88,6 +88,9 @@ package final class WatchHub: Sendable {
         if hasWatches { post { _ in } }
     }
 
+    /// Accepts watches again, after the replica was rebuilt.
+    package func resume() { mailbox.withLock { $0.isStopped = false } }
+
     // MARK: Opening
 
     /// Opens a watch on a store that has revisions.

@@ -1,0 +1,195 @@
+// Decides how a running replica is mended, and when (Docs/Decisions/0034-a-cluster-heals-itself.md).
+//
+// - A damaged log whose entries the state covers is trimmed. That needs no peer.
+// - Any other damage has the replica rebuilt from its peers. A leader first hands over, and a follower waits until its
+//   leader can spare it. So the last leader always keeps its files, and damaged replicas take turns.
+// - A replica whose disk has no room for a snapshot gives up its damaged copies, and then its old state.
+import FileIO
+import Raft
+import SegmentedLog
+
+/// The files of a replica that are damaged.
+package enum ReplicaPart: Sendable {
+    case log, state
+}
+
+/// What a group's parts ask of the host's ``Repairs``.
+enum RepairRequest: Equatable {
+    /// A snapshot of this leader can't be made, or its files were refused.
+    case verify
+    /// The disk lacks this many bytes for a snapshot; nil if it is full, and drops the entries that rebuild the replica.
+    case makeRoom(bytes: UInt64?)
+}
+
+final class Repairs: HostPart {
+    /// Nanoseconds between two looks at the replicas that wait for a repair.
+    private static let interval: UInt64 = 250_000_000
+    /// A leader that can't send its files hands over again after this many nanoseconds, which double up to the maximum.
+    private static let resignPauseMin: UInt64 = 1_000_000_000
+    private static let resignPauseMax: UInt64 = 60_000_000_000
+    /// Nanoseconds for which a replica that can't vote waits for a leader before it asks for the operator, and repeats that.
+    private static let leaderlessTime: UInt64 = 10_000_000_000
+
+    /// A replica with trouble.
+    private struct Case {
+        weak var group: Group?
+        /// When the damage was found.
+        var damagedSince: UInt64?
+        var refusedSnapshots: Int = 0
+        var resignations: Int = 0
+        var nextResignation: UInt64 = 0
+        /// While its damaged copies are removed: the bytes that its disk lacks, or 0 if that is unknown.
+        var lackingBytes: UInt64?
+        var nextRemoval: UInt64 = 0
+        var leaderlessSince: UInt64?
+    }
+
+    let context: HostContext
+    private let groups: GroupTable
+    private let leaderships: Leaderships
+    private let scrubber: Scrubber
+    private var cases: [GroupID: Case] = [:]
+    private var nextLook: UInt64 = 0
+
+    init(context: HostContext, groups: GroupTable, leaderships: Leaderships, scrubber: Scrubber) {
+        (self.context, self.groups, self.leaderships, self.scrubber) = (context, groups, leaderships, scrubber)
+    }
+
+    private subscript(group: Group) -> Case {
+        get { cases[group.id].flatMap { $0.group === group ? $0 : nil } ?? Case(group: group) }
+        set { cases[group.id] = newValue }
+    }
+
+    /// Watches a replica that has lost entries until it has them again.
+    func watchRecovery(of group: Group) { self[group].leaderlessSince = now }
+
+    func noteDamage(of group: Group, in part: ReplicaPart, _ reason: String) {
+        let name = context.callbacks.nameOfGroup(group.id)
+        // Older versions can't install the controller's snapshot.
+        let mayTrim = group.id != .controller || inbox.allows(FeatureLevel.topicPlacement)
+        if part == .log, group.machine.replay == .everyEntry, mayTrim, let snapshots = group.snapshots {
+            snapshots.discardLog(through: group.core.lastIndex)
+            return context.diagnostics.report(.damagedReplica, "\(name): \(reason); the log is trimmed past the damage")
+        }
+        let isAlone = group.core.voters == [member.id] && !canReplay(group)
+        let remedy = isAlone ? "; no other replica has it: " + context.callbacks.remedy(group.id, part) : ""
+        context.diagnostics.report(.damagedReplica, "\(name): \(reason)\(remedy)")
+        guard group.damage == nil else { return }
+        group.noteDamage(reason)
+        (self[group].damagedSince, nextLook) = (now, now)
+    }
+
+    /// Whether the store of a single node can be made anew from its own log.
+    private func canReplay(_ group: Group) -> Bool {
+        group.machine.replay == .everyEntry && group.log.file.firstIndex == 1
+            && context.members.current.voters.count == 1
+    }
+
+    /// Takes the next steps. Returns the replicas that are to be rebuilt now, with the reasons.
+    func tick() -> [(id: GroupID, reason: String)] {
+        for (id, request) in context.drainRepairRequests() {
+            if let group = groups[id] { handle(request, of: group) }
+        }
+        guard !cases.isEmpty, now >= nextLook else { return [] }
+        nextLook = now + Self.interval
+        cases = cases.filter { $0.value.group.map(groups.isRunning) == true }
+        return cases.keys.sorted().compactMap { id in
+            guard let group = groups[id] else { return nil }
+            watchLeader(of: group)
+            return group.damage.flatMap { isTimeToRebuild(group) ? (id, $0) : nil }
+        }
+    }
+
+    private func isTimeToRebuild(_ group: Group) -> Bool {
+        guard group.core.role != .leader else {
+            if group.core.voters == [member.id] { return canReplay(group) }
+            resign(from: group)
+            return false
+        }
+        // The read wakes a sleeping group. The leader's word counts once it has had time to hear from the others.
+        if group.core.isAsleep || group.sparedAt + Self.interval < now {
+            inbox.post(.read(group.id, ReadRequest(patience: Self.interval) { _ in }))
+        }
+        return group.sparedAt
+            >= max((self[group].damagedSince ?? now) + 2 * Self.interval, now - min(now, Self.interval))
+    }
+
+    /// Hands over to each other voter in turn, because the first choice may be damaged too.
+    private func resign(from group: Group) {
+        let (count, others) = (self[group].resignations, group.core.voters.filter { $0 != member.id })
+        guard now >= self[group].nextResignation, !group.isTransferring, !others.isEmpty else { return }
+        if count > 0, let next = group.core.successor(where: { $0 == others[count % others.count] }) {
+            group.step(.transferLeadership(to: next))
+        } else if !leaderships.resign(from: group) {
+            return
+        }
+        self[group].resignations += 1
+        self[group].nextResignation = now + min(Self.resignPauseMin << min(count, 16), Self.resignPauseMax)
+    }
+
+    private func watchLeader(of group: Group) {
+        guard let since = self[group].leaderlessSince else { return }
+        guard group.core.isRecovering else { return self[group].leaderlessSince = nil }
+        guard group.core.leader == nil else { return self[group].leaderlessSince = now }
+        guard now >= since + Self.leaderlessTime else { return }
+        self[group].leaderlessSince = now
+        context.diagnostics.report(
+            .damagedReplica,
+            "\(context.callbacks.nameOfGroup(group.id)) has no leader, and this replica may have lost entries that the "
+                + "others lack. Start all nodes with a replica. If it then has no leader either, those entries are gone: "
+                + context.callbacks.remedy(group.id, .log))
+    }
+
+    // MARK: snapshots
+
+    private func handle(_ request: RepairRequest, of group: Group) {
+        switch request {
+        case .verify:
+            scrubber.suspect(group)
+            self[group].refusedSnapshots += 1
+            // Whatever is wrong with these files, another member has others.
+            if self[group].refusedSnapshots.isMultiple(of: 3), group.core.role == .leader { resign(from: group) }
+        case .makeRoom(let bytes):
+            guard self[group].lackingBytes == nil, now >= self[group].nextRemoval, let snapshots = group.snapshots
+            else {
+                return
+            }
+            (self[group].lackingBytes, self[group].nextRemoval) = (bytes ?? 0, now + Self.interval)
+            let store = snapshots.source.store
+            let folders =
+                [group.log.file.path] + [(store as? any ScrubbedSnapshotStore)?.stateFolder].compactMap(\.self)
+            snapshots.submit(SnapshotTask(group: group.id) { Self.removeCopies(of: folders, store.fileSystem) })
+        }
+    }
+
+    private static func removeCopies(of folders: [String], _ fileSystem: any FileSystem) -> SnapshotOutcome {
+        do throws(FileIOError) {
+            var wereAny = false
+            for folder in folders where try DamagedFolder.removeCopies(of: folder, fileSystem: fileSystem) {
+                wereAny = true
+            }
+            return SnapshotOutcome(content: .discardedCopies(.success(wereAny)))
+        } catch {
+            return SnapshotOutcome(content: .discardedCopies(.failure(SnapshotFailure("\(error)"))))
+        }
+    }
+
+    /// Takes the outcome of a removal of copies. Returns a reason if the replica must now give up its own files.
+    func finishRemoval(_ result: Result<Bool, SnapshotFailure>, of group: Group) -> String? {
+        let (lacking, name) = (self[group].lackingBytes.take() ?? 0, context.callbacks.nameOfGroup(group.id))
+        switch result {
+        case .failure(let failure):
+            context.diagnostics.report(.removalFailed, "\(name): its old copies can't be deleted: \(failure)")
+        case .success(true):
+            context.diagnostics.report(
+                .damagedReplica, "\(name): its old copies are deleted, to make room for the new one")
+        case .success(false):
+            let state = (group.machine.snapshotStore as? any ScrubbedSnapshotStore)?.stateBytes ?? 0
+            let own = group.log.file.extents.reduce(state) { $0 + $1.byteCount }
+            // A leader is sending a newer state, so nothing in these files is needed.
+            guard lacking > 0, lacking <= own, group.core.lastIndex > 0, group.core.role != .leader else { return nil }
+            return "it needs a snapshot, and its disk has no room for that beside the old state"
+        }
+        return nil
+    }
+}
