@@ -19,7 +19,7 @@ spec:
           for: 1m
           labels: {severity: critical}
           annotations:
-            summary: "{{ $labels.instance }} runs but knows no leader, or its storage does not work"
+            summary: "{{ $labels.instance }} runs but has no leader, is far behind it, or its storage does not work"
             runbook_url: Docs/Alerts.md#stratanodenotserving
         - alert: StrataPartitionsWithoutLeader
           expr: max by (job) (strata_partitions_leaderless) > 0
@@ -78,6 +78,19 @@ spec:
           annotations:
             summary: "{{ $labels.instance }} had {{ $value | humanize }} snapshots that ended without being installed"
             runbook_url: Docs/Alerts.md#stratasnapshotsfail
+        - alert: StrataReplicaDamaged
+          expr: increase(strata_diagnostics_total{kind="damaged_replica"}[1h]) > 0
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.instance }} has found damaged files, or rebuilds a replica"
+            runbook_url: Docs/Alerts.md#stratareplicadamaged
+        - alert: StrataClocksDiffer
+          expr: strata_clock_skew_seconds > 1
+          for: 1m
+          labels: {severity: warning}
+          annotations:
+            summary: "The clock of {{ $labels.instance }} differs from a peer's by {{ $value | humanizeDuration }}"
+            runbook_url: Docs/Alerts.md#strataclocksdiffer
 
     - name: strata-resources
       rules:

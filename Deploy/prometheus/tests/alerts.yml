@@ -17,6 +17,8 @@ tests:
       - {series: 'strata_raft_leaderships_total{job="strata",instance="node2"}', values: '0+2x90'}
       - {series: 'strata_snapshots_failed_total{job="strata",instance="node2"}', values: '0+1x90'}
       - {series: 'strata_compaction_failures_total{job="strata",instance="node2"}', values: '0+6x90'}
+      - {series: 'strata_diagnostics_total{job="strata",instance="node2",kind="damaged_replica"}', values: '0x49 1x40'}
+      - {series: 'strata_clock_skew_seconds{job="strata",instance="node2"}', values: '3600x90'}
       - {series: 'process_start_time_seconds{job="strata",instance="node2"}', values: '0+60x90'}
       - {series: 'process_open_fds{job="strata",instance="node2"}', values: '900x90'}
       - {series: 'process_max_fds{job="strata",instance="node2"}', values: '1024x90'}
@@ -51,6 +53,8 @@ tests:
           - {labels: '{alertname="StrataFollowerBehind"}', value: 1}
           - {labels: '{alertname="StrataElectionsRepeat"}', value: 1}
           - {labels: '{alertname="StrataSnapshotsFail"}', value: 1}
+          - {labels: '{alertname="StrataReplicaDamaged"}', value: 1}
+          - {labels: '{alertname="StrataClocksDiffer"}', value: 1}
           - {labels: '{alertname="StrataDiskFull"}', value: 1}
           - {labels: '{alertname="StrataDiskFilling"}', value: 1}
           - {labels: '{alertname="StrataDiskSlow"}', value: 1}
@@ -108,6 +112,8 @@ tests:
       - {series: 'strata_raft_leaderships_total{job="strata",instance="node1"}', values: '0 3x89'}
       - {series: 'strata_snapshots_failed_total{job="strata",instance="node1"}', values: '0 1x89'}
       - {series: 'strata_compaction_failures_total{job="strata",instance="node1"}', values: '0x49 2x40'}
+      - {series: 'strata_diagnostics_total{job="strata",instance="node1",kind="leader_changed"}', values: '0+1x90'}
+      - {series: 'strata_clock_skew_seconds{job="strata",instance="node1"}', values: '0.02x90'}
       - {series: 'process_start_time_seconds{job="strata",instance="node1"}', values: '0x20 1200x69'}
       - {series: 'process_open_fds{job="strata",instance="node1"}', values: '90x90'}
       - {series: 'process_max_fds{job="strata",instance="node1"}', values: '1024x90'}

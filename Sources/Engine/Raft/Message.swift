@@ -26,7 +26,7 @@ public struct Message: Hashable, Sendable {
         case appendResponse = 6
         /// `commit` = min(match, commit) for this receiver; `index` = match, what it acknowledged; `context` = newest
         /// read round to confirm, 0 for none. `force`: sleep, if your log ends at `index` and all of it is committed.
-        /// The host sets `rejectHint` to the first offset that the leader's state machine keeps.
+        /// The host uses `rejectHint`, `logTerm` and `reject`; see Docs/Formats/peer-messages.md.
         case heartbeat = 7
         /// Echoes `context`.
         case heartbeatResponse = 8
