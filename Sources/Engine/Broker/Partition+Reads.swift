@@ -57,6 +57,7 @@ extension Partition {
                 return found
             }
             try append(frames, to: &found, from: offset, manner)
+            assert(found.nextOffset <= end, "a read never passes the reader's end")
             return found
         } catch let error as SegmentedLogError {
             // Retention may have taken it away a moment ago.

@@ -227,6 +227,10 @@ public final class Partition: Sendable {
             if role.isMarker { state.grants.remove(producer.id) }
             state.producers.note(producer, as: role, count: header.recordCount, at: header.baseOffset)
             state.highWatermark = max(state.highWatermark, header.endOffset)
+            assert(
+                state.end(for: .committed) >= min(stable, header.baseOffset)
+                    || TransactionMutant.isOn(.earlyStableOffset),
+                "a batch never lowers the stable offset")
             state.count(bytes: header.payloadCount, stableBefore: stable)
             state.applied = SnapshotPoint(index: header.index, term: header.term)
             return state.producers.isUnread && state.producersFailure == nil
@@ -246,6 +250,9 @@ public final class Partition: Sendable {
             noteWaiters(state.waiters)
             return (due, state.waits, exchange(&state.announcedBytes, with: state.readableBytes), state.readableBytes)
         }
+        assert(
+            before.committed <= now.committed && now.committed <= now.uncommitted,
+            "stable bytes only grow, and are a part of the readable ones")
         for waiter in waiters { waiter.body() }
         for wait in waits.values { wait.note(bytes: now[wait.isolation] - before[wait.isolation]) }
     }

@@ -218,6 +218,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     public func didApply(through index: UInt64) {
         if bytesSinceSave >= Self.bytesPerSave, files.saveInBackground() { bytesSinceSave = 0 }
         let now = partition.highWatermark
+        assert(now >= before, "the high watermark never falls")
         if now > before {
             before = now
             partition.base?.counters.countApply()

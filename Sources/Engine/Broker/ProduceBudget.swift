@@ -56,6 +56,7 @@ final class ProduceBudget: Sendable {
             waiting[head] = nil
             head += 1
             waitingBytes -= first.bytes
+            assert(waitingCount > 0 || waitingBytes == 0, "an empty queue counts no bytes")
             if head * 2 > waiting.count {
                 waiting.removeFirst(head)
                 head = 0
@@ -110,6 +111,7 @@ final class ProduceBudget: Sendable {
     func leave(bytes: Int) {
         let releases = state.withLock { state in
             state.bytes -= bytes
+            assert(state.bytes >= 0, "a batch leaves the budget once")
             guard state.waitingCount > 0 else { return false }
             defer { state.isReleasing = true }
             return !state.isReleasing

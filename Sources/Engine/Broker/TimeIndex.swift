@@ -46,6 +46,7 @@ struct TimeIndex {
     /// Adds the next batch, which ends at `end`. Ignores a batch that another search has added.
     mutating func append(newest: Int64, bytes: Int, end: UInt64) {
         guard end > endOffset else { return }
+        assert(spans.last?.offsets.upperBound ?? endOffset == endOffset, "the spans have no gaps")
         var span = Span(offsets: endOffset..<end, newest: newest, bytes: bytes)
         if let last = spans.last, last.bytes < Self.spanBytes {
             spans.removeLast()

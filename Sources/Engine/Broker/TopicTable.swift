@@ -128,6 +128,7 @@ public final class TopicTable: Sendable {
             content.sorted.removeAll { $0.group == partition.group }
             let position = content.sorted.firstIndex { $0.group > partition.group } ?? content.sorted.endIndex
             content.sorted.insert(partition, at: position)
+            assert(content.sorted.count == content.partitions.count, "a group has one partition on a node")
         }
     }
 }

@@ -161,6 +161,7 @@ package final class PartitionBase: Sendable {
             let written = new.files
             let isFinished = new.finished != old.finished
             new.note(start: start(), round: state.withLock { $0.newestRound(isFinished: isFinished) })
+            assert(new.start >= old.start && new.end >= old.end, "the bounds of a base never fall")
             guard new != old else { return }
             // The manifest must not name offsets that a power cut could remove from the log.
             if new.start != old.start || new.round != old.round, log.durableIndex < log.lastIndex { try log.sync() }

@@ -84,6 +84,7 @@ package final class ProducerIDs: Sendable {
     private func receive(_ result: Result<UInt64, RequestError>) {
         var answers: [(Completion, Result<ProducerIdentity, RequestError>)] = []
         let asksAgain = state.withLock { state in
+            assert(state.isAsking, "a node asks for one block of ids at a time")
             switch result {
             case .success(let first):
                 (state.next, state.end) = (first, first &+ UInt64(Self.blockCount))

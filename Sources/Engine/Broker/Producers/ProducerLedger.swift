@@ -54,6 +54,7 @@ struct ProducerLedger {
     mutating func note(_ producer: RecordBatch.Producer, as role: BatchRole, count: UInt32, at baseOffset: UInt64) {
         if phase == .known { return storage.note(producer, as: role, count: count, at: baseOffset) }
         if role != .plain { doubts += 1 }
+        assert(storage.count == 0 && firstOpenOffset == nil, "a table that is not read is empty")
         switch phase {
         case .known, .unread: break
         case .reading:
@@ -94,6 +95,7 @@ struct ProducerLedger {
         // If the buffer overflowed meanwhile, the caller loads again.
         guard phase == .reading else { return }
         storage = table
+        assert(missed.allSatisfy { $0.baseOffset <= end }, "a load has missed only applied batches")
         for batch in missed { storage.note(batch.producer, as: batch.role, count: batch.count, at: batch.baseOffset) }
         storage.advance(to: end)
         missed = []

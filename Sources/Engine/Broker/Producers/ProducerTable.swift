@@ -54,6 +54,7 @@ public struct ProducerTable: Sendable {
             result.append((slots[place].id, slots[place].history))
             place = slots[place].newer
         }
+        assert(result.count == slots.count, "the order of eviction has every producer")
         return result
     }
 
@@ -92,6 +93,7 @@ public struct ProducerTable: Sendable {
 
     /// Adds a producer that is not known, as the one that wrote last.
     mutating func insert(_ id: Int64, _ history: ProducerHistory) {
+        assert(slotByID[id] == nil, "a producer has one history")
         let place: Int
         if slots.count < Self.producersMax {
             place = slots.count
@@ -105,6 +107,7 @@ public struct ProducerTable: Sendable {
             slots[place].history = history
         }
         slotByID[id] = place
+        assert(slotByID.count == slots.count, "each slot belongs to one producer")
         linkAsNewest(place)
     }
 
@@ -116,6 +119,9 @@ public struct ProducerTable: Sendable {
 
     private mutating func unlink(_ place: Int) {
         let (older, newer) = (slots[place].older, slots[place].newer)
+        assert(
+            (older >= 0 ? slots[older].newer : oldest) == place && (newer >= 0 ? slots[newer].older : newest) == place,
+            "the order of eviction is linked both ways")
         if older >= 0 { slots[older].newer = newer } else { oldest = newer }
         if newer >= 0 { slots[newer].older = older } else { newest = older }
     }

@@ -35,6 +35,15 @@ struct ProposedBatches {
     mutating func append(
         _ producer: RecordBatch.Producer, count: UInt32, at place: LogPlace, after known: ProducerHistory?
     ) {
+        assert(
+            batches[head...].last.map { $0.index <= place.index && $0.baseOffset <= place.baseOffset } ?? true,
+            "batches are proposed in the order of the log")
+        assert(histories[producer.id].map { $0.history == known } ?? true, "a batch is judged by the batches in flight")
+        assert(producer.epoch >= known?.epoch ?? .min, "no batch of a fenced epoch is proposed")
+        assert(
+            known.map {
+                UInt32(bitPattern: producer.baseSequence) == ($0.epoch == producer.epoch ? $0.newest.endSequence : 0)
+            } ?? true, "a proposed batch continues its producer's sequence, or begins an epoch at 0")
         batches.append(Batch(index: place.index, baseOffset: place.baseOffset, producer: producer, count: count))
         note(batches[batches.count - 1], after: known)
     }
@@ -54,9 +63,11 @@ struct ProposedBatches {
     mutating func removeApplied(through index: LogIndex) {
         while head < batches.count, batches[head].index <= index {
             let id = batches[head].producer.id
+            assert(histories[id] != nil, "each batch in flight counts in the history of its producer")
             if histories[id]?.underWay == 1 { histories[id] = nil } else { histories[id]?.underWay -= 1 }
             head += 1
         }
+        assert(head < batches.count || histories.isEmpty, "without batches in flight, only the producer table counts")
         guard head * 2 > batches.count else { return }
         batches.removeFirst(head)
         head = 0

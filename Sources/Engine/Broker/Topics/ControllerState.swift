@@ -106,6 +106,7 @@ public struct ControllerState: Hashable, Sendable {
         case .access(let command):
             error = changeAccess(command, at: index)
         }
+        assert(change.topics.allSatisfy { record(named: $0.name) == $0 }, "a change tells of topics as they are now")
         return (error.map { .failure($0) } ?? .success(index), change)
     }
 
@@ -220,6 +221,7 @@ public struct ControllerState: Hashable, Sendable {
                 topic.isEverywhere
                 ? membership.initial
                 : GroupMembership(configuration: Configuration(voters: replicas), version: index)
+            assert(topic.partitions.last?.group.rawValue ?? 0 < nextGroup, "a new partition gets a new group")
             topic.partitions.append(
                 PartitionRecord(
                     group: GroupID(rawValue: nextGroup), replicas: replicas, founders: replicas, version: index,

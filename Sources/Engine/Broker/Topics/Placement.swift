@@ -39,6 +39,9 @@ struct Placement {
             for node in replicas { held[node] += sign }
             if let leader = replicas.first { led[leader] += sign }
         }
+        assert(
+            held.indices.allSatisfy { 0 <= led[$0] && led[$0] <= held[$0] },
+            "a node leads only partitions that it holds")
     }
 
     /// Gives each movable partition of a topic `factor` replicas, at most one per node, in as many racks as possible.
@@ -60,6 +63,8 @@ struct Placement {
         }
         plan.spreadReplicas()
         plan.spreadLeaders()
+        assert(plan.topic[..<fixed] == topic[..<fixed], "fixed partitions never move")
+        assert(plan.topic[fixed...].allSatisfy { $0.count == wanted }, "each partition gets the replicas that it needs")
         return plan.topic
     }
 }
@@ -115,6 +120,7 @@ private struct TopicPlan {
     }
 
     private mutating func add(_ node: Int, to partition: Int) {
+        assert(!topic[partition].contains(node), "a node holds one replica of a partition")
         if topic[partition].isEmpty { led[node] += 1 }
         topic[partition].append(node)
         held[node] += 1

@@ -86,6 +86,7 @@ public struct PartitionRecord: Hashable, Sendable {
         founders = founders.filter { holders.contains($0) }
         replicas = next
         version = index
+        assert(holders.allSatisfy(isHeld), "a former holder keeps its replica until the group has removed it")
     }
 
     /// Records that the group has removed the leaving nodes.

@@ -113,6 +113,7 @@ final class TransactionGate: Sendable {
             let queue = state.queues[key] ?? []
             state.queues[key] = queue.count > count ? Array(queue[count...]) : nil
             state.bytes -= queue.prefix(count).reduce(0) { $0 + $1.bytes }
+            assert(state.queues.isEmpty ? state.bytes == 0 : state.bytes >= 0, "only waiting batches count")
             return (queue.prefix(count), queue.count > count)
         }
         for batch in leaving { batch.pass(refusal) }
@@ -126,6 +127,7 @@ final class TransactionGate: Sendable {
                 let leaving = state.queues[key] ?? []
                 state.queues[key] = leaving.isEmpty ? nil : []
                 state.bytes -= leaving.reduce(0) { $0 + $1.bytes }
+                assert(state.queues.isEmpty ? state.bytes == 0 : state.bytes >= 0, "only waiting batches count")
                 return leaving
             }
             if leaving.isEmpty { return }

@@ -57,6 +57,7 @@ struct TransactionTable: Equatable, Sendable {
 
     /// Adds a committed batch of a transaction.
     mutating func note(_ producer: RecordBatch.Producer, at offset: UInt64) {
+        assert(offset >= firstOpenOffset ?? 0, "no batch comes before the oldest open transaction")
         isUsed = true
         guard open[producer.id] == nil else { return }
         open[producer.id] = Open(producerID: producer.id, epoch: producer.epoch, firstOffset: offset)
@@ -72,8 +73,13 @@ struct TransactionTable: Equatable, Sendable {
         }
         close(marker, at: offset)
         guard let ended = open.removeValue(forKey: marker.producerID) else { return }
+        assert(ended.firstOffset <= offset, "a marker follows its transaction's first record")
+        assert(
+            firstOpenOffset ?? .max <= ended.firstOffset || TransactionMutant.isOn(.earlyStableOffset),
+            "the stable offset never passes an open transaction")
         if ended.firstOffset == firstOpenOffset { firstOpenOffset = open.values.map(\.firstOffset).min() }
         if TransactionMutant.isOn(.earlyStableOffset) { firstOpenOffset = open.values.map(\.firstOffset).max() }
+        assert(open.isEmpty == (firstOpenOffset == nil), "only open transactions hold the stable offset back")
         guard !marker.commits else { return }
         if aborts.count == Self.abortsMax {
             aborts.removeFirst(Self.abortsMax / 2)
@@ -81,6 +87,7 @@ struct TransactionTable: Equatable, Sendable {
         }
         let transaction = AbortedTransaction(
             producerID: marker.producerID, firstOffset: ended.firstOffset, markerOffset: offset)
+        assert(aborts.last?.transaction.markerOffset ?? 0 <= offset, "aborts are in the order of their markers")
         aborts.append(Abort(transaction: transaction, stableOffset: firstOpenOffset ?? offset))
     }
 
