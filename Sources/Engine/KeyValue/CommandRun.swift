@@ -53,6 +53,7 @@ struct CommandRun {
 
     /// Appends the changed sessions to the batch, and gives the keys back.
     mutating func finish() -> KeyspaceEntry? {
+        assert(answerBytes.count <= answers.count, "the bytes of each answer stand at its position")
         for slot in touched {
             guard let session = machine.sessions[slot] else { continue }
             rows.batch.putRow(key: SessionTable.key(slot), value: session.encoded)
@@ -139,6 +140,9 @@ struct CommandRun {
             rows.batch.putRow(key: SessionTable.answerKey(slot, sequence: session.sequence), value: row + bytes)
         }
         kept.sequence = session.sequence
+        assert(
+            machine.sessions[slot].map { kept.sequence > $0.floor && $0.answer(to: kept.sequence) == nil } ?? true,
+            "a session's write is executed once")
         let limit = machine.sessions.limits.answersMax
         machine.sessions.update(slot, into: &rows.batch) { $0.keep(kept, atMost: limit) }
     }

@@ -46,6 +46,7 @@ struct ChainTable {
         guard !isBroken(chain) else { return }
         newestBreak = max(newestBreak, chain.knownBreak).addingClamped(1)
         breaks[Int(chain.slot)] = newestBreak
+        assert(isBroken(chain) || chain.knownBreak == .max, "a deferral breaks its chain")
         isStored = false
     }
 

@@ -272,6 +272,7 @@ final class CommandWriter: KeyspaceWriter {
         changes.append(change)
         guard changes.count > Self.searchedMax else { return }
         for place in places.count..<changes.count { places[changes[place].key] = place }
+        assert(places.count == changes.count, "a key has one change")
     }
 
     private func checkSize() throws(KeyspaceError) {

@@ -39,6 +39,7 @@ struct HistoryWriter {
     /// Adds a change of the newest revision.
     /// - Returns: false if the entry is too large for it, and then also for all later ones.
     mutating func add(_ change: CommandWriter.Change, state: KeyspaceState) -> Bool {
+        assert(pending.changes.last?.revision ?? 0 <= state.revision, "the history is in the order of revisions")
         isFull = isFull || rows.batch.bytes.count > limits.historyBatchBytes || pendingKeyBytes > Self.keyBytesMax
         guard !isFull else { return false }
         var bytes = change.key.count + Self.overheadBytes
@@ -64,6 +65,7 @@ struct HistoryWriter {
     /// Writes the `changes` row of the changes so far.
     mutating func flush(state: inout KeyspaceState) {
         guard !pending.changes.isEmpty else { return }
+        assert(state.hasHistory && pending.revision > state.sweptThrough, "changes lie behind the swept history")
         pending.time = state.clusterTime
         rows.batch.putRow(key: KeyspaceRows.changes(through: pending.revision), value: pending.encoded)
         state.historyBytes = state.historyBytes.addingClamped(pending.bytes)
@@ -73,6 +75,7 @@ struct HistoryWriter {
     }
 
     mutating func raiseFloor(to revision: UInt64, state: inout KeyspaceState) {
+        assert(state.floor < revision && revision <= state.revision, "the floor rises, at most to the store's revision")
         state.floor = revision
         if state.historyBytes > 0 { news.add(0) }
     }

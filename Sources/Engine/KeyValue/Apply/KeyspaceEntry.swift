@@ -48,6 +48,9 @@ struct KeyspaceEntry {
     mutating func finish() {
         history.flush(state: &state)
         if hasLostHistory { startHistoryAgain() }
+        assert(
+            max(state.base, state.floor, state.deletedAllAt, state.sweptThrough) <= state.revision,
+            "the state names no revision above the store's")
     }
 
     // MARK: plain writes
@@ -133,6 +136,7 @@ struct KeyspaceEntry {
         // Only a transaction's answer can be large, and its changes are all in the writer.
         guard bytes.count <= answerCapacity else { return nil }
         commit()
+        assert(state.revision == revision, "an answer names the revision of its changes")
         return (revision, bytes)
     }
 
@@ -238,6 +242,7 @@ struct KeyspaceEntry {
 
     private mutating func describe(_ lease: LeaseRow, isNew: Bool) -> KeyspaceAnswer.Outcome {
         if isNew { state.leaseCount += 1 }
+        assert(!isNew || state.leaseCount <= limits.leases, "no lease is granted beyond the limit")
         note(.stored(lease))
         return .lease(lease.description(at: state.clusterTime))
     }
@@ -276,6 +281,11 @@ struct KeyspaceEntry {
     private mutating func store(_ change: CommandWriter.Change) {
         let (key, old, new): ([UInt8], KeyRecord?, KeyRecord?) = (change.key, change.previous, change.record)
         if let new {
+            assert(new.modRevision == state.revision, "a record has the revision of the command that writes it")
+            assert(
+                state.hasHistory
+                    ? new.createRevision == new.modRevision || new.createRevision == old?.createRevision
+                    : new.createRevision == 0, "with history, a put creates a key or keeps its create revision")
             rows.batch.putRecord(new, as: key, marker: state.marker)
         } else {
             if old != nil { rows.batch.deleteRow(key: key) }

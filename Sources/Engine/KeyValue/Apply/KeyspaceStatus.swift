@@ -125,6 +125,8 @@ package final class KeyspaceStatus: Sendable {
             func over(_ id: Int64) -> LeaseRow? { shared.leases[id].flatMap { $0.isOver(at: time) ? $0 : nil } }
             while let id = shared.endedLeases.last, over(id) == nil { shared.endedLeases.removeLast() }
             if shared.endedLeases.isEmpty {
+                assert(
+                    shared.leases.values.allSatisfy { $0.end >= next }, "no lease ends before the keeper looks for it")
                 shared.nextLeaseEnd = shared.leases.values.lazy.map(\.end).min()
                 shared.endedLeases = shared.leases.values.filter { $0.isOver(at: time) }
                     .sorted { ($0.end, $0.id) > ($1.end, $1.id) }.map(\.id)
@@ -156,6 +158,8 @@ package final class KeyspaceStatus: Sendable {
 
     func update(to state: KeyspaceState, leases: [LeaseChange], sweep: SweepNews, deadlines: UInt64) {
         shared.withLock { shared in
+            assert(state.floor >= shared.state?.floor ?? 0, "an entry never lowers the floor")
+            assert(state.clusterTime >= shared.state?.clusterTime ?? 0, "the time of leases never goes back")
             shared.state = state
             shared.deadlinesWritten &+= deadlines
             for change in leases {

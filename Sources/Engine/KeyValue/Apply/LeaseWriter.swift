@@ -46,6 +46,7 @@ struct LeaseWriter {
     }
 
     private func renewed(_ lease: LeaseRow) -> LeaseRow {
+        assert(!lease.isEnding, "a lease that is ending is never renewed")
         var lease = lease
         let seconds = UInt64(clamping: min(lease.grantedSeconds, KeyspaceLimits.leaseSecondsMax))
         lease.deadline = keys.state.clusterTime.addingClamped(seconds * 1000)
@@ -80,6 +81,7 @@ struct LeaseWriter {
         }
         for key in detached { keys.rows.batch.deleteRow(key: KeyspaceRows.attached(key, to: lease.id)) }
         guard hasMore else { return .ended(id: lease.id) }
+        assert(!detached.isEmpty || writer.hasChanges, "each step of a lease's end removes a key")
         var ending = lease
         ending.isEnding = true
         return .stored(ending)

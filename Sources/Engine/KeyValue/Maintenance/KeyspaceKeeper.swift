@@ -119,6 +119,7 @@ package final class KeyspaceKeeper: Sendable {
 
     /// - Parameter mayContinue: whether more may be due at once.
     private func propose(_ round: [KeyMaintenance], mayContinue: Bool, now: UInt64) {
+        assert(state.withLock { $0.roundStart == nil }, "the keeper has one round at a time")
         state.withLock { ($0.roundStart, $0.nextTick) = (now, now + Self.tickInterval) }
         propose(round.map { .maintenance($0) }) { [self] isApplied in
             let end = clock()

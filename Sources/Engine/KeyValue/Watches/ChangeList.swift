@@ -39,7 +39,10 @@ struct ChangeList: Sendable {
     var byteCount: Int { bytes.capacity }
 
     /// Notes that the changes of a revision are too many to tell. Watches can't pass it.
-    mutating func interrupt(at revision: UInt64) { (start, after) = (bytes.count, revision) }
+    mutating func interrupt(at revision: UInt64) {
+        assert(revision >= after, "interruptions are in the order of revisions")
+        (start, after) = (bytes.count, revision)
+    }
 
     /// Adds a put without a lease, while history is off. Both buffers are copied.
     mutating func put(
@@ -67,6 +70,7 @@ struct ChangeList: Sendable {
     }
 
     private mutating func begin(_ flags: UInt8, revision: UInt64) {
+        assert(revision > after, "a list has only whole revisions of its own entry")
         bytes.append(flags)
         bytes.append(varint: revision &- base)
     }
@@ -123,6 +127,12 @@ struct ChangeList: Sendable {
             }
             return true
         }
+    }
+
+    /// Whether the revisions never fall, and end at or before `last`.
+    func isOrdered(through last: UInt64) -> Bool {
+        var previous = after
+        return forEach { exchange(&previous, with: $0.revision) <= $0.revision } && previous <= last
     }
 
     /// Decodes a change, with its previous record if the list has it.

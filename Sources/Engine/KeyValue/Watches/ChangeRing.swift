@@ -59,6 +59,7 @@ package final class ChangeRing: Sendable {
                 let isMatched = entries[head].through <= matched ?? .max
                 guard isMatched || byteCount / WatchLimits.ringGrowthMax > bytesMax else { break }
                 byteCount -= entries[head].byteCount
+                assert(entries[head].through > start, "the ring's entries are in the order of their revisions")
                 start = entries[head].through
                 entries[head].changes = ChangeList(after: start, reserving: 0)
                 head += 1
@@ -83,6 +84,7 @@ package final class ChangeRing: Sendable {
     /// Adds an entry that the store has applied.
     /// - Parameter revision: the store's revision after the entry.
     func append(_ changes: ChangeList, through revision: UInt64) {
+        assert(changes.isOrdered(through: revision), "an entry's changes are in order, up to its revision")
         let wake: (@Sendable () -> Void)? = state.withLock { state in
             if changes.after != state.newest { state.empty(at: changes.after) }
             state.newest = revision

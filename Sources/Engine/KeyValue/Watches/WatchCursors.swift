@@ -64,6 +64,7 @@ struct WatchCursors: Sendable {
     // MARK: What watchers ask
 
     mutating func add(_ watcher: UInt64, _ query: WatchQuery, from first: UInt64) {
+        assert(cursors[watcher] == nil, "a watcher has one cursor")
         if cursors.isEmpty { advance(to: ring.bounds.newest) }
         cursors[watcher] = Cursor(query: query, next: first, lastMatch: matched)
         index.add(watcher, of: query.range)
@@ -123,6 +124,7 @@ struct WatchCursors: Sendable {
     }
 
     private mutating func advance(to revision: UInt64) {
+        assert(cursors.isEmpty || revision >= matched, "matching never goes back while anybody watches")
         matched = revision
         ring.hold(after: revision)
     }
@@ -135,6 +137,7 @@ struct WatchCursors: Sendable {
         for watcher in match.watchers {
             guard let cursor = cursors[watcher] else { continue }
             let first = match.revisions.lowerBound
+            assert(first > cursor.lastMatch, "a change is matched once")
             cursors[watcher]?.lastMatch = match.revisions.upperBound
             if cursor.isBehind { continue }
             cursors[watcher]?.next = max(cursor.next, first)
@@ -213,6 +216,7 @@ struct WatchCursors: Sendable {
     }
 
     mutating func finishReplay(of watcher: UInt64, _ result: Result<WatchBatch, WatchEnd>) {
+        assert(replayCount > 0, "each replay ends once")
         replayCount -= 1
         cursors[watcher]?.isCatchingUp = false
         switch result {
@@ -248,6 +252,7 @@ struct WatchCursors: Sendable {
         if query.returnsPrevious, batch.events.contains(where: \.isWithoutHistory) {
             return end(watcher, .refused(.historyIsOff))
         }
+        assert(batch.events.last?.record.modRevision ?? 0 <= batch.revision, "a batch's revision covers its events")
         deliver(batch, to: watcher)
     }
 
@@ -257,6 +262,8 @@ struct WatchCursors: Sendable {
         var batch = batch
         if KeyspaceMutant.isOn(.droppedEvent) { batch.events.removeAll { $0.record.modRevision.isMultiple(of: 16) } }
         if batch.revision >= cursor.lastMatch { batch.revision = max(batch.revision, matched) }
+        assert(batch.events.allSatisfy { $0.record.modRevision >= cursor.next }, "a watcher gets each event once")
+        assert(batch.revision + 1 >= cursor.next, "a watcher goes back only when it asks to")
         cursor.next = batch.revision + 1
         if !batch.events.isEmpty {
             cursor.pull = nil
