@@ -29,6 +29,11 @@ struct AssignmentTask {
             var division = UniformDivision(self)
             owners = division.run()
         }
+        assert(
+            topics.indices.allSatisfy {
+                subscribers[$0].isEmpty
+                    || owners[$0].count == topics[$0].partitions && Set(owners[$0]).isSubset(of: subscribers[$0])
+            }, "each partition of a subscribed topic goes to a subscriber")
         var result = [[TopicPartition]](repeating: [], count: previous.count)
         for (topic, owners) in zip(topics, owners) {
             for (partition, owner) in owners.enumerated() where owner >= 0 {

@@ -171,11 +171,13 @@ struct ClassicMembership: Hashable, Sendable {
     // MARK: Phases
 
     private mutating func becomeEmpty() {
+        assert(members.isEmpty, "only a group without members becomes empty")
         self = Self(generation: generation.nextEpoch)
     }
 
     /// Asks everybody to join again.
     private mutating func prepare(joined: String?, time: UInt64) {
+        assert(!members.isEmpty, "a rebalance has members")
         for id in members.keys { members[id]?.progress = id == joined ? .joined : .missing }
         phase = .preparing
         initialDelayEnd = nil
@@ -191,6 +193,7 @@ struct ClassicMembership: Hashable, Sendable {
 
     /// Begins a generation of those that have joined. Static members that are late stay until their sessions end.
     private mutating func completeJoin(time: UInt64) {
+        assert(phase == .preparing, "a generation begins only after a rebalance")
         members = members.filter { $0.value.progress == .joined || $0.value.instanceID != nil }
         guard !members.isEmpty else { return becomeEmpty() }
         initialDelayEnd = nil
@@ -200,6 +203,7 @@ struct ClassicMembership: Hashable, Sendable {
         generation = generation.nextEpoch
         protocolName = chosenProtocol
         phase = .completing
+        assert(leader.flatMap { members[$0] }?.progress == .joined, "a generation's leader has joined it")
         for id in members.keys { members[id]?.assignment = [] }
     }
 

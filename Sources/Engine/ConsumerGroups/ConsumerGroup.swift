@@ -86,6 +86,9 @@ struct ConsumerGroup: Hashable, Sendable {
     }
 
     private mutating func noteMembers(at time: UInt64) {
+        assert(
+            (type == .consumer || consumer.members.isEmpty) && (type == .classic || classic.members.isEmpty),
+            "all members have their group's type")
         if memberCount == 0 { emptySince = time }
     }
 

@@ -195,7 +195,16 @@ struct ConsumerMembership: Hashable, Sendable {
 
     private mutating func settle(_ id: String, reported: [TopicPartition]?, time: UInt64) {
         guard let member = members[id] else { return }
-        replace(member, with: reconciled(member, reported: reported, time: time))
+        let next = reconciled(member, reported: reported, time: time)
+        assert(next.assigned.isSubset(of: next.target), "a member reads only partitions of its target")
+        assert(
+            next.epoch == (next.revoking.isEmpty ? epoch : member.epoch),
+            "a member reaches the group's epoch when it has nothing to give up")
+        assert(
+            next.revoking.isEmpty || next.owned.isSubset(of: member.owned),
+            "a member gives partitions up before it gets others")
+        assert(next.revoking.isEmpty == (next.revocationDeadline == nil), "each revocation has a deadline")
+        replace(member, with: next)
     }
 
     private func reconciled(_ member: ConsumerMember, reported: [TopicPartition]?, time: UInt64) -> ConsumerMember {
@@ -218,6 +227,7 @@ struct ConsumerMembership: Hashable, Sendable {
         let after = new?.owned ?? PartitionSet()
         guard before != after else { return }
         owned.subtract(before.elements)
+        assert(owned.isDisjoint(with: after.elements), "a partition never has two owners")
         owned.formUnion(after.elements)
     }
 

@@ -376,6 +376,7 @@ public struct GroupCoordinator: Sendable {
 
     private mutating func removeGroup(_ name: String) {
         guard let group = groups[name] else { return }
+        assert(isIdle(group), "a group stays while it has members or held offsets")
         removeOffsets(group.offsets.entries.keys.sorted(), of: group.name)
         groups[name] = nil
         changes.append(GroupChange(key: GroupKey.group(group.name).bytes, value: nil))

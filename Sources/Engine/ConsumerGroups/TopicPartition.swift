@@ -48,7 +48,12 @@ struct PartitionSet: Hashable, Sendable {
     }
 
     /// - Precondition: `sorted` is in order and without duplicates.
-    init(sorted: [TopicPartition]) { elements = sorted }
+    init(sorted: [TopicPartition]) {
+        assert(
+            sorted.indices.allSatisfy { $0 == 0 || sorted[$0 - 1] < sorted[$0] },
+            "a set is in order, without duplicates")
+        elements = sorted
+    }
 
     var isEmpty: Bool { elements.isEmpty }
 

@@ -270,6 +270,7 @@ struct Leadership: Sendable {
         }
         guard !ending.isEmpty || groups.nextDeadline.map({ $0 <= time }) == true else { return nil }
         isTicking = true
+        assert(inDoubt.isSubset(of: ending), "a tick names again the members of one with an unknown outcome")
         return GroupTick(time: time, silent: ending.sorted())
     }
 

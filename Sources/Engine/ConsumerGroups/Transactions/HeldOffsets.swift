@@ -135,6 +135,12 @@ struct HeldOffsets: Sendable {
 
     private mutating func store(_ held: HeldTransaction) {
         let id = held.transaction.producerID
+        assert(
+            held.transaction.number >= transactions[id]?.transaction.number ?? 0,
+            "a producer's transactions never go back")
+        assert(
+            !held.isOpen || transactions[id].map { $0.isOpen || $0.transaction != held.transaction } ?? true,
+            "a transaction never opens again after its marker")
         if transactions[id] == nil, transactions.count >= TransactionLimits.closedMax,
             let oldest = transactions.values.lazy.filter(\.offsets.isEmpty).min(by: { $0.serial < $1.serial })
         {
@@ -153,6 +159,7 @@ struct HeldOffsets: Sendable {
         byteCount += (held?.byteCount ?? 0) - (transactions[id]?.byteCount ?? 0)
         transactions[id] = held
         for group in Set((held?.offsets ?? []).lazy.map(\.group)) { producers[group, default: []].insert(id) }
+        assert(producers.isEmpty ? byteCount == 0 : byteCount > 0, "only held offsets count")
     }
 
     private static func key(of producerID: Int64) -> [UInt8] {

@@ -282,6 +282,16 @@ package struct TransactionCoordinator: Sendable {
     private mutating func store(_ id: TransactionalID) {
         let name = Name(id.producer.id.utf8)
         guard ids[name] != id else { return }
+        assert(
+            ids[name].map { id.producer.epoch >= $0.producer.epoch || $0.isExhausted } ?? true,
+            "an epoch falls only when the epochs are used up")
+        assert(
+            ids[name].map { id.number == $0.number || id.number == $0.number &+ 1 && !$0.isOpen } ?? true,
+            "transactions are numbered one after another")
+        assert(ids[name]?.isOpen != true || id.isUnfinished, "an open transaction ends only by a decision")
+        assert(
+            ids[name].map { $0.isOpen || id.decision == nil || id.decision == $0.decision } ?? true,
+            "a decision never changes")
         index(id, as: name)
         var writer = ByteWriter()
         writer.put(id)
@@ -289,6 +299,7 @@ package struct TransactionCoordinator: Sendable {
     }
 
     private mutating func remove(_ name: Name) {
+        assert(ids[name]?.decision?.commits != true, "a commit stays until all its markers are written")
         index(nil, as: name)
         changes.append(GroupChange(key: [Self.idPrefix] + name, value: nil))
     }

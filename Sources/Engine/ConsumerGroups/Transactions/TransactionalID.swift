@@ -80,6 +80,7 @@ package struct TransactionalID: Hashable, Sendable {
         if needsID { producer = TransactionalProducer(id: producer.id, producerID: spareID, epoch: 0) }
         (formerID, formerEpoch, self.timeoutMs) = (caller.producerID, caller.epoch, timeoutMs)
         (outcome, usedAt) = (.none, time)
+        assert(!isOpen && producer.epoch < .max, "a new instance has a usable epoch, and no open transaction")
         return .number(UInt64(producer.epoch))
     }
 
@@ -99,6 +100,7 @@ package struct TransactionalID: Hashable, Sendable {
 
     /// Answers with the transaction's number. The last one must be finished.
     mutating func add(_ participants: [TopicPartition], time: UInt64) -> TransactionAnswer {
+        assert(decision == nil, "a transaction begins only after the last one has its markers")
         let all = members.union(PartitionSet(participants))
         guard all.elements.count <= TransactionLimits.participantsMax else {
             return .refused(
@@ -111,6 +113,7 @@ package struct TransactionalID: Hashable, Sendable {
     }
 
     mutating func decide(commits: Bool, cut: UInt64) {
+        assert(isOpen, "only an open transaction is decided")
         decision = Decision(
             transaction: TransactionNumber(producerID: producer.producerID, number: number), epoch: producer.epoch,
             commits: commits, cut: cut)
@@ -121,7 +124,10 @@ package struct TransactionalID: Hashable, Sendable {
     func hasEnded(committing commits: Bool) -> Bool { !isOpen && outcome == (commits ? .committed : .aborted) }
 
     /// All markers are written.
-    mutating func finish() { (decision, members) = (nil, PartitionSet()) }
+    mutating func finish() {
+        assert(decision != nil, "only a decided transaction is finished")
+        (decision, members) = (nil, PartitionSet())
+    }
 }
 
 extension TransactionalID: GroupCoded {

@@ -154,6 +154,7 @@ struct TransactionDesk: Sendable {
             markings[transaction]?.waiters.removeAll { $0.deadline <= now }
         }
         for id in unfinished { sendMarkers(of: id, into: &work) }
+        assert(markings.count == decided.count, "each decision, and nothing else, has markers to write")
         let ages = unfinished.filter { $0.isOpen || !isMarked($0) }.map { time - min($0.openedAt, time) }
         (statistics.idCount, statistics.openCount) = (transactions.idCount, ages.count)
         statistics.oldestAgeMs = ages.max() ?? 0
@@ -162,7 +163,10 @@ struct TransactionDesk: Sendable {
         return work
     }
 
-    mutating func tickEnded() { isTicking = false }
+    mutating func tickEnded() {
+        assert(isTicking, "a leader has one tick at a time")
+        isTicking = false
+    }
 
     private mutating func dueTick(time: UInt64, _ unfinished: [TransactionalID], now: UInt64) -> [TransactionCommand] {
         guard transactions.idCount > 0 else { return [] }
