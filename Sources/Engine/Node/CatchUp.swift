@@ -60,6 +60,7 @@ package final class CatchUp: Sendable {
         stage.withLock { $0 = .replicas(groups.count) }
         for group in groups {
             watch(group) { [self] _, _ in
+                assert(stage.withLock { $0 != .replicas(0) }, "each replica catches up once")
                 stage.withLock { if case .replicas(let count) = $0 { $0 = .replicas(count - 1) } }
             }
         }

@@ -46,6 +46,7 @@ struct HeldPartition: Hashable, Sendable {
         target = topic.target(of: number)
         let hasFoundingPeer = record.founders.contains { $0 != node && record.replicas.contains($0) }
         peerCopy = topic.isEverywhere || hasFoundingPeer ? .proven : .unproven
+        assert(peerCopy != .proven || !isOnlyReplica, "the only replica is never rebuilt from a peer")
     }
 
     /// Describes a partition that still has files here but is no longer assigned to this node.
