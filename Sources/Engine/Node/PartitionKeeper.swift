@@ -251,6 +251,7 @@ final class PartitionKeeper: Sendable {
         let held = item.held
         let isRefusedAlone = if case .failure(.refused) = item.result { held.peerCopy != .proven } else { false }
         state.withLock { state in
+            assert(state.slots[held.group]?.phase == .opening, "only the attempt under way opens a partition")
             state.slots[held.group]?.phase = .open
             state.slots[held.group]?.refusal = isRefusedAlone ? (held, damage) : nil
         }
@@ -353,6 +354,8 @@ final class PartitionKeeper: Sendable {
         let next = state.withLock { state -> [GroupID] in
             var next: [GroupID] = []
             for partition in partitions {
+                assert(
+                    state.slots[partition.group]?.phase == .removing, "a partition is not opened while it is deleted")
                 state.slots[partition.group]?.phase = .closed
                 state.folders[partition.title] = nil
                 next.append(partition.group)
