@@ -400,7 +400,7 @@ let package = Package(
         tests(
             "SimulationTests",
             node + ["LabKit", "NodeSimulation", "SimulatedIO"]),
-        tests("WholeClusterTests", ["NodeSimulation"]),
+        tests("WholeClusterTests", node + ["NodeSimulation", "SimulatedIO"]),
         tests(
             "ServerTests",
             node + [

@@ -38,6 +38,10 @@ final class SimulatedConsumer: Sendable {
         /// The consumer does nothing until this time, then resumes unaware of the pause.
         var pausedUntil: UInt64 = 0
         var target = 0
+        /// When the oldest request without an answer was sent.
+        var waitingSince: UInt64?
+        /// Counts the connections. An answer on an earlier one never arrives.
+        var connection = 0
     }
 
     static let group = "billing"
@@ -72,6 +76,7 @@ final class SimulatedConsumer: Sendable {
         let (heartbeat, commit) = state.withLock { state -> (GroupHeartbeat?, [NamedOffset]) in
             guard !state.isDead, now >= state.pausedUntil else { return (nil, []) }
             if now >= state.sessionEnd { state.lose() }
+            state.giveUpSilentNode(now: now)
             let offsets = state.isCommitting || state.epoch == 0 ? [] : state.read()
             if !offsets.isEmpty { state.isCommitting = true }
             guard !state.isAsking, now >= state.nextHeartbeat else { return (nil, offsets) }
@@ -96,10 +101,12 @@ final class SimulatedConsumer: Sendable {
         let world = cluster.world
         guard let node else { return finish(.failure(.unavailable("down")), sent, sent, names, []) }
         let others = others.filter { $0 !== self }
+        let connection = state.withLock { $0.connection }
         // The world's thread is the only one that runs anything.
         nonisolated(unsafe) let clock = world
         let groups = node.consumerGroups
         groups.heartbeat(heartbeat) { [self] result in
+            guard state.withLock({ $0.connection == connection }) else { return }
             finish(result, sent, clock.now, names, others)
             fetchOffsets(from: groups)
         }
@@ -135,7 +142,7 @@ final class SimulatedConsumer: Sendable {
     private func fetchOffsets(from groups: ReplicatedGroups) {
         let missing = state.withLock { state in state.owned.filter { $0.value == nil }.map(\.key) }
         guard !missing.isEmpty else { return }
-        let expected = ledger.acknowledged
+        let (expected, asker) = (ledger.acknowledged, state.withLock { ($0.connection, $0.epoch) })
         groups.offsets(of: Self.group) { [self] result in
             guard case .success(let offsets) = result else { return }
             let known = Dictionary(uniqueKeysWithValues: offsets.map { ($0.value.partition, $0.value.offset) })
@@ -144,6 +151,8 @@ final class SimulatedConsumer: Sendable {
                     "\(id): the offset \(offset) of \(partition) went back to \(known[partition, default: 0])")
             }
             state.withLock { state in
+                // The partition may have had another owner since.
+                guard (state.connection, state.epoch) == asker else { return }
                 for partition in missing {
                     if case .some(.none) = state.owned[partition] {
                         state.owned[partition] = known[partition, default: 0]
@@ -155,10 +164,10 @@ final class SimulatedConsumer: Sendable {
 
     private func send(_ offsets: [NamedOffset], to node: Node?) {
         guard let node else { return state.withLock { $0.isCommitting = false } }
-        let epoch = state.withLock { $0.epoch }
+        let (epoch, connection) = state.withLock { ($0.epoch, $0.connection) }
         let commit = NamedCommit(group: Self.group, member: id, epoch: epoch, offsets: offsets)
         node.consumerGroups.commit([commit]) { [self] results in
-            state.withLock { $0.isCommitting = false }
+            state.withLock { if $0.connection == connection { $0.isCommitting = false } }
             guard case .success = results[0] else { return }
             let places = offsets.map { (TopicPartition(topic: $0.topicID, partition: $0.partition), $0.offset) }
             ledger.commit(Dictionary(uniqueKeysWithValues: places))
@@ -171,6 +180,15 @@ extension SimulatedConsumer.State {
     fileprivate mutating func lose() {
         owned = [:]
         epoch = 0
+    }
+
+    /// Goes to the next node if this one has left a request without an answer for longer than any timeout of its own.
+    fileprivate mutating func giveUpSilentNode(now: UInt64) {
+        waitingSince = isAsking || isCommitting ? waitingSince ?? now : nil
+        guard let waitingSince, now > waitingSince + 6_000_000_000 else { return }
+        lose()
+        (isAsking, isCommitting, self.waitingSince) = (false, false, nil)
+        (target, connection) = (target + 1, connection + 1)
     }
 
     /// Reads a record of each partition.

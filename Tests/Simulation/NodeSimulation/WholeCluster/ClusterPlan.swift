@@ -93,6 +93,7 @@ struct ClusterPlan: CustomStringConvertible {
 
     var snapshots: SnapshotSettings {
         var settings = SnapshotSettings.small
+        settings.scrubPause = faultTime / 2
         settings.logRetainedBytes = logRetainedBytes
         settings.logRetainedForLiveBytes = logRetainedBytes * 3 / 2
         if diskBytes != nil {

@@ -6,14 +6,19 @@ import Foundation
 final class ClusterStory {
     /// What nodes do to heal, and what the operator does because a message says so.
     enum Repair: String, CaseIterable {
-        case election, tornTail, snapshot, rebuild
+        case election, tornTail, snapshot, rebuild, scrubFinding, trimPastDamage, roomForSnapshot, clockWarning
+        case acceptedLoss
     }
 
-    /// The name of each kind of event that many runs together must have.
+    /// The name of each kind of event that a hundred runs together must have. A loss is too rare for that.
     static let kinds: [String] =
         ClusterPlan.Load.allCases.map(\.rawValue) + ClusterPlan.Fault.allCases.map(\.rawValue)
         + ClusterPlan.Step.allCases.map(\.rawValue) + ClusterPlan.Ending.allCases.map(\.rawValue)
-        + Repair.allCases.map(\.rawValue)
+        + Repair.allCases.filter { $0 != .acceptedLoss }.map(\.rawValue)
+    private static let wordings: [(String, Repair)] = [
+        ("it is rebuilt from its peers", .rebuild), ("the scrub has found", .scrubFinding),
+        ("trimmed past the damage", .trimPastDamage), ("old copies are deleted", .roomForSnapshot),
+    ]
     /// The messages of one kind and node after which only every hundredth is told.
     private static let repeatsMax: Int = 12
 
@@ -49,7 +54,8 @@ final class ClusterStory {
     /// Adds a node's message.
     func note(_ kind: Diagnostics.Kind, _ text: String, from node: String) {
         if kind == .tornTail { count(Repair.tornTail) }
-        if text.contains("it is rebuilt from its peers") { count(Repair.rebuild) }
+        if kind == .clockSkew { count(Repair.clockWarning) }
+        for (words, repair) in Self.wordings where kind == .damagedReplica && text.contains(words) { count(repair) }
         guard kind != .leaderChanged || text.contains("\(node) leads") else { return }
         if kind == .leaderChanged { count(Repair.election) }
         let name = "\(node) \(kind) \(text.prefix(12))"

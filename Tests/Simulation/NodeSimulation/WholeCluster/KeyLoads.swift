@@ -112,7 +112,7 @@ final class BulkLoad: SimulatedLoad {
 
     init(_ site: ClusterSite) throws {
         (self.site, stored) = (site, Mailbox(site.world))
-        for number in 0..<(site.plan.diskBytes ?? 0) * 52 / 100 / 32_768 {
+        for number in 0..<(site.plan.diskBytes ?? 0) * 56 / 100 / 32_768 {
             let (key, value) = (Array("ballast/\(1000 + number)".utf8), noise(32_768))
             _ = try site.cluster.ask { $0.keyValue.put(key: key, value: value, completion: $1) }
             site.world.run(for: 10 * SimulatedTime.millisecond)

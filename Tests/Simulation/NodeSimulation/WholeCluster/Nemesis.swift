@@ -19,6 +19,8 @@ final class Nemesis {
         .crash, .pause, .cut, .oneWayCut, .diskStall, .slowReads, .slowFlush, .fullDisk,
     ]
 
+    private static let ampleBytes: Int = 1 << 40
+
     private let site: ClusterSite
     private var active: [Active] = []
     private var nextFault: UInt64 = 0
@@ -41,8 +43,12 @@ final class Nemesis {
     /// Whether a fault keeps this node down, so that nobody may start it.
     func holdsDown(_ server: SimulatedServer) -> Bool { has([.crash, .powerCut], server) }
 
-    /// Whether a fault explains that this node's process has ended.
-    func explainsFailure(of server: SimulatedServer) -> Bool { has([.crashInWrite, .fullDisk], server) }
+    /// Whether a fault explains the error with which a node's process has ended.
+    func explains(_ failure: String) -> Bool {
+        failure.contains("has no power")
+            || site.plan.faults.contains(.fullDisk)
+                && ["No space left", "nearly full"].contains(where: failure.contains)
+    }
 
     private func has(_ faults: [ClusterPlan.Fault], _ server: SimulatedServer) -> Bool {
         active.contains { $0.server === server && faults.contains($0.fault) }
@@ -149,13 +155,21 @@ final class Nemesis {
         }
     }
 
-    /// Leaves less free space than the disk's reserve, as another program's files would.
+    /// Leaves less free space than the disk's reserve, with the file of another program.
     private func fill(_ disk: SimulatedFileSystem) throws -> () -> Void {
-        let capacity = disk.capacityBytes
-        disk.capacityBytes = 1 << 40
-        let used = (1 << 40) - Int(try disk.space(at: "data")?.freeBytes ?? 0)
-        disk.capacityBytes = min(used + used / 25, capacity ?? .max)
-        return { disk.capacityBytes = capacity }
+        guard (try? disk.exists("data")) == true else { return {} }
+        let capacity = site.plan.diskBytes
+        disk.capacityBytes = Self.ampleBytes
+        let used = Self.ampleBytes - Int(try disk.space(at: "data")?.freeBytes ?? 0)
+        let total = capacity ?? used + (8 << 20)
+        disk.capacityBytes = total
+        let free = total / 20 * (30 + world.random.below(60)) / 100
+        // A power cut may come in between, and the file may not survive one.
+        try? disk.open("foreign", .createOrOpen).truncate(to: UInt64(max(total - used - free, 0)))
+        return {
+            disk.capacityBytes = capacity ?? Self.ampleBytes
+            if (try? disk.remove("foreign")) != nil { try? disk.syncDirectory(".") }
+        }
     }
 
     /// Flips one bit of a table, of a segment, or of any other file.

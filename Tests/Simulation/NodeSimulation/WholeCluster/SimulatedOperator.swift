@@ -17,6 +17,10 @@ final class SimulatedOperator {
     private var task: Task?
     private var nextLook: UInt64 = 0
     private var addedCount: Int = 0
+    /// Whether the operator knows that no node with a replica is away, and so may accept a loss.
+    var mayAcceptLoss: Bool = false
+    /// Whether acknowledged writes may be gone, so that the oracles prove nothing any more.
+    private(set) var hasAcceptedLoss: Bool = false
 
     private var world: SimulatedWorld { site.world }
     private var story: ClusterStory { site.story }
@@ -43,7 +47,7 @@ final class SimulatedOperator {
         }
         if let failure = node.node?.host.failure {
             story.tell("\(server.name) ends: \(failure)")
-            if !nemesis.explainsFailure(of: server) { story.fail("a node ends only if its disk fails", failure) }
+            if !nemesis.explains(failure) { story.fail("a node ends only if its disk fails", failure) }
             node.crash()
         }
         guard !node.isUp, !nemesis.holdsDown(server) else { return }
@@ -52,7 +56,9 @@ final class SimulatedOperator {
             story.tell("\(server.name) starts")
         } catch let error as NodeError {
             story.tell("\(server.name) does not start: \(error)")
-            guard !nemesis.explainsFailure(of: server) else { return node.fileSystem.crash() }
+            // The end of the process gives its locks back.
+            node.fileSystem.crash()
+            guard !nemesis.explains(error.description) else { return }
             if try !obey(error.description, at: server) { story.fail("a refusal names its remedy", "\(error)") }
         }
     }
@@ -66,6 +72,21 @@ final class SimulatedOperator {
         server.node.stop()
         _ = try GroupRegistry.rebuild(directory: "data", fileSystem: server.node.fileSystem)
         return true
+    }
+
+    /// Reads a message in a node's log.
+    func read(_ message: String, of server: SimulatedServer) throws {
+        let words = message.split(separator: " ").map(String.init)
+        guard mayAcceptLoss, message.contains("has no leader"), let flag = words.firstIndex(of: "--accept-loss") else {
+            return
+        }
+        let name = words[flag + 1]
+        story.tell("the operator accepts the loss in \(name) of \(server.name)")
+        story.count(ClusterStory.Repair.acceptedLoss)
+        hasAcceptedLoss = true
+        if nemesis.damaged.count < 2 { story.fail("one damaged node needs no operator", message) }
+        server.node.stop()
+        _ = try GroupRepair.acceptLoss(ofRebuilt: name, in: "data", fileSystem: server.node.fileSystem)
     }
 
     // MARK: Planned steps

@@ -58,16 +58,9 @@ final class SimulatedServer {
             do throws(StorageError) {
                 for _ in 0..<20 { guard try store.performMaintenance() else { break } }
             } catch {
-                guard error.isOnlyLackOfSpace else { return fail(error) }
+                if !error.isOnlyLackOfSpace { node.node?.host.inbox.noteMaintenanceFailure(error, of: .keyValue) }
             }
             maintain(epoch: epoch, progressedAt: world.now)
         }
-    }
-
-    private func fail(_ error: StorageError) {
-        let (reason, isNodes) = ("the store's background work failed: \(error)", error.scope == .node)
-        node.post(
-            .run { if isNodes { $0.stop(because: reason) } else { $0.setUnavailable(.keyValue, because: reason) } },
-            lane: .control)
     }
 }

@@ -61,16 +61,18 @@ final class WholeClusterRun {
         }
         let broken = try nemesis.repairMajority()
         story.tell("PHASE: all nodes are repaired but [\(broken.map(\.name).joined(separator: ", "))]")
+        keeper.mayAcceptLoss = broken.isEmpty
         guard try demandProgress() else { return }
         nemesis.repairAll()
         story.tell("PHASE: all nodes are repaired")
+        keeper.mayAcceptLoss = true
         let running = exchange(&loads, with: loads.filter { $0 is TopicLoads })
         guard try demand("the operator's step ends", { keeper.isIdle ? nil : ReplicaJudge(site: site).flaw ?? "" }),
             try demand(
                 "each node serves again",
                 { site.servers.first { $0.health?.isReady != true }.map { _ in ReplicaJudge(site: site).flaw ?? "" } })
         else { return }
-        for load in running { try load.finish() }
+        if !keeper.hasAcceptedLoss { for load in running { try load.finish() } }
         loads = []
         guard try demandWholeReplicas(), let ending = plan.ending else { return }
         try replaceCluster(by: ending)
@@ -93,11 +95,15 @@ final class WholeClusterRun {
         let end = world.now + duration
         while world.now < end {
             if try step() { return true }
+            if keeper.hasAcceptedLoss { loads = [] }
             for load in loads { load.advance() }
             if probes { health.advance() }
             world.run(for: plan.pace)
             for server in site.servers {
-                for (kind, text) in server.node.reports.drain() { story.note(kind, text, from: server.name) }
+                for (kind, text) in server.node.reports.drain() {
+                    story.note(kind, text, from: server.name)
+                    try keeper.read(text, of: server)
+                }
                 story.count(ClusterStory.Repair.snapshot, times: server.drainSnapshots())
             }
         }
@@ -123,7 +129,7 @@ final class WholeClusterRun {
             guard world.now >= nextLook else { return false }
             nextLook = world.now + 250 * SimulatedTime.millisecond
             let now = progress
-            waiting = waiting.filter { now[$0.key, default: 0] < $0.value + 3 }
+            waiting = waiting.filter { now[$0.key] ?? .max < $0.value + 3 }
             return waiting.isEmpty && !health.hasDoubts
         }
         guard !waiting.isEmpty else { return true }

@@ -1,0 +1,179 @@
+// The repairs that the random runs need, each in a short story of its own.
+import Broker
+import Cluster
+import FileIO
+import GroupService
+import KeyValue
+import Raft
+import Records
+import SimulatedIO
+import Storage
+import StrataNode
+import SuiteTraits
+import Synchronization
+import Testing
+
+@testable import NodeSimulation
+
+private let second = SimulatedTime.second
+
+@Suite(.shared) struct HealingTests {
+    /// Even seeds have an LSM tree, and odd ones a hash log.
+    private func cluster(seed: UInt64, size: Int = 3, scrubs: Bool = true) throws -> SimulatedCluster {
+        var snapshots = SnapshotSettings.small
+        snapshots.scrubPause = 2 * second
+        if !scrubs { snapshots.scrubBytesPerSecond.value = 0 }
+        if size == 1 { snapshots.logRetainedBytes = 1 << 30 }
+        let cluster = try SimulatedCluster(seed: seed, size: size, snapshots: snapshots)
+        for node in cluster.nodes { node.maintainSteadily() }
+        return cluster
+    }
+
+    private func key(_ number: Int) -> [UInt8] { Array("key\(number)".utf8) }
+
+    private func write(_ numbers: Range<Int>, to cluster: SimulatedCluster) throws {
+        for number in numbers {
+            let value = (0..<1_000).map { _ in UInt8.random(in: 1...255, using: &cluster.world.random) }
+            _ = try cluster.ask { $0.keyValue.put(key: key(number), value: value, completion: $1) }
+        }
+        for node in cluster.nodes { try node.node?.store?.flush() }
+    }
+
+    /// Flips a bit in the middle of what the folder's largest file with one of these endings holds.
+    private func damage(_ folder: String, _ endings: String..., on node: SimulatedNode) throws {
+        let files = try DiskImage(of: folder, on: node.fileSystem).files.filter {
+            endings.contains(where: $0.key.hasSuffix)
+        }
+        let ends = files.map { (end: $0.value.lastIndex { $0 != 0 } ?? 0, path: $0.key) }
+        let file = try #require(ends.max { $0 < $1 })
+        try node.fileSystem.damage(file.path, at: UInt64(file.end / 2), mask: 1)
+    }
+
+    private func damageStore(of node: SimulatedNode) throws {
+        try damage("data/node/keyvalue/\(node.cluster.engine.rawValue)", ".sst", ".data", on: node)
+    }
+
+    private func hasSaid(_ words: String, _ node: SimulatedNode) -> Bool {
+        node.reports.texts(of: .damagedReplica).contains { $0.contains(words) }
+    }
+
+    private func expectEqualKeys(_ cluster: SimulatedCluster, count: Int) throws {
+        #expect(cluster.world.run(for: 30 * second) { cluster.hasConverged })
+        #expect(try Set(cluster.nodes.map { try $0.node?.store?.stateHash() }).count == 1)
+        cluster.world.run(for: second)
+        for node in cluster.nodes {
+            let last = try cluster.answer {
+                node.node?.keyValue.get(key: key(count - 1), consistency: .stale, completion: $0)
+            }
+            #expect(try last.get()?.count == 1_000)
+        }
+    }
+
+    @Test(arguments: [(2, 3), (3, 3), (2, 1), (3, 1)] as [(UInt64, Int)])
+    func theScrubFindsABitInAnUnreadTable(seed: UInt64, size: Int) throws {
+        let cluster = try cluster(seed: seed, size: size)
+        try write(0..<200, to: cluster)
+        cluster.world.run(for: second)
+        let damaged = try #require(cluster.leader)
+        try damageStore(of: damaged)
+        #expect(cluster.world.run(for: 30 * second) { hasSaid(size == 1 ? "made anew" : "is rebuilt", damaged) })
+        #expect(hasSaid("the scrub has found damage", damaged))
+        try expectEqualKeys(cluster, count: 200)
+    }
+
+    @Test func theScrubFindsABitInAnUnreadSegment() throws {
+        let run = try records(on: cluster(seed: 2))
+        let leader = try run.leader(of: TransactionRun.left)
+        let damaged = try #require(run.nodes.first { $0 !== leader })
+        try damage("data/events-0", ".log", on: damaged)
+        #expect(run.world.run(for: 30 * second) { hasSaid("is rebuilt", damaged) })
+        #expect(hasSaid("the scrub has found damage", damaged))
+        try run.make(damaged, lead: TransactionRun.left)
+        #expect(try run.keys(of: TransactionRun.left).count == 20)
+    }
+
+    @Test(arguments: [2, 3] as [UInt64])
+    func aLeaderWithADamagedTableLetsAnotherSendTheSnapshot(seed: UInt64) throws {
+        let cluster = try cluster(seed: seed, scrubs: false)
+        try write(0..<1, to: cluster)
+        let away = try #require(cluster.nodes.first { $0 !== cluster.leader })
+        away.stop()
+        try write(1..<200, to: cluster)
+        cluster.world.run(for: second)
+        let damaged = try #require(cluster.leader)
+        try damageStore(of: damaged)
+        try away.start()
+        #expect(cluster.world.run(for: 30 * second) { hasSaid("is rebuilt", damaged) })
+        #expect(damaged.node?.host.snapshotCounters.failed ?? .max < 5)
+        try expectEqualKeys(cluster, count: 200)
+    }
+
+    @Test func noReplicaIsGivenUpWhileAnotherIsAway() throws {
+        let cluster = try cluster(seed: 2)
+        try write(0..<200, to: cluster)
+        let followers = cluster.nodes.filter { $0 !== cluster.leader }
+        followers[0].stop()
+        try damageStore(of: followers[1])
+        cluster.world.run(for: 20 * second)
+        #expect(hasSaid("the scrub has found damage", followers[1]) && !hasSaid("is rebuilt", followers[1]))
+        try followers[0].start()
+        #expect(cluster.world.run(for: 30 * second) { hasSaid("is rebuilt", followers[1]) })
+        try expectEqualKeys(cluster, count: 200)
+    }
+
+    private func records(on cluster: SimulatedCluster) throws -> TransactionRun {
+        let run = TransactionRun(on: cluster)
+        try run.createTopics()
+        for number in 0..<20 { try run.write(["k\(number)"], to: TransactionRun.left) }
+        run.world.run(for: 2 * second)
+        return run
+    }
+
+    private func restart(_ run: TransactionRun, damaging damaged: some Sequence<SimulatedNode>) throws {
+        for node in run.nodes { node.stop() }
+        for node in damaged { try damage("data/events-0", ".log", on: node) }
+        try run.cluster.heal()
+    }
+
+    @Test(arguments: 0..<4 as Range<UInt64>) func oneWholeReplicaMendsTwoDamagedOnes(seed: UInt64) throws {
+        let run = try records(on: cluster(seed: seed, scrubs: false))
+        try restart(run, damaging: run.nodes.dropFirst())
+        for node in run.nodes {
+            try run.make(node, lead: TransactionRun.left)
+            #expect(try run.keys(of: TransactionRun.left).count == 20)
+        }
+    }
+
+    @Test func onlyTheOperatorLetsAReplicaLeadThatLacksRecords() throws {
+        let run = try records(on: cluster(seed: 2, scrubs: false))
+        let (lagging, damaged) = (run.nodes[0], run.nodes[1])
+        lagging.stop()
+        try run.write(["lost"], to: TransactionRun.left)
+        try restart(run, damaging: run.nodes.dropFirst())
+        #expect(!run.world.run(for: 15 * second) { run.findLeader(of: TransactionRun.left) != nil })
+        #expect(hasSaid("Server storage repair --accept-loss events-0 --data data", damaged))
+
+        for node in [lagging, damaged] {
+            node.stop()
+            let hasLost = try GroupRepair.acceptLoss(ofRebuilt: "events-0", in: "data", fileSystem: node.fileSystem)
+            #expect(hasLost == (node === damaged))
+            try node.start()
+        }
+        #expect(try run.keys(of: TransactionRun.left).count == 20)
+    }
+
+    @Test func membersWarnWhileTheirClocksDiffer() throws {
+        let cluster = try cluster(seed: 2)
+        func skew() -> UInt64? { cluster.nodes[0].counters?.clockSkewMilliseconds.load(ordering: .relaxed) }
+        cluster.world.run(for: 3 * second)
+        #expect(cluster.nodes.allSatisfy { $0.reports.texts(of: .clockSkew).isEmpty })
+        cluster.nodes[2].setWallClock(aheadMilliseconds: 60_500)
+        cluster.world.run(for: 3 * second)
+        #expect(cluster.nodes[0].reports.texts(of: .clockSkew).map { $0.contains("node3 is 60 s ahead") } == [true])
+        #expect(cluster.nodes[2].reports.texts(of: .clockSkew).count { $0.contains("60 s behind") } == 2)
+        #expect(skew() ?? 0 > 60_000)
+        cluster.nodes[2].setWallClock(aheadMilliseconds: 0)
+        cluster.world.run(for: 3 * second)
+        #expect(skew() ?? .max < 10)
+    }
+}
