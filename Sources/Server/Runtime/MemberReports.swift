@@ -92,6 +92,25 @@ struct MemberAnswer: Sendable {
         }
         return reports
     }
+
+    /// Returns a group's members as its newest replica names them. A replica of an older version names none. If no
+    /// replica does, the group's placement stands in.
+    static func configuration(of group: PlacedGroup, by answers: [NodeID: MemberAnswer]) -> Configuration {
+        // `Configuration` takes each id once, in ascending order, and never 0.
+        func ascending(_ nodes: [NodeID]) -> [NodeID] { Set(nodes).filter { $0.rawValue != 0 }.sorted() }
+        let placed = ascending(group.replicas)
+        let reports = answers.values.compactMap { $0.replicas[group.id] }.filter { !ascending($0.voters).isEmpty }
+        guard let newest = reports.max(by: { $0.committed < $1.committed }) else {
+            return Configuration(voters: placed)
+        }
+        let (voters, outgoing) = (ascending(newest.voters), ascending(newest.outgoing))
+        let learners = placed.filter { !voters.contains($0) && !outgoing.contains($0) }
+        guard
+            let configuration = Configuration(
+                voters: voters, outgoing: outgoing, learners: learners, learnersNext: [], leavesAutomatically: false)
+        else { preconditionFailure("the lists are ascending, there is a voter, and no learner votes") }
+        return configuration
+    }
 }
 
 extension NodeTraffic {
@@ -132,7 +151,7 @@ extension ServiceGate: ClusterReports {
 
     package func reports(from members: [Member]) async -> [NodeID: MemberReport] {
         let own = ownAnswer()
-        let placed = placedGroups(everywhere: members.map(\.id))
+        let placed = placedGroups(everywhere: directory.view.members.map(\.id))
         let remote = placed.filter { $0.id >= .firstPartition && own.replicas[$0.id] == nil }
         let answers = await MemberAnswer.collect(
             from: members, own: own, withVoters: !remote.isEmpty, directory: directory)
@@ -145,17 +164,13 @@ extension ServiceGate: ClusterReports {
         return reports
     }
 
-    /// Describes a group by its leader's announcement and its newest replica. If none answers, its placement stands in.
+    /// Describes a group by its leader's announcement and the answers of its replicas.
     private func overview(of group: PlacedGroup, by answers: [NodeID: MemberAnswer]) -> GroupOverview {
-        let newest = answers.values.compactMap { $0.replicas[group.id] }.max { $0.committed < $1.committed }
-        let voters = Set(newest?.voters.isEmpty == false ? newest?.voters ?? [] : group.replicas)
         let led =
             current?.statuses.isLeaderLost(of: group.id) == false ? current?.statuses.leadership(of: group.id) : nil
         return GroupOverview(
             group: group.id, leader: led?.leader, term: led?.term ?? 0,
-            configuration: Configuration(
-                voters: Array(voters), outgoing: [], learners: Array(Set(group.replicas).subtracting(voters)),
-                learnersNext: [], leavesAutomatically: false) ?? Configuration(voters: []))
+            configuration: MemberAnswer.configuration(of: group, by: answers))
     }
 
     /// How often the members are asked before a removal counts as harmful, and the pause between the rounds. A busy
