@@ -39,14 +39,17 @@ package struct ClusterCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Prints the members: who is up, how far behind, and the groups that each leads and votes in.",
             discussion: """
-                BEHIND counts the committed entries that a member lacks. A member is silent when the node that was \
-                asked hears nothing of it.
+                BEHIND counts the committed entries that a member lacks. Without a majority it compares only the \
+                members that answer, and ends with +. A member is silent when the node that was asked hears nothing \
+                of it.
                 """)
         @OptionGroup var options: Options
 
         func run() async throws {
             let cluster: ClusterDocument = try await options.get("/cluster")
             let groups = cluster.groups.count
+            let minority = Self.minorityMessage(of: cluster)
+            let andMore = minority == nil ? "" : "+"
             StandardOutput.write(
                 "cluster \(cluster.cluster), members declared by entry \(cluster.version)"
                     + (cluster.featureLevel.map { ", feature level \($0)" } ?? ""))
@@ -56,12 +59,12 @@ package struct ClusterCommand: AsyncParsableCommand {
             for member in cluster.members {
                 table.add([
                     member.name, member.address, member.role, member.state, member.version ?? "-",
-                    member.behind.map { "\($0)" } ?? "-", "\(member.leads)", "\(member.votesIn)/\(groups)",
+                    member.behind.map { "\($0)\(andMore)" } ?? "-", "\(member.leads)", "\(member.votesIn)/\(groups)",
                     "\(member.learnsIn)/\(groups)",
                 ])
             }
             StandardOutput.write(table)
-            for message in [cluster.levelMessage, cluster.spaceMessage].compactMap(\.self) {
+            for message in [minority, cluster.levelMessage, cluster.spaceMessage].compactMap(\.self) {
                 StandardOutput.write(message)
             }
             for outage in cluster.unavailableGroups ?? [] {
@@ -72,6 +75,15 @@ package struct ClusterCommand: AsyncParsableCommand {
             for name in cluster.applicants {
                 StandardOutput.write("\(name) waits to be added: \(ProgramName.server) cluster add \(name.shellWord)")
             }
+        }
+
+        /// Explains what BEHIND means without a majority; nil if a majority of the voters has answered.
+        private static func minorityMessage(of cluster: ClusterDocument) -> String? {
+            let voters = cluster.members.filter { $0.role == "voter" }
+            let count = voters.count { $0.version != nil }
+            guard count <= voters.count / 2 else { return nil }
+            return "no majority answers, only \(count) of \(voters.count) voters: BEHIND compares the members that "
+                + "answer, and each may lack more"
         }
     }
 

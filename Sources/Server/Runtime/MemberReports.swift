@@ -73,17 +73,25 @@ struct MemberAnswer: Sendable {
     }
 
     /// Computes each member's lag against the highest commit index that any member reports for each group.
-    static func reports(_ answers: [NodeID: MemberAnswer], of groups: [PlacedGroup]) -> [NodeID: MemberReport] {
+    ///
+    /// A minority of the `voters` does not know what is committed, least of all after a restart. Its members are
+    /// compared with the longest log among them instead, and a member that is alone has no known lag.
+    static func reports(
+        _ answers: [NodeID: MemberAnswer], of groups: [PlacedGroup], voters: [NodeID]
+    ) -> [NodeID: MemberReport] {
+        let hasMajority = voters.count { answers[$0] != nil } > voters.count / 2
         var newest: [GroupID: UInt64] = [:]
         for (group, replica) in answers.values.flatMap(\.replicas) {
-            newest[group] = max(newest[group] ?? 0, replica.committed)
+            newest[group] = max(newest[group] ?? 0, replica.committed, hasMajority ? 0 : replica.last)
         }
+        let isComparable = hasMajority || answers.count > 1
         var reports = answers.mapValues { answer in
             let behind = answer.replicas.reduce(UInt64(0)) { sum, group in
-                let committed = newest[group.key] ?? 0
-                return sum &+ (committed - min(committed, group.value.last))
+                let end = newest[group.key] ?? 0
+                return sum &+ (end - min(end, group.value.last))
             }
-            return MemberReport(version: answer.version, entriesBehind: behind, traffic: answer.traffic)
+            return MemberReport(
+                version: answer.version, entriesBehind: isComparable ? behind : nil, traffic: answer.traffic)
         }
         for group in groups {
             for node in group.replicas where answers[node]?.replicas[group.id] == nil {
@@ -155,11 +163,7 @@ extension ServiceGate: ClusterReports {
         let remote = placed.filter { $0.id >= .firstPartition && own.replicas[$0.id] == nil }
         let answers = await MemberAnswer.collect(
             from: members, own: own, withVoters: !remote.isEmpty, directory: directory)
-        var reports = MemberAnswer.reports(answers, of: placed)
-        // A minority does not know what the others have committed.
-        if answers.count * 2 <= directory.view.members.count {
-            for node in reports.keys { reports[node]?.entriesBehind = nil }
-        }
+        var reports = MemberAnswer.reports(answers, of: placed, voters: directory.cluster?.membership.voters ?? [])
         reports[directory.member.id]?.remoteGroups = remote.map { overview(of: $0, by: answers) }
         return reports
     }

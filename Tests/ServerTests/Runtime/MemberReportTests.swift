@@ -55,4 +55,24 @@ import Testing
         #expect(configuration(placed: [1, 2], [replica(voters: [2, 0, 2, 1])]).voters == ids([1, 2]))
         #expect(configuration(placed: [1, 2], [replica(voters: [0], outgoing: [1])]).voters == ids([1, 2]))
     }
+
+    private func lags(_ replicas: [ReplicaReport], voters: [UInt64]) -> [UInt64?] {
+        let reports = MemberAnswer.reports(answers(replicas), of: [], voters: ids(voters))
+        return replicas.indices.map { reports[NodeID(UInt64($0) + 1)]?.entriesBehind }
+    }
+
+    @Test func onlyAMinorityIsComparedByItsLogs() {
+        // Both have restarted, and know an old commit index.
+        let replicas = [ReplicaReport(committed: 3, last: 205), ReplicaReport(committed: 4, last: 5)]
+        #expect(lags(replicas, voters: [1, 2, 3, 4, 5]) == [0, 200])
+        #expect(lags(replicas, voters: [1, 2, 3, 4]) == [0, 200], "half is no majority")
+        #expect(lags(replicas, voters: [1, 3]) == [0, 200], "a learner does not count for a majority")
+        #expect(lags(replicas, voters: [1, 2, 3]) == [0, 0], "a majority counts only committed entries")
+    }
+
+    @Test func aLoneSurvivorHasNoKnownLag() {
+        let alone = [ReplicaReport(committed: 5, last: 5)]
+        #expect(lags(alone, voters: [1, 2, 3]) == [nil])
+        #expect(lags(alone, voters: [1]) == [0])
+    }
 }

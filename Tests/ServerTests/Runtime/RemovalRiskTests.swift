@@ -60,7 +60,7 @@ import Testing
         }
         let reports = MemberAnswer.reports(
             [nodes[0]: answer(9), nodes[1]: answer(5), nodes[2]: answer(nil)],
-            of: [PlacedGroup(Self.group, name: "t-0", replicas: nodes)])
+            of: [PlacedGroup(Self.group, name: "t-0", replicas: nodes)], voters: nodes)
         #expect(nodes.map { reports[$0]?.entriesBehind } == [0, 4, nil])
     }
 }
