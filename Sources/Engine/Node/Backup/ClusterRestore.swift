@@ -42,7 +42,7 @@ public struct ClusterRestore {
     }
 
     /// Where a group's files belong.
-    private struct Place {
+    struct Place {
         /// The base name of its files in `node/raft`, and its name in the registry.
         var stem: String
         /// Relative to the data folder.
@@ -128,7 +128,7 @@ public struct ClusterRestore {
     // MARK: places
 
     /// The file locations of all groups in the new cluster. Coordinators come after the partitions that they refer to.
-    private var places: [(id: GroupID, place: Place)] {
+    var places: [(id: GroupID, place: Place)] {
         var places: [(id: GroupID, place: Place)] = [(.controller, controller), (.keyValue, keyValue)]
         for topic in state.state.records {
             for number in 0..<topic.partitionCount {
@@ -249,7 +249,7 @@ public struct ClusterRestore {
         return log
     }
 
-    private func open(_ place: Place) throws -> SegmentedLog {
+    func open(_ place: Place) throws -> SegmentedLog {
         var options = SegmentedLog.Options()
         options.naming = place.isIndexed ? .index : .offset
         if let segmentBytes = place.segmentBytes { options.segmentBytes = segmentBytes }
@@ -351,7 +351,7 @@ public struct ClusterRestore {
     }
 
     /// The controller's state after the last entry of a survivor's log.
-    private static func lastState(
+    static func lastState(
         in directory: String, founders: [Member], _ fileSystem: any FileSystem
     ) throws -> ControllerSnapshot {
         let folder = "\(directory)/node/controller"
