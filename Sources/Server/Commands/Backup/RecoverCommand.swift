@@ -1,7 +1,10 @@
 // `Server recover`: the last resort when a majority of the members is permanently lost. It makes a one-node cluster
-// from the data of one survivor. Without `--accept-data-loss` it changes nothing and explains what would be lost.
+// from the data of one survivor. Without `--accept-data-loss` it changes no file, and lists what would be lost.
 package import ArgumentParser
+import Base
 import Cluster
+import FileIO
+import Glibc
 import PosixIO
 import ServerConfig
 import StrataNode
@@ -12,16 +15,16 @@ package struct RecoverCommand: ParsableCommand {
         commandName: "recover", abstract: "UNSAFE: goes on with one survivor after a majority was lost for good.",
         discussion: """
             Writes that were acknowledged can be missing afterwards: all that this node had not received, and all \
-            records of partitions of which it has no replica. Choose the survivor that has most \
-            (\(ProgramName.server) cluster \
-            status, BEHIND), stop all nodes, and never start another of the old members again with its folder. A \
-            backup that is new enough is better: see \(ProgramName.server) restore.
+            records of partitions of which it has no replica. Stop all nodes, and run this on each survivor without \
+            --accept-data-loss: it then changes nothing, and lists what the survivor has and what would be lost. \
+            Choose the one that has most, and never start another of the old members again with its folder. A backup \
+            that is new enough is better: see \(ProgramName.server) restore.
             """)
 
     @Option(help: "The survivor's data folder; the node must not be running.")
     package var data: String
 
-    @Flag(name: .customLong("accept-data-loss"), help: "Do it.")
+    @Flag(name: .customLong("accept-data-loss"), help: "Do it. Without this flag, only list what would be lost.")
     var acceptDataLoss = false
 
     package init() {}
@@ -31,7 +34,10 @@ package struct RecoverCommand: ParsableCommand {
         guard try fileSystem.exists("\(data)/node/node.json") else {
             throw CommandError.failed("\(data) is not a node's data folder")
         }
-        let folder = try DataFolder(path: data, name: nil, fileSystem: fileSystem)
+        let readLock = acceptDataLoss ? nil : try lockForReading()
+        defer { if let readLock { close(readLock) } }
+        let folder = try DataFolder(
+            path: data, name: nil, fileSystem: acceptDataLoss ? fileSystem : OverlayFileSystem(over: fileSystem))
         defer { folder.release() }
         guard let cluster = folder.identity.cluster, cluster.membership.voters.count > 1 else {
             throw CommandError.failed(
@@ -39,15 +45,20 @@ package struct RecoverCommand: ParsableCommand {
         }
         let name = folder.identity.name
         let others = cluster.members.map(\.name).filter { $0 != name }.joined(separator: ", ")
-        guard acceptDataLoss else {
-            throw CommandError.failed(
-                "nothing was changed: this makes \(name) a cluster of its own and gives up \(others) with all that "
-                    + "only they have, acknowledged writes among it; if they are lost for good, add --accept-data-loss")
-        }
         let known = cluster.members.first { $0.name == name }
         // In the new cluster the node is a founder, so its Raft ID is derived from its name alone.
         let member = Member(
             name: name, incarnation: folder.identity.incarnation, address: known?.address ?? "127.0.0.1:9092")
+        guard acceptDataLoss else {
+            do {
+                show(try RecoveryPreview(of: data, member: member, founders: cluster.founders, fileSystem: fileSystem))
+            } catch {
+                throw CommandError.failed("nothing was changed, and \(name) can't be recovered as it is: \(error)")
+            }
+            throw CommandError.failed(
+                "nothing was changed: this makes \(name) a cluster of its own and gives up \(others) with all that "
+                    + "only they have, acknowledged writes among it; if they are lost for good, add --accept-data-loss")
+        }
         let id = String(UInt64.random(in: 1 ... .max), radix: 16) + String(UInt64.random(in: 1 ... .max), radix: 16)
         do {
             let (membership, lost) = try ClusterRestore.takeOver(
@@ -60,5 +71,43 @@ package struct RecoverCommand: ParsableCommand {
         } catch {
             throw CommandError.failed("\(name) could not be made a cluster of its own: \(error); run it again")
         }
+    }
+
+    /// Keeps nodes out of the folder. The usual lock would write this process's id into its file.
+    /// - Returns: the descriptor that holds the lock; nil if the folder has no such file, so that no node runs there.
+    private func lockForReading() throws(CommandError) -> Int32? {
+        let path = "\(data)/node/LOCK"
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        if descriptor < 0, errno == ENOENT { return nil }
+        if descriptor >= 0, flock(descriptor, LOCK_SH | LOCK_NB) == 0 { return descriptor }
+        let code = errno
+        if descriptor >= 0 { close(descriptor) }
+        if code == EWOULDBLOCK { throw .failed("another process uses \(data); stop the node first") }
+        throw .failed("\(path) can't be locked: \(String(cString: strerror(code)).lowercased())")
+    }
+
+    private func show(_ preview: RecoveryPreview) {
+        var table = TextTable(["REPLICA", "TERM", "LAST ENTRY", "NEXT OFFSET"], rightAligned: [1, 2, 3])
+        for replica in preview.replicas {
+            let offset = replica.nextOffset.map { "\($0)" } ?? "-"
+            table.add([replica.title, "\(replica.lastTerm)", "\(replica.lastIndex)", offset])
+        }
+        StandardOutput.write(table)
+        var lines = preview.damage.map { "DAMAGED: \($0)" }
+        lines += preview.consumerGroups.map { "KEPT: the offsets of the consumer group \($0)" }
+        lines.append("LOST: every write after these entries, such as newer keys, records, offsets, topics and users")
+        lines += preview.lost.map { "LOST: \($0) has no replica here and would begin empty" }
+        if !preview.lostCoordinators.isEmpty {
+            lines += preview.lostCoordinators.map { "LOST: \($0) has no replica here and would begin empty" }
+            lines.append(
+                "LOST: the offsets of every consumer group that is not listed as KEPT; their names were only on the "
+                    + "\(preview.lostCoordinators.count) of \(preview.coordinatorCount) coordinators that are lost")
+        }
+        if preview.coordinatorCount > 0 {
+            lines.append(
+                "LOST: all transactional ids; a transaction with a lost coordinator, partition or write may be kept "
+                    + "only in part")
+        }
+        for line in lines { StandardOutput.write(line) }
     }
 }
