@@ -23,6 +23,9 @@ package final class TestNode {
     package var executable = Program.server
     package private(set) var program: Program?
     private var starts = 0
+    /// Whether the HTTP listener has answered since the last start. ``curl(_:)`` leaves it alone, because other threads
+    /// call that.
+    private var hasAnswered = false
 
     package init(name: String, folder: String) throws {
         self.name = name
@@ -42,6 +45,7 @@ package final class TestNode {
 
     package func start() throws {
         starts += 1
+        hasAnswered = false
         let line = entry + [executable] + arguments
         program = try Program(
             line[0], Array(line.dropFirst()), folder: folder, name: "\(name)-\(starts)", environment: environment)
@@ -75,16 +79,22 @@ package final class TestNode {
         guard let object = try JSONSerialization.jsonObject(with: Data(answer.output.utf8)) as? [String: Any] else {
             throw TestFailure("\(name) gave no status")
         }
+        hasAnswered = true
         return object
     }
 
     package func curl(_ rest: String) throws -> (status: Int, body: String) {
+        try exchange(rest).answer
+    }
+
+    /// - Returns: also curl's exit status, which is not 0 if the connection was refused or broke.
+    private func exchange(_ rest: String) throws -> (answer: (status: Int, body: String), exit: Int) {
         let answer = try Program.shell(
             "curl -s -w '\\n%{http_code}' \(rest.replacingOccurrences(of: "HOST", with: "localhost:\(http)"))",
             folder: folder)
         var lines = answer.output.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
         let status = Int(lines.removeLast()) ?? 0
-        return (status, lines.joined(separator: "\n"))
+        return ((status, lines.joined(separator: "\n")), Int(answer.status))
     }
 
     package func set(_ key: String, _ value: String) throws -> Int {
@@ -92,12 +102,18 @@ package final class TestNode {
     }
 
     /// Sends a request again while the node is unavailable (503) or the outcome is unknown (504). A busy machine can
-    /// cause an election at any time.
+    /// cause an election at any time. A connection may fail only until the node has first answered after its start.
     package func curlUntilServed(_ rest: String) throws -> (status: Int, body: String) {
         var answer = (status: 0, body: "")
+        var exit = 0
         try eventually("\(name) serves \(rest.prefix(100)): \(answer)") {
-            answer = try curl(rest)
-            return ![0, 503, 504].contains(answer.status)
+            (answer, exit) = try exchange(rest)
+            if answer.status != 0 { hasAnswered = true }
+            return hasAnswered && ![503, 504].contains(answer.status)
+        }
+        guard exit == 0 else {
+            throw TestFailure(
+                "\(name) has answered before, but curl \(rest.prefix(100)) ended with \(exit): \(log.suffix(3_000))")
         }
         return answer
     }
@@ -108,19 +124,30 @@ package final class TestNode {
         guard answer.status == 200 else { throw TestFailure("\(name) refused \(key): \(answer)") }
     }
 
-    /// Runs a command that changes topics or members, again and again until the change is made. After an unknown
-    /// outcome, a refusal can show that it was.
+    /// Parts of the errors that a busy machine can cause in a sound cluster.
+    private static let passingErrors: [String] = [
+        // An election, or a node that is still starting. Nothing was changed.
+        "can't serve this now", "unavailable, nothing was written", "no leader is known", "this node does not lead",
+        // The outcome is unknown, or the command's connection was not accepted in time.
+        "may have been", "(no answer)", "connectTimeout",
+        // A member has answered too late to count, or a newcomer's last request is too old.
+        "answer for a majority", "has not asked to be added",
+    ]
+
+    /// Runs a command that changes topics or members, and repeats it after an error that may pass. Any other error
+    /// fails at once. After an unknown outcome, a refusal can show that the change was made.
     package func change(_ words: String) throws {
         let port = words.hasPrefix("cluster") ? http : grpc
         let signs = ["exists already", "is not a member", "is a member already"]
-        var (errors, isInDoubt) = ("", false)
+        var (errors, isInDoubt, isMade) = ("", false, false)
         try eventually("Server \(words): \(errors)") {
             let result = try Program.shell("Server \(words) --endpoint :\(port)", folder: folder)
             errors = result.errors
-            if result.status == 0 || isInDoubt && signs.contains(where: { errors.contains($0) }) { return true }
+            isMade = result.status == 0 || isInDoubt && signs.contains { errors.contains($0) }
             isInDoubt = isInDoubt || errors.contains("may have been")
-            return false
+            return isMade || !Self.passingErrors.contains { errors.contains($0) }
         }
+        guard isMade else { throw TestFailure("Server \(words) was refused: \(errors)") }
     }
 
     private static func write(_ key: String, _ value: String) -> String {
