@@ -35,17 +35,22 @@ FLAGS: list[str] = ["--heartbeat-interval", "200", "--election-timeout", "800"]
 JARS: list[str] = ["kafka-clients-*", "slf4j-api-*", "log4j-*"]
 FENCED_BY_ID: str = r"_FENCED|ProducerFenced|InvalidProducerEpoch"
 FENCED_BY_GROUP: str = r"ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|CommitFailed"
-# What faults may cause besides. Any other error, such as INVALID_TXN_STATE or a wrong sequence number, fails the check.
-# aiokafka names the missing leader when a batch has timed out. Quix Streams ends if a query finds no leader,
-# or if librdkafka drops a broker during a call. librdkafka calls a subscribed topic unknown while its cache lacks it.
-OUTAGE: str = (r"TIMED_OUT|Timeout|TimedOut|_TRANSPORT|KafkaConnection|NodeNotReady|LeaderNotAvailable|"
-               r"NotLeaderForPartition|NOT_LEADER_FOR_PARTITION|_UNKNOWN_PARTITION|_DESTROY|librdkafka-5511|"
-               r"Subscribed topic not available|DbClosedError-after-lost-partitions")
+# What faults may cause besides, for each client. Any other error, such as INVALID_TXN_STATE or a wrong sequence number,
+# fails the check. A call of librdkafka fails if it drops a broker meanwhile.
+LIBRDKAFKA_OUTAGE: str = r"TIMED_OUT|_TRANSPORT|_DESTROY|librdkafka-5511"
+# Quix Streams ends if a query finds no leader. librdkafka calls a subscribed topic unknown while its cache lacks it.
+QUIX_OUTAGE: str = (rf"{LIBRDKAFKA_OUTAGE}|Timeout|NOT_LEADER_FOR_PARTITION|_UNKNOWN_PARTITION|"
+                    r"Subscribed topic not available|DbClosedError-after-lost-partitions")
+# aiokafka names the missing leader when a batch has timed out.
+AIOKAFKA_OUTAGE: str = r"TimeoutError|TimedOut|KafkaConnection|NodeNotReady|LeaderNotAvailable|NotLeaderForPartition"
+JAVA_OUTAGE: str = r"\bTimeoutException"
 
 
 @dataclasses.dataclass(frozen=True)
 class Client:
     words: list[object]
+    # Matches the errors that this client may report during an outage.
+    outage: str
     # Without a group each worker reads one partition, and only its transactional id fences it.
     joins_group: bool = True
     changelog: str | None = None
@@ -67,19 +72,20 @@ def python(system: str, wanted: list[str], program: str) -> list[object]:
 
 def confluent(part: Part, chance: random.Random) -> None:
     with part.cluster(3, FLAGS, start=False, tls="off") as cluster:
-        run(part, chance, Stage(cluster), Client(python("Kafka", kafka_packages.PACKAGES, "with_confluent.py")))
+        words = python("Kafka", kafka_packages.PACKAGES, "with_confluent.py")
+        run(part, chance, Stage(cluster), Client(words, LIBRDKAFKA_OUTAGE))
 
 
 def aiokafka(part: Part, chance: random.Random) -> None:
     with part.cluster(3, FLAGS, start=False, tls="off") as cluster:
         words = python("Kafka", kafka_packages.PACKAGES, "with_aiokafka.py")
-        run(part, chance, Stage(cluster), Client(words, joins_group=False))
+        run(part, chance, Stage(cluster), Client(words, AIOKAFKA_OUTAGE, joins_group=False))
 
 
 def quix(part: Part, chance: random.Random) -> None:
     with part.cluster(3, FLAGS, start=False, tls="off") as cluster:
         words = python("Quix", QUIX_PACKAGES, "with_quix.py")
-        run(part, chance, Stage(cluster), Client(words, changelog=f"changelog__{GROUP}--{INPUT}--default"))
+        run(part, chance, Stage(cluster), Client(words, QUIX_OUTAGE, changelog=f"changelog__{GROUP}--{INPUT}--default"))
 
 
 def java(part: Part, chance: random.Random) -> None:
@@ -93,7 +99,8 @@ def java(part: Part, chance: random.Random) -> None:
     words = [program, *JAVA_OPTIONS, "-Dlog4j2.level=WARN", "-cp", path]
     with part.cluster(3, FLAGS, start=False, tls="off") as cluster:
         tool("javac", "-proc:none", "-cp", path, "-d", "classes", *WORKERS.glob("*.java"), cwd=cluster.folder)
-        run(part, chance, stage := Stage(cluster), Client([*words, "Counter"], changelog="counts"), administer)
+        client = Client([*words, "Counter"], JAVA_OUTAGE, changelog="counts")
+        run(part, chance, stage := Stage(cluster), client, administer)
 
 
 def run(part: Part, chance: random.Random, stage: Stage, client: Client,
@@ -275,7 +282,8 @@ class Chain:
         self.until(f"the stable offsets {ends}", lambda: self.observer.offsets(GROUP, are_stable=True) == ends)
         self.until("the end of all transactions", lambda: not self.observer.unfinished())
         errors = [each for worker in self.crew.all for each in worker.printed("error")]
-        odd = [each for each in errors if not re.search(f"{FENCED_BY_ID}|{FENCED_BY_GROUP}|{OUTAGE}", each)]
+        explained = f"{FENCED_BY_ID}|{FENCED_BY_GROUP}|{self.client.outage}"
+        odd = [each for each in errors if not re.search(explained, each)]
         self.part.check("the workers get only errors that the faults explain", not odd, odd)
         names = collections.Counter(each.split()[0] for each in errors)
         self.part.notes.append(f"{len(self.crew.all)} workers, errors: " + ", ".join(
