@@ -16,7 +16,7 @@ final class LargeReads {
     init(_ open: OpenRequests) { self.open = open }
 
     /// Whether the read must wait if its answer is large.
-    func mustWait(_ read: OpenRequest) -> Bool { open.outputRoom <= 0 || isResumeDue && !read.hasWaitedForMemory }
+    func mustWait(_ read: OpenRequest) -> Bool { open.outputRoom <= 0 || !waiting.isEmpty && !read.hasWaitedForMemory }
 
     /// The key is copied.
     func enqueue(_ read: consuming OpenRequest, key: UnsafeRawBufferPointer, bytes: Int, for reads: ConfirmedReads) {
