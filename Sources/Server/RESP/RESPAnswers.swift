@@ -45,10 +45,14 @@ struct RESPAnswers {
             && output.readableBytes < RESPLimits.outputBytesMax
     }
 
-    /// The oldest request must not wait for the answers that wait for it.
-    func hasCapacity(for tag: UInt64) -> Bool {
-        output.readableBytes < RESPLimits.outputBytesMax
-            && (tag == oldest || queue.heldBytes < RESPLimits.heldReplyBytesMax)
+    /// Whether the output takes another value.
+    var hasCapacity: Bool { output.readableBytes < RESPLimits.outputBytesMax }
+
+    /// The lowest tag, from `start` on, that has no answer. It may be that of a request to come.
+    func firstUnanswered(from start: UInt64) -> UInt64 {
+        var tag = max(start, oldest)
+        while tag > oldest, tag < queue.next, queue.openRequest(tag) == nil { tag += 1 }
+        return tag
     }
 
     /// Reserves the place of the store's answer, and returns its tag.

@@ -1,9 +1,9 @@
 // One RESP connection: parses requests, runs them concurrently in the store, and writes the answers in request order.
 // Everything runs on the connection's event loop; nothing blocks or awaits.
 //
-// Requests appear to run one after the other. Reads overlap with reads, and writes with writes, which the store applies
-// in submission order. A read waits for earlier writes, and a write for earlier reads. No answer is dropped because the
-// client stopped sending, and all buffers are bounded.
+// Requests appear to run one after the other. Reads overlap with reads, and writes with writes, which both reach the
+// store in submission order. A read waits for earlier writes, and a write for earlier reads. No answer is dropped
+// because the client stopped sending, and all buffers are bounded.
 import Base
 import Cluster
 import FrontEndKit
@@ -36,13 +36,14 @@ final class RESPConnection: StreamHandler {
     private let scripts: ScriptEngine
     private let operations: RESPOperations
     let writeOrder: WriteOrder? = WriteOrder()
+    let readOrder: ReadOrder? = ReadOrder()
     let flow: ConnectionFlow
 
     private var intake: Intake = .open
     /// The store has given answers that are not written yet.
     private var hasNewAnswers: Bool = false
-    /// The request layer holds reads back until this connection says that it can buffer their answers.
-    private var isBackedUp: Bool = false
+    /// The request layer holds reads back until their turn has come, and this connection can buffer their answers.
+    private var hasWaitingReads: Bool { readOrder?.isEmpty == false }
 
     /// Nil while a pass borrows it, and after the last answer.
     private var parser: RESPParser? = RESPParser()
@@ -96,17 +97,14 @@ extension RESPConnection {
         (answers, held, parser) = (RESPAnswers(), nil, nil)
         sender = nil
         transaction.reset()
-        if exchange(&isBackedUp, with: false) { requests.resume(self) }
+        if hasWaitingReads { requests.resume(self) }
     }
 
     /// One pass: starts the commands that may start, and writes the answers that are due, which may let more start.
     func advance() {
         while flow.takesAnswers, let channel = flow.channel {
-            if isBackedUp, flow.isWritable {
-                isBackedUp = false
-                requests.resume(self)
-            }
             requests.together {
+                if hasWaitingReads { requests.resume(self) }
                 let isDrained = startRequests(channel)
                 if intake != .suspended { intake = isDrained ? .open : .stalled }
             }
@@ -115,7 +113,7 @@ extension RESPConnection {
                 let group = ScriptGroup(client: self, begun: now, members: exchange(&unsentScripts, with: []))
                 scripts.scheduler(on: channel.eventLoop, requests: requests, metrics: operations.script).submit(group)
             }
-            guard writeAnswers(), intake != .open || isBackedUp else { break }
+            guard writeAnswers(), intake != .open || hasWaitingReads else { break }
         }
         flow.holdInput(
             bytes: (parser?.bufferedBytes ?? 0) + transaction.queuedBytes + answers.inFlightBytes,
@@ -356,10 +354,11 @@ extension RESPConnection {
 extension RESPConnection: KeyClient {
     func capacity(for tag: UInt64) -> AnswerCapacity {
         guard flow.takesAnswers else { return .gone }
-        if flow.isWritable, answers.hasCapacity(for: tag) { return .free }
-        isBackedUp = true
-        return .full
+        guard flow.isWritable, answers.hasCapacity else { return .full }
+        return tag == answers.oldest ? .free : .behind
     }
+
+    func firstUnanswered(from tag: UInt64) -> UInt64 { answers.firstUnanswered(from: tag) }
 
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         guard flow.takesAnswers else { return 0 }

@@ -48,7 +48,7 @@ enum RESPLimits {
     static let pipelinedRequestsMax = 1024
     /// Bytes of keys and values that one connection may have in flight before the server stops reading.
     static let pipelinedBytesMax = 32 * 1024 * 1024
-    /// Bytes of answers that wait for an earlier one before the server stops starting requests and reading values.
+    /// Bytes of answers that wait for an earlier one before the server stops starting requests.
     static let heldReplyBytesMax = 4 * 1024 * 1024
     /// Open connections. A further one gets an error and is closed.
     static let connectionsMax = 10_000

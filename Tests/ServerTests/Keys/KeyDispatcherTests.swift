@@ -62,7 +62,15 @@ private final class Client: KeyClient {
     var capacity = Int.max
     var isGone = false
 
-    func capacity(for tag: UInt64) -> AnswerCapacity { isGone ? .gone : answers.count < capacity ? .free : .full }
+    var readOrder: ReadOrder?
+
+    func capacity(for tag: UInt64) -> AnswerCapacity {
+        guard !isGone else { return .gone }
+        guard answers.count < capacity else { return .full }
+        return readOrder == nil || tag == firstUnanswered(from: 0) ? .free : .behind
+    }
+
+    func firstUnanswered(from tag: UInt64) -> UInt64 { answers[tag] == nil ? tag : firstUnanswered(from: tag + 1) }
 
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         #expect(answers[tag] == nil, "request \(tag) is answered twice")
@@ -230,6 +238,54 @@ private final class Client: KeyClient {
         for answer in questions.withLock({ $0 }) { answer(false) }
         run.finish()
         #expect((0..<4).allSatisfy { client.answers[$0] == "refused" } && run.store.seen.proposals.isEmpty)
+    }
+
+    @Test func anOrderedReadDoesNotPassOneThatWaitsForTheUsers() async throws {
+        let questions = Mutex<[@Sendable (Bool) -> Void]>([])
+        let lease = UsersLease(clock: AccessClock(now: { 1 }), version: { 0 }, hasPeers: { true }) { _, done in
+            questions.withLock { $0.append(done) }
+        }
+        let caller = try await FakeUsers().authenticator(lease: lease)
+            .authenticate(.password(user: "root", Array("secret".utf8)), from: RequestOrigin(listener: .resp))
+        let (run, client) = (Loop(), Client())
+        run.store.state.withLock { $0.isAlone = true }
+        client.readOrder = ReadOrder()
+        for tag in 0..<2 as Range<UInt64> {
+            run.requests.submit(
+                Self.get("a"), KeyTicket(from: client, tag: tag, caller: caller, counting: .paid, receivedBytes: 0))
+        }
+        #expect(client.answers.isEmpty && run.store.seen.valuesRead == 1)
+        for answer in questions.withLock({ $0 }) { answer(true) }
+        run.loop.run()
+        run.requests.resume(client)
+        #expect(client.answers == [0: "a", 1: "a"])
+        run.finish()
+    }
+
+    @Test func orderedReadsKeepTheirDeadlinesBehindAnEarlierRead() {
+        let (run, client) = (Loop(), Client())
+        client.readOrder = ReadOrder()
+        run.submit(Self.get("a"), client, 0, timeout: 0)
+        run.store.state.withLock { $0.isAlone = true }
+        run.submit(Self.get("b"), client, 1, timeout: 0)
+        run.submit(Self.get("c"), client, 2)
+        #expect(client.answers.isEmpty)
+        run.finish()
+        run.requests.resume(client)
+        #expect(client.answers == [0: "unavailable", 1: "unavailable", 2: "c"])
+    }
+
+    @Test func orderedReadsWaitForTheirClientWithoutADeadline() {
+        let (run, client) = (Loop(), Client())
+        run.store.state.withLock { $0.isAlone = true }
+        (client.readOrder, client.capacity) = (ReadOrder(), 0)
+        for tag in 0..<5 { run.submit(Self.get("a"), client, tag, timeout: 0) }
+        client.capacity = 2
+        run.requests.resume(client)
+        #expect(client.answers == [0: "a", 1: "a"] && client.readOrder?.isEmpty == false)
+        client.isGone = true
+        run.requests.resume(client)
+        #expect(run.store.seen.valuesRead == 2 && client.readOrder?.isEmpty == true)
     }
 
     @Test func readersHaveFewTasksAndMayStopEarly() {

@@ -1,6 +1,10 @@
 // Serves reads whose freshness is confirmed. A value in memory goes from the store into the connection's buffer on the
 // event loop; only a read that needs the disk goes to a reader. A confirmed read may be served at any later time, so it
 // waits while its connection has no room: a value must never be read for a client that can't take it.
+//
+// Every way to the store passes `findsCapacity`, also that of a read that is repeated. A connection with a `ReadOrder`
+// lets only its oldest read through. If that one needs the disk, the GETs behind it join its task and form a *run*,
+// which the reader reads in order.
 import AccessControl
 import Base
 import Cluster
@@ -10,7 +14,7 @@ import NIOCore
 /// The confirmed reads of one event loop.
 final class ConfirmedReads {
     /// Tasks that one event loop has with the readers, and the keys and the bytes of values at which a task ends. Keys
-    /// wait in batches, and a task takes its share of those.
+    /// wait in batches, and a task takes its share of those. A run may make a batch as large as a task.
     static let diskTasksMax = 2
     static let diskBatchKeysMax: Int = 32
     static let diskTaskKeysMax = 128
@@ -26,6 +30,8 @@ final class ConfirmedReads {
     private var withoutCapacity: [ObjectIdentifier: [(read: OpenRequest, key: [UInt8])]] = [:]
     private var forDisk = CircularBuffer<RequestBatch>()
     private var diskTasks = 0
+    /// More reads of the same connection may follow at once, so the newest batch for the disk does not start yet.
+    private var isCollecting: Bool = false
     /// By client, so that the long ranges of one do not make the others queue here. Each batch is one read.
     private var evaluations: [ObjectIdentifier: (running: Int, waiting: CircularBuffer<RequestBatch>)] = [:]
 
@@ -37,12 +43,22 @@ final class ConfirmedReads {
     }
 
     func serve(_ batch: RequestBatch, after confirmation: Result<Void, RequestError>) {
-        batch.drain { _, read, key in
-            switch confirmation {
-            case .success: serve(read, key: key)
-            case .failure(let error): open.answer(read, with: .failed(error))
+        together {
+            batch.drain { _, read, key in
+                switch confirmation {
+                case .success: serve(read, key: key)
+                case .failure(let error): open.answer(read, with: .failed(error))
+                }
             }
         }
+    }
+
+    /// Runs `body`, which serves several reads. A run goes to its reader only once it is complete.
+    func together(_ body: () -> Void) {
+        let wasCollecting = exchange(&isCollecting, with: true)
+        body()
+        isCollecting = wasCollecting
+        if !wasCollecting { startDiskTasks() }
     }
 
     /// - Parameter key: empty for a request about keys with revisions.
@@ -52,14 +68,17 @@ final class ConfirmedReads {
         else {
             return
         }
+        // This read begins a run, so the one before it is complete.
+        if isCollecting { startDiskTasks() }
         if forDisk.last.map({ $0.isDone || $0.count >= Self.diskBatchKeysMax }) ?? true {
             forDisk.append(RequestBatch(of: open))
         }
         forDisk.last?.append(read, key: key)
-        startDiskTasks()
+        if !isCollecting { startDiskTasks() }
     }
 
     func resume(_ client: any KeyClient) {
+        if let order = client.readOrder { return together { resume(client, in: order) } }
         guard let reads = withoutCapacity.removeValue(forKey: ObjectIdentifier(client)) else { return }
         open.setAside(-reads.count)
         let now = MonotonicClock.now()
@@ -69,24 +88,65 @@ final class ConfirmedReads {
         }
     }
 
+    /// Serves the waiting reads from the oldest on, until one must wait again.
+    private func resume(_ client: any KeyClient, in order: ReadOrder) {
+        var tag = client.firstUnanswered(from: 0)
+        guard client.capacity(for: tag) != .gone else {
+            let reads = order.drain()
+            open.setAside(-reads.count)
+            return reads.forEach(open.abandon)
+        }
+        let now = MonotonicClock.now()
+        while let waiter = order.dequeue(tag, now: now) {
+            open.setAside(-1)
+            if waiter.read.deadline < now {
+                open.answer(waiter.read, with: .failed(PendingRequests.Kind.read.timeout))
+            } else {
+                serve(waiter.read, key: waiter.key)
+            }
+            if order.contains(tag) { return }
+            tag = client.firstUnanswered(from: tag + 1)
+        }
+    }
+
     private func serve(_ read: OpenRequest, key: [UInt8]) {
         // The key is copied if it is needed after the call.
         key.withUnsafeBytes { serve(read, key: $0) }
     }
 
-    /// If there is no room, the read waits or ends.
-    private func findsCapacity(_ read: OpenRequest, key: UnsafeRawBufferPointer) -> Bool {
+    /// Whether the read may look at the store now. If not, it waits, joins a run, or ends.
+    /// - Parameter isInRun: the reads before it are in the same task.
+    private func findsCapacity(_ read: OpenRequest, key: UnsafeRawBufferPointer, isInRun: Bool = false) -> Bool {
         switch read.request.client.capacity(for: read.request.tag) {
         case .free: return true
-        case .full:
-            withoutCapacity[ObjectIdentifier(read.request.client), default: []].append((read, Array(key)))
-            open.setAside(1)
+        case .behind where isInRun: return true
+        case .behind: if !joinRun(read, key: key) { setAside(read, key: key, isFull: false) }
+        case .full: setAside(read, key: key, isFull: true)
         case .gone: open.abandon(read)
         }
         return false
     }
 
+    private func setAside(_ read: OpenRequest, key: UnsafeRawBufferPointer, isFull: Bool) {
+        if let order = read.request.client.readOrder {
+            order.enqueue(ReadOrder.Waiter(read: read, key: Array(key)), isFull: isFull)
+        } else {
+            withoutCapacity[ObjectIdentifier(read.request.client), default: []].append((read, Array(key)))
+        }
+        open.setAside(1)
+    }
+
     // MARK: The disk
+
+    /// Puts a GET behind its connection's previous read, if that is the last one that waits for a reader.
+    private func joinRun(_ read: OpenRequest, key: UnsafeRawBufferPointer) -> Bool {
+        guard read.keyspace == nil, let batch = forDisk.last, batch.count < Self.diskTaskKeysMax,
+            let previous = batch.last, previous.client === read.request.client,
+            previous.client.firstUnanswered(from: previous.tag + 1) == read.request.tag
+        else { return false }
+        batch.append(read, key: key)
+        return true
+    }
 
     private func startDiskTasks() {
         while diskTasks < Self.diskTasksMax, !forDisk.isEmpty {
@@ -94,8 +154,9 @@ final class ConfirmedReads {
             var keys: [[UInt8]] = []
             let share = (forDisk.count + Self.diskTasksMax - 1) / Self.diskTasksMax
             for _ in 0..<min(share, Self.diskTaskKeysMax / Self.diskBatchKeysMax) {
+                guard keys.count + (forDisk.first?.count ?? 0) <= Self.diskTaskKeysMax else { break }
                 forDisk.popFirst()?.drain { _, read, key in
-                    guard findsCapacity(read, key: key) else { return }
+                    guard findsCapacity(read, key: key, isInRun: true) else { return }
                     batch.append(read, key: key)
                     keys.append(Array(key))
                 }
@@ -110,15 +171,21 @@ final class ConfirmedReads {
     }
 
     private func finish(_ batch: RequestBatch, _ results: [Result<[UInt8]?, RequestError>]) {
-        batch.drain { place, read, key in
-            guard place < results.count else { return serve(read, key: key) }
-            switch results[place] {
-            case .success(let value): value.withBytes { release($0, to: read, key: key) }
-            case .failure(let error): open.answer(read, with: .failed(error))
+        together {
+            batch.drain { place, read, key in
+                guard place < results.count, !isBehind(read.request) else { return serve(read, key: key) }
+                switch results[place] {
+                case .success(let value): value.withBytes { release($0, to: read, key: key) }
+                case .failure(let error): open.answer(read, with: .failed(error))
+                }
             }
+            diskTasks -= 1
         }
-        diskTasks -= 1
-        startDiskTasks()
+    }
+
+    /// Whether an earlier read of its run has no answer. That one may be repeated, so this one's value is too old.
+    private func isBehind(_ request: KeyTicket) -> Bool {
+        request.client.readOrder != nil && request.client.firstUnanswered(from: 0) != request.tag
     }
 
     // MARK: Transactions and ranges

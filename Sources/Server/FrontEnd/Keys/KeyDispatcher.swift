@@ -54,8 +54,11 @@ package final class KeyDispatcher {
         open.mailbox.callback(body)
     }
 
-    /// Runs `body`, which submits a connection's requests. Those that end inside it update the metrics only once.
-    package func together(_ body: () -> Void) { open.tallying(body) }
+    /// Runs `body`, which submits a connection's requests. Those that end inside it update the metrics only once, and
+    /// its reads that need the disk share a task.
+    package func together(_ body: () -> Void) {
+        open.tallying { if let reads { reads.together(body) } else { body() } }
+    }
 
     /// Submits any operation.
     package func submit(_ operation: KeyOperation, _ request: KeyTicket) {
@@ -202,7 +205,7 @@ package final class KeyDispatcher {
         readers.append((consistency, batch))
     }
 
-    /// Serves the reads that found no room in this client. The client then sends the answers.
+    /// Serves the reads that found no room in this client, or whose turn has come. The client then sends the answers.
     package func resume(_ client: any KeyClient) { reads?.resume(client) }
 
     /// Whether a write waits until the node's users are up to date. It must not overtake those that wait already.

@@ -22,6 +22,8 @@ package enum AnswerCapacity {
     case free
     /// The read waits until the connection calls ``KeyDispatcher/resume(_:)``. It must do so also when it closes.
     case full
+    /// An earlier request has no answer yet. Only a connection with a ``ReadOrder`` says this.
+    case behind
     /// Nobody waits for the answer.
     case gone
 }
@@ -40,10 +42,19 @@ package protocol KeyClient: AnyObject {
 
     /// Nil if the writes that the client has in flight together may apply in any order.
     var writeOrder: WriteOrder? { get }
+
+    /// Nil if the reads that the client has in flight together may see the store in any order. Otherwise its tags count
+    /// up in the order of its requests.
+    var readOrder: ReadOrder? { get }
+
+    /// The lowest tag, from `tag` on, that has no answer yet. Asked only of a client with a ``readOrder``.
+    func firstUnanswered(from tag: UInt64) -> UInt64
 }
 
 extension KeyClient {
     package var writeOrder: WriteOrder? { nil }
+    package var readOrder: ReadOrder? { nil }
+    package func firstUnanswered(from tag: UInt64) -> UInt64 { tag }
 }
 
 /// Who asks, and where answers go. Requests that agree in all of this may share one, so that they are cheap to copy.

@@ -59,6 +59,8 @@ final class RequestBatch: Expiring {
 
     var count: Int { requests.count }
     var isDone: Bool { waiting == 0 }
+    /// The request that was appended last; nil once it is taken.
+    var last: KeyTicket? { requests.last??.request }
     var deadline: UInt64 { requests.indices.reduce(.max) { min($0, requests[$1]?.deadline ?? .max) } }
 
     func append(_ request: consuming OpenRequest) {
