@@ -17,6 +17,7 @@ extension ProcessTests {
             #expect(result.status == 0, "\(result.output)")
             #expect(result.output.contains("linearizable: yes"), "\(result.output)")
             #expect(result.output.contains(" reads: no anomaly"), "\(result.output)")
+            #expect(result.output.contains(" stale answers: no anomaly"), "\(result.output)")
             #expect(result.output.contains(" stale holders refused: no anomaly"), "\(result.output)")
             #expect(result.output.contains(": 0 lost, 0 corrupt"), "\(result.output)")
         }

@@ -1,5 +1,6 @@
-// Chaos: runs writes, records, contended registers, transactions, leases, watches and locks under seeded faults. Then
-// checks that all nodes have the same state, that the histories are consistent, and that nothing was lost.
+// Chaos: runs writes, records, contended registers, transactions, leases, watches, locks and reads of a counter under
+// seeded faults. Then checks that all nodes have the same state, that the histories are consistent, and that nothing
+// was lost.
 import Base
 import Foundation
 import LabCluster
@@ -42,6 +43,7 @@ extension Suite {
         record.attach(result, as: \.chaos)
         record.add(checks: result.checks)
         if failure != nil { cluster.keepData() }
+        load.readOrder.stop()
         load.keyspace.stop(settling: failure == nil)
         load.locks?.stop(settling: failure == nil)
         do throws(LoadGenError) {
@@ -54,6 +56,7 @@ extension Suite {
         save(load.registers.history, in: cluster)
         judge(load.keyspace.history, faults: nemesis.spans, in: cluster)
         if let locks = load.locks { judge(locks, in: cluster) }
+        judge(load.readOrder.verdict(faults: nemesis.spans), in: cluster)
         if let failure {
             // The cluster failed, so the records can't be read back.
             record.judge(load.records.verdictSoFar)
@@ -117,6 +120,12 @@ extension Suite {
         try? Data(locks.table.utf8).write(to: URL(fileURLWithPath: cluster.folder + "/locks.txt"))
     }
 
+    /// Adds the verdict on the order of reads to the report. After an anomaly, the servers' logs are kept.
+    private func judge(_ verdict: ReadOrderVerdict, in cluster: EmbeddedCluster) {
+        record.judge(verdict)
+        if !verdict.isClean { cluster.keepData() }
+    }
+
     /// All nodes must come to the same state at the same index. A compacted partition has no hash during a round of
     /// cleaning, and equal hashes only after the same round.
     private func converge(_ cluster: EmbeddedCluster) throws(LoadGenError) {
@@ -148,6 +157,7 @@ final class ChaosLoad {
     let chain: TransactionChain?
     /// The clients of the workloads above.
     private let tasks: [Task<Void, any Error>]
+    let readOrder: ReadOrderWorkload
     private let writes: OfferedWrites
     private var writesThread: LoopThread<OfferedWrites.Outcome>?
     private var ingestThread: LoopThread<(TopicLoad, LoopResult)>?
@@ -171,6 +181,7 @@ final class ChaosLoad {
             Task { [locks] in try await locks?.run(endpoints: endpoints) },
             Task { [chain] in try await chain?.run() },
         ]
+        readOrder = ReadOrderWorkload(key: "rising-\(tag)", on: cluster)
         writes = suite.chaosWrites(cluster.respEndpoints)
         let (plan, control) = (suite.chaosRecords, LoopControl())
         ingestThread = LoopThread(control) {
