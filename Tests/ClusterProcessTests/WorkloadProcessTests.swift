@@ -55,6 +55,13 @@ extension ProcessTests {
             let run = try loadGen("run transact --protocol \(name) \(shape) --json")
             #expect(run.status == 0 && run.output.contains("no transaction is left open"), "\(run.output)\(run.errors)")
             #expect(run.output.contains("0 unknown (0 read)") && run.output.contains("no anomaly"), "\(run.output)")
+            // The count depends on the machine's speed. Each commit must have brought exactly its five records.
+            let report = try JSONReport.decode(run.output)
+            let verdict = try #require(report.checks.first { $0.check == "transactions_atomic" }).detail
+            let committed = try #require(UInt64(verdict.prefix { $0 != "," }.filter(\.isNumber)), "\(verdict)")
+            #expect(committed > 0 && report.verification?.recordsChecked == 5 * committed, "\(verdict)")
+            let timed = try #require(report.scenarios.first { $0.scenario == "transact_commit" }).counts
+            #expect(timed.ok <= committed && timed.error == 0 && timed.unknown == 0, "\(timed), \(verdict)")
         }
 
         @Test func aDataSetIsLoadedOnceAndNoRunChangesIt() throws {

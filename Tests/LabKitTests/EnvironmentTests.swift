@@ -25,11 +25,16 @@ import Testing
         #expect(environment.commit == "df83b4e20000+" && environment.shortCommit == "df83b4e")
     }
 
+    /// The system's own tools are the reference. `/proc` is a mount point on every machine.
     @Test func captureFillsWhatItCan() {
-        let environment = RunEnvironment.capture(dataFolder: "/", checkout: nil, built: nil)
-        #expect(!environment.host.isEmpty)
-        #expect(environment.vcpus > 0)
-        #expect(environment.memoryBytes > 1 << 20)
+        func output(_ words: String...) -> String { CommandCapture.run(words, deadlineSeconds: 100)?.text ?? "" }
+        let environment = RunEnvironment.capture(dataFolder: "/proc/self", checkout: nil, built: nil)
+        #expect(environment.host == output("uname", "-n") && environment.kernel == output("uname", "-r"))
+        #expect(environment.vcpus == Int(output("getconf", "_NPROCESSORS_ONLN")))
+        let (pages, pageBytes) = (UInt64(output("getconf", "_PHYS_PAGES")), UInt64(output("getconf", "PAGESIZE")))
+        #expect(environment.memoryBytes == (pages ?? 0) * (pageBytes ?? 0) && environment.memoryBytes > 0)
+        #expect(environment.fileSystem == "proc" && environment.mountOptions != RunEnvironment.unknown)
+        #expect(environment.branch == RunEnvironment.unknown && !environment.dirty)
         #expect(environment.commit == RunEnvironment.unknown)
         #expect(environment.shortCommit == "nocommit")
         #expect(environment.build == (RunEnvironment.isDebugBuild ? "debug" : "release"))
