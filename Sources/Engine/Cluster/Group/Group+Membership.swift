@@ -10,11 +10,11 @@ extension Group {
                 scope: .group(passes: false))
         }
         // A group that was restored, or taken over by a survivor, still has changes of its old members in its log.
-        guard index > members.history.base.index, !members.history.membership(asOf: index - 1).outdates(change) else {
-            return
-        }
+        guard index > members.history.base.index else { return }
+        // Its later replicas have those too. The core must hear of each, and gets one that changes nothing.
+        let isOutdated = members.history.membership(asOf: index - 1).outdates(change)
         members.apply(change, at: index)
-        step(.configurationApplied(change.change))
+        step(.configurationApplied(isOutdated ? ConfigurationChange([]) : change.change))
     }
 
     /// The desired members: the group's assigned nodes, or else all members of the cluster.

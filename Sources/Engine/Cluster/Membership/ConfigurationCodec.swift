@@ -27,7 +27,7 @@ public struct GroupMembership: Hashable, Sendable {
     /// proposes a change that is older than its members, and the new cluster begins with a version above all old ones.
     /// The change that leaves a joint configuration has no version.
     func outdates(_ change: VersionedChange) -> Bool {
-        change.change.steps.isEmpty ? !configuration.isJoint : (1..<max(version, 1)).contains(change.version)
+        change.version > 0 && change.version < version
     }
 }
 
