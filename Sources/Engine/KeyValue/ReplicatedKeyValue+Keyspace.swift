@@ -122,6 +122,17 @@ extension ReplicatedKeyValue {
         inbox.post(.propose(.keyValue, proposal))
     }
 
+    /// Reads through the log. It completes once this node has applied the entry, so that no later read here is older.
+    func propose(
+        reads: [KeyspaceRequest], completion: @escaping @Sendable ([Result<KeyspaceAnswer, RequestError>]) -> Void
+    ) {
+        propose(requests: reads) { [self] answers in
+            confirm(.stale, reads: reads.count) { applied in
+                completion(answers.map { answer in applied.flatMap { answer.mapError(\.ofRead) } })
+            }
+        }
+    }
+
     /// Makes the store keep revisions, and runs `body` once this node has applied that.
     private func beginRevisions<Value>(
         orFail fail: @escaping @Sendable (Result<Value, RequestError>) -> Void, _ body: @escaping @Sendable () -> Void
@@ -160,7 +171,7 @@ extension ReplicatedKeyValue {
                             request, from: store, after: (min(now, time), attempts), unless: isAbandoned,
                             completion: completion)
                     }
-                case .metExpired: propose(requests: [request]) { completion($0[0].mapError(\.ofRead)) }
+                case .metExpired: propose(reads: [request]) { completion($0[0]) }
                 }
             } catch {
                 if case .storage(let failure) = error { inbox.noteReadFailure(failure, of: .keyValue) }

@@ -224,18 +224,17 @@ extension ReplicatedKeyValue: KeyValueBatchService {
         guard let store = readable else { return completion(keys.map { _ in .failure(Self.outOfService) }) }
         let isAccepted = blocking.offer { [self] in
             var results: [Result<[UInt8]?, RequestError>] = []
-            var expired: [Int] = []
-            var bytes = 0
+            var (expired, bytes) = (0, 0)
             store.prefetch(keys)
-            for key in keys where results.isEmpty || bytes < bytesMax {
+            // The keys are read in their order. Those past their deadline are read later, so no other may follow them.
+            for key in keys where results.isEmpty && expired == 0 || bytes < bytesMax {
                 let result = value(of: key, in: store, counting: &bytes)
-                if result == nil { expired.append(results.count) }
-                results.append(result ?? .success(nil))
+                guard result == nil ? results.isEmpty : expired == 0 else { break }
+                if let result { results.append(result) } else { expired += 1 }
             }
-            guard !expired.isEmpty else { return completion(results) }
-            readThroughLog(expired.map { keys[$0] }) { [results, expired] found in
-                var results = results
-                for (place, result) in zip(expired, found) { results[place] = result }
+            if expired > 0 {
+                readThroughLog(Array(keys[..<expired]), completion: completion)
+            } else {
                 completion(results)
             }
         }
@@ -247,8 +246,8 @@ extension ReplicatedKeyValue: KeyValueBatchService {
     private func readThroughLog(
         _ keys: [[UInt8]], completion: @escaping @Sendable ([Result<[UInt8]?, RequestError>]) -> Void
     ) {
-        propose(requests: keys.map { .transaction(KeyTransaction(then: [.range(RangeQuery(.key($0)))])) }) { answers in
-            completion(answers.map { $0.mapError(\.ofRead).flatMap(\.onlyValue) })
+        propose(reads: keys.map { .transaction(KeyTransaction(then: [.range(RangeQuery(.key($0)))])) }) { answers in
+            completion(answers.map { $0.flatMap(\.onlyValue) })
         }
     }
 

@@ -372,6 +372,9 @@ final class Group {
         return true
     }
 
+    /// Whether the newest entry that is known to be committed is of this term.
+    func hasCommitted(in term: Term) -> Bool { ask { $0.term(at: $0.commitIndex) } == term }
+
     /// Whether this node leads the group without any other member, learners included, and no change is under way.
     var leadsAlone: Bool {
         core.progress.count == 1 && core.role == .leader && core.configurationEntries.isEmpty

@@ -181,7 +181,11 @@ final class ProposalRouter: HostPart {
     /// without a confirmation. A node that can't get the entry soon passes the answer on without it.
     func deliverHeldAnswers(expectsNoEntries: (Group) -> Bool) {
         let due = forwarded.drainHeld { held in
-            guard let group = groups[held.group] else { return true }
+            guard let group = groups[held.group] else {
+                // The store stays readable, and will never get this write.
+                if held.group == .keyValue { context.setLagsAnswers(true) }
+                return true
+            }
             return held.applied <= group.applier.applied || held.deadline <= now || expectsNoEntries(group)
                 || desired.isRemoved || group.reads.answersEarly(held)
         }

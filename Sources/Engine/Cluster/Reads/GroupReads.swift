@@ -86,6 +86,8 @@ final class GroupReads {
 
     /// Records a message of the leader, after the core has handled it.
     func noteContact(_ message: Message, in group: Group) {
+        // A new leader does not know what is committed until an entry of its own term is.
+        guard id != .keyValue || group.hasCommitted(in: message.term) else { return }
         contact.note(
             message, commit: group.core.commitIndex, lastIndex: group.core.lastIndex, isAsleep: group.core.isAsleep,
             applied: group.applier.applied, now: context.now)
