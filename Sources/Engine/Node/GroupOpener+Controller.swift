@@ -41,15 +41,18 @@ extension GroupOpener {
         var mayLackEnd = false
         do throws(ControllerSnapshotError) {
             let snapshot = try ControllerSnapshot.load(beside: folder, fileSystem)
-            guard let gap = Self.gap(between: snapshot?.point, and: group.log) else { return (group, snapshot) }
-            (damage, mayLackEnd) = (gap, true)
+            let gap = Self.gap(between: snapshot?.point, and: group.log)
+            guard let found = gap ?? Self.damage(in: group.log, after: snapshot?.point) else {
+                return (group, snapshot)
+            }
+            (damage, mayLackEnd) = (found, gap != nil)
         } catch {
             switch error {
             case .unreadable(let error): throw .files(error)
             case .newerVersion: throw refusal(files, "\(error)")
             case .damaged: break
             }
-            if group.log.firstIndex == 1 {
+            if group.log.firstIndex == 1, Self.damage(in: group.log, after: nil) == nil {
                 diagnostics.report(
                     .damagedReplica, "\(files.title): \(error); it is made anew from the log, which is complete")
                 return (group, nil)
@@ -64,6 +67,17 @@ extension GroupOpener {
         }
         let end = try beginRebuilding(files, group.hardStateFile, because: damage, mayLackEnd: mayLackEnd)
         return (try openEmpty(files, group.hardStateFile, lostEnd: end), nil)
+    }
+
+    /// Reads the entries that are to be replayed, because the controller can't be rebuilt once the node runs.
+    private static func damage(in log: SegmentedLog, after state: SnapshotPoint?) -> String? {
+        do throws(SegmentedLogError) {
+            _ = try log.hash(from: (state?.index ?? 0) + 1, through: log.lastIndex)
+            return nil
+        } catch {
+            // The replay meets any other failure too, and reports it.
+            return error.isDamage ? "\(error)" : nil
+        }
     }
 
     /// Describes the gap between the state and the log; nil when the log goes on where the state ends.

@@ -36,8 +36,9 @@ extension GroupOpener {
     func open(
         _ files: GroupFiles, _ state: HardStateFile, with place: StorePlace, damage known: String? = nil
     ) throws(NodeError) -> OpenedStore {
-        if let known, hasPeers(files) { return try rebuild(files, state, place, because: known) }
+        // This also removes the checkpoints, whose links would hold the space of the old files.
         try finishInstall(files, state, place)
+        if let known, hasPeers(files) { return try rebuild(files, state, place, because: known) }
         let (store, storeDamage) = if let known { (SwitchableStore?.none, known) } else { try openStoreIfWhole(place) }
         switch try openLog(of: files, state) {
         case .whole(let group):

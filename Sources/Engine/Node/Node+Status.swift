@@ -64,7 +64,9 @@ public final class NodeStatusReader: NodeStatusService {
     }
 
     private var controllerProblem: String? {
-        inbox.counters.lacksController.load(ordering: .relaxed) ? "the controller's leader can't be reached" : nil
+        if let outage = statuses.outage(of: .controller) { return "\(outage.error)" }
+        return inbox.counters.lacksController.load(ordering: .relaxed)
+            ? "the controller's leader can't be reached" : nil
     }
 
     /// Why the replica of the keys can't serve, although it has a leader.

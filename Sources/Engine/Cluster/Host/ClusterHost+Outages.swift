@@ -47,7 +47,9 @@ extension ClusterHost {
             let isOnlyCopy =
                 group.machine.replay == .everyEntry && group.core.voters == [member.id]
                 && members.current.voters.count > 1
-            setUnavailable(id, because: reason, retry: isOnlyCopy ? nil : context.callbacks.reopen(id, reason))
+            let retry = isOnlyCopy ? nil : context.callbacks.reopen(id, reason)
+            let remedy = id == .controller && retry == nil ? "; restart this node, which then mends it" : ""
+            setUnavailable(id, because: reason + remedy, retry: retry)
         }
     }
 

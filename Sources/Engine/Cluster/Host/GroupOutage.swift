@@ -39,7 +39,9 @@ public enum FailureScope: Hashable, Sendable {
             return
         }
         switch error.code {
-        case .corruption, .incomplete, .invalidFrames, .notContiguous, .tooLarge, .outOfRange, .unsupported:
+        case .corruption, .incomplete:
+            self = .damagedLog
+        case .invalidFrames, .notContiguous, .tooLarge, .outOfRange, .unsupported:
             self = .group(passes: false)
         case .poisoned: self = .node
         case .disk:

@@ -202,7 +202,8 @@ struct SnapshotSender {
                 effects.problems.append(
                     (.snapshotFailed, "\(source.group): member \(peer) refused the snapshot: \(reason)"))
                 // It had asked for files, so it may have refused their content.
-                if transfer.attempt > 0 { suspectFiles(now: now, into: &effects) }
+                if transfer.attempt > 0 { effects.suspectsFiles = true }
+                pausedUntil = now + source.settings.retryInterval
             }
             end(index: index, now: now, into: &effects)
             if index == 0 { noteRefusal(now: now, into: &effects) } else { checkpoint?.refusedSince = nil }
