@@ -8,20 +8,26 @@ import StrataNode
 struct ReplicaJudge {
     let site: ClusterSite
 
+    /// The first node or replica that does not serve; nil if all do.
+    var outage: String? {
+        for server in site.servers {
+            guard let node = server.node.node, let health = server.health else { return "\(server.name) is down" }
+            if let outage = node.statuses.outages.first { return "\(outage.name): \(site.describe(outage.group))" }
+            if let damaged = node.statuses.all.first(where: \.status.isDamaged)?.group {
+                return "\(damaged) is damaged on \(server.name): \(site.describe(damaged))"
+            }
+            if let why = health.problem ?? health.lag { return "\(server.name): \(why); \(site.describe(.keyValue))" }
+        }
+        return nil
+    }
+
     /// The first thing that is not as it should be, apart from the content; nil if there is none.
     var flaw: String? {
-        guard let membership = site.membership, site.running.count == site.servers.count else {
-            return "a node is down"
-        }
-        for server in site.servers {
-            guard let node = server.node.node, node.host.members.current == membership,
-                membership.member(server.id) != nil
-            else { return "\(server.name) knows other members" }
-            if let outage = node.statuses.outages.first { return "\(outage.name): \(site.describe(outage.group))" }
-            guard let health = server.health, health.isReady else {
-                let why = server.health.flatMap { $0.problem ?? $0.lag } ?? ""
-                return "\(server.name) is not ready: \(why); \(site.describe(.keyValue))"
-            }
+        if let outage { return outage }
+        let membership = site.membership
+        for server in site.servers
+        where server.node.node?.host.members.current != membership || membership?.member(server.id) == nil {
+            return "\(server.name) knows other members"
         }
         return groups.lazy.compactMap { flaw(of: $0.id, named: $0.name, on: $0.holders) }.first
     }

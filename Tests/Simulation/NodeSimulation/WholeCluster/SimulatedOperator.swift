@@ -50,6 +50,10 @@ final class SimulatedOperator {
             if !nemesis.explains(failure) { story.fail("a node ends only if its disk fails", failure) }
             node.crash()
         }
+        if server.health?.problem?.contains("restart this node") == true {
+            story.tell("the operator restarts \(server.name), as it asks")
+            node.crash()
+        }
         guard !node.isUp, !nemesis.holdsDown(server) else { return }
         do {
             try node.start()

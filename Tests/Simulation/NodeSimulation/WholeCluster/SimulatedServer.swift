@@ -5,6 +5,7 @@ import Raft
 import ReplicatedStore
 import Storage
 import StrataNode
+import Synchronization
 
 final class SimulatedServer {
     let node: SimulatedNode
@@ -28,6 +29,8 @@ final class SimulatedServer {
 
     /// What `/status` would say; nil if it would not answer.
     var health: NodeStatus? { node.isUp && node.pausedUntil <= world.now ? status?.status() : nil }
+
+    var scrubPasses: UInt64 { node.counters?.scrubPasses.load(ordering: .relaxed) ?? 0 }
 
     /// The snapshots that the node has installed since the last call.
     func drainSnapshots() -> Int {

@@ -67,11 +67,7 @@ final class WholeClusterRun {
         story.tell("PHASE: all nodes are repaired")
         keeper.mayAcceptLoss = true
         let running = exchange(&loads, with: loads.filter { $0 is TopicLoads })
-        guard try demand("the operator's step ends", { keeper.isIdle ? nil : ReplicaJudge(site: site).flaw ?? "" }),
-            try demand(
-                "each node serves again",
-                { site.servers.first { $0.health?.isReady != true }.map { _ in ReplicaJudge(site: site).flaw ?? "" } })
-        else { return }
+        guard try demandService() else { return }
         if !keeper.hasAcceptedLoss { for load in running { try load.finish() } }
         loads = []
         guard try demandWholeReplicas(), let ending = plan.ending else { return }
@@ -150,6 +146,18 @@ final class WholeClusterRun {
         }
         if !isKept { story.fail(promise, last ?? "") }
         return isKept
+    }
+
+    /// Waits until the operator is done, the scrub has read all damaged nodes, and every replica runs.
+    private func demandService() throws -> Bool {
+        let judge = ReplicaJudge(site: site)
+        guard try demand("the operator's step ends", { keeper.isIdle ? nil : judge.flaw ?? "" }) else { return false }
+        // The pass under way may have begun before the damage. A restart counts from 0 again.
+        let begun = site.servers.filter { nemesis.damaged.contains($0.id) }.map { ($0, $0.node.epoch, $0.scrubPasses) }
+        return try demand("each node serves again") {
+            let unread = begun.first { $0.scrubPasses < ($0.node.epoch == $1 ? $2 + 2 : 1) }
+            return judge.outage ?? unread.map { "the scrub of \($0.0.name) does not end" }
+        }
     }
 
     private func demandWholeReplicas() throws -> Bool {
