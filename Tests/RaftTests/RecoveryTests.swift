@@ -33,6 +33,16 @@ import Testing
         #expect(solo.core.role == .follower && solo.core.isRecovering)
     }
 
+    @Test(arguments: [(8, 2, false), (20, 1, false), (9, 2, true), (1, 3, true)] as [(LogIndex, Term, Bool)])
+    func votesAsIfItHadTheLostLog(index: LogIndex, logTerm: Term, isGranted: Bool) {
+        var solo = damaged(terms: [])
+        solo.core.noteLostEnd(SnapshotPoint(index: 9, term: 2))
+        solo.receive(.vote, from: 2, term: 4) { ($0.index, $0.logTerm) = (index, logTerm) }
+        #expect(solo.complete().afterDurable.of(.voteResponse, to: 2).map(\.reject) == [!isGranted])
+        solo.tick(100)
+        #expect(solo.core.role == .follower && solo.core.isRecovering)
+    }
+
     @Test func theMarkIsOnDiskBeforeTheLogGrows() {
         var solo = damaged(isMarked: false)
         solo.append(term: 1, after: 1, 1, [1])

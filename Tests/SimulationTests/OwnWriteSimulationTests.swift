@@ -79,7 +79,7 @@ import Testing
         #expect(keys.confirmAtOnce(.stale))
     }
 
-    @Test func aStaleReadWaitsForAnEarlyAnswerOnlyUntilItsDeadline() throws {
+    @Test func staleReadsThatWaitInVainForAnEarlyAnswerAreRefused() throws {
         let cluster = try SimulatedCluster(seed: 0)
         let follower = try follower(of: cluster)
         follower.crash()
@@ -89,8 +89,10 @@ import Testing
         let keys = try #require(follower.node?.keyValue)
         _ = try cluster.answer { keys.put(key: [1], value: [1], completion: $0) }.get()
         let asked = cluster.world.now
-        #expect(try cluster.answer { keys.get(key: [1], consistency: .stale, completion: $0) } == .success(nil))
-        #expect((Self.second..<5 * Self.second).contains(cluster.world.now - asked))
+        for answer in try cluster.answers(to: 150, { keys.get(key: [1], consistency: .stale, completion: $1) }) {
+            #expect(throws: RequestError.self) { try answer.get() }
+        }
+        #expect((5 * Self.second..<6 * Self.second).contains(cluster.world.now - asked))
     }
 
     @Test func aFollowerWithAStalledDiskStillReportsSuccess() throws {
