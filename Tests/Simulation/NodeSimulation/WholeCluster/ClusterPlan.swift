@@ -59,6 +59,8 @@ struct ClusterPlan: CustomStringConvertible {
     /// Nanoseconds between two requests of a client.
     let pace: UInt64
     let faultTime: UInt64
+    /// Whether leaders delay the appends that no commit needs.
+    let isShortOfProcessors: Bool
 
     init(seed: UInt64) {
         var random = SeededRandom(seed: SeededRandom.mix(seed))
@@ -87,6 +89,7 @@ struct ClusterPlan: CustomStringConvertible {
         logRetainedBytes = one(of: 32, 32, 256, 4096) << 10
         pace = one(of: 10, 20, 50) * SimulatedTime.millisecond
         faultTime = one(of: 4, 6, 10) * SimulatedTime.second
+        isShortOfProcessors = random.chance(0.3)
     }
 
     var hasTopics: Bool { loads.contains { [.records, .compaction, .groups, .transactions].contains($0) } }

@@ -19,7 +19,8 @@ final class ClusterSite {
         cluster = try SimulatedCluster(
             seed: plan.seed, size: size, leaseReads: plan.hasLeases, snapshots: plan.snapshots, runsKeyUpkeep: true,
             diskBytes: plan.diskBytes.map { Array(repeating: $0, count: size) } ?? [],
-            history: plan.hasHistory ? true : nil, cleaningLimits: CompactionRun.tiny, configure: plan.configure)
+            history: plan.hasHistory ? true : nil, isShortOfProcessors: plan.isShortOfProcessors,
+            cleaningLimits: CompactionRun.tiny, configure: plan.configure)
         cluster.resendDelay = plan.resends ? 20 * SimulatedTime.millisecond : 0
         cluster.skippedMilliseconds = 1_700_000_000_000
         servers = cluster.nodes.map(SimulatedServer.init)

@@ -10,7 +10,7 @@ final class ClusterStory {
         case acceptedLoss
     }
 
-    /// The name of each kind of event that a hundred runs together must have. A loss is too rare for that.
+    /// The name of each kind of event that 150 runs together must have. A loss is too rare for that.
     static let kinds: [String] =
         ClusterPlan.Load.allCases.map(\.rawValue) + ClusterPlan.Fault.allCases.map(\.rawValue)
         + ClusterPlan.Step.allCases.map(\.rawValue) + ClusterPlan.Ending.allCases.map(\.rawValue)
