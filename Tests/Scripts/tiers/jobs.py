@@ -15,6 +15,8 @@ WAITS_MAX = len(os.sched_getaffinity(0)) + 1 if IS_ROOT else 1
 #: The folder of this checkout's build.
 BUILD = f".build/{os.environ.get('CONFIGURATION', 'release')}"
 TESTS = f"{BUILD}/strataPackageTests.xctest --testing-library swift-testing"
+#: The tests that also run with asserts. They need only the engine, which is quick to build a second time.
+CHECKED_TARGETS = ("SimulationTests", "WholeClusterTests")
 EXCLUSIVE_SUITE = re.compile(r"@Suite\(\s*\.exclusive\b[^{]*?\b(?:struct|class) (\w+)")
 #: These begin first, so that none of them is left over at the end.
 LONGEST_SUITES = re.compile(r"/(Absence|Membership|RunningCluster|Cluster|ReturningFollower|Snapshot)")
@@ -25,6 +27,18 @@ def build(*products: str, needs: Sequence[Job] = (), variables: str = "") -> Job
     line = "\n".join(
         f"{variables} Scripts/build --{'target' if name == 'Programs' else 'product'} {name}" for name in products)
     return Job(f"build {', '.join(products)}", Lane.BUILD, line, needs, minutes_max=180)
+
+
+def checked_build(product: str, *needs: Job) -> Job:
+    """Builds into .build/debug, with asserts. Of the tests it has only those of `CHECKED_TARGETS`."""
+    variables = f"CONFIGURATION=debug INCREMENTAL=no TEST_TARGETS={','.join(CHECKED_TARGETS)}"
+    return dataclasses.replace(build(product, needs=needs, variables=variables), name=f"build {product} with asserts")
+
+
+def checked_tests(name: str, pattern: str, *needs: Job, variables: str = "") -> Job:
+    """The tests of `checked_build` whose names match."""
+    line = f"{variables} .build/debug/strataPackageTests.xctest --testing-library swift-testing"
+    return Job(f"{name}, with asserts", Lane.COMPUTE, f"{line} --filter {shlex.quote(pattern)}", needs, 180)
 
 
 def command(line: str, lane: Lane, *needs: Job, minutes_max: int = 30) -> Job:

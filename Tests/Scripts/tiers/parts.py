@@ -3,7 +3,7 @@ import dataclasses
 import shlex
 from collections.abc import Sequence
 
-from .jobs import BUILD, build, check, command, suites, tests
+from .jobs import BUILD, build, check, checked_build, checked_tests, command, suites, tests
 from .schedule import Job, Lane
 from .tiers import processes
 
@@ -12,11 +12,12 @@ def parts(programs: str) -> dict[str, list[Job]]:
     """The jobs of each part, for the folder with Server and LoadGen. Test programs are built from this checkout."""
     folder = shlex.quote(programs)
     given = f"PROGRAMS={folder}"
-    suite, raft, fuzzer = build("strataPackageTests"), build("RaftCheck"), build("ParserFuzz")
+    suite, raft = build("strataPackageTests"), build("RaftCheck")
+    simulations, fuzzer = checked_build("strataPackageTests"), checked_build("ParserFuzz")
     older = Job("the last release", Lane.BUILD, "Scripts/build-release", minutes_max=180)
 
     def long(name: str, pattern: str) -> Job:
-        return tests(name, Lane.COMPUTE, pattern, suite, variables="TEST_TIER=long")
+        return checked_tests(name, pattern, simulations, variables="TEST_TIER=long")
 
     def checks(*names: str, places: int = 3) -> list[Job]:
         return [check(name.partition(" ")[0], programs, name.partition(" ")[2], places=places) for name in names]
@@ -53,13 +54,14 @@ def parts(programs: str) -> dict[str, list[Job]]:
         # It compares the times of stops and of LoadGen with bounds.
         "containers": [check("containers", programs, "", older, lane=Lane.ALONE)],
         "simulations": [
+            long("whole clusters", r"^WholeClusterTests\."),
             long("placement at scale", r"^SimulationTests\.PlacementScale"),
             long("keyspace seeds", r"^SimulationTests\.Keyspace"),
             long("transaction seeds", r"^SimulationTests\.TransactionChaos")],
         "raft": [
             command(f"{BUILD}/RaftCheck worlds", Lane.COMPUTE, raft, minutes_max=60),
             Job("soak --minutes 2", Lane.BUILD, "Scripts/soak --minutes 2", [raft])],
-        "fuzz": [command(f"{BUILD}/ParserFuzz --seconds 10", Lane.COMPUTE, fuzzer)],
+        "fuzz": [command(".build/debug/ParserFuzz --seconds 10", Lane.COMPUTE, fuzzer)],
         "mutants": [command(f"Scripts/mutants {kind}--quick", Lane.COMPUTE, minutes_max=90)
                     for kind in ("", "--keys ", "--transactions ")],
         "dependent": [dataclasses.replace(check("dependent", programs, "", lane=Lane.COMPUTE), minutes_max=150)],

@@ -1,5 +1,5 @@
 """The first tier, and what CI adds to it."""
-from .jobs import BUILD, build, check, command, suites
+from .jobs import BUILD, build, check, checked_build, checked_tests, command, suites
 from .schedule import Job, Lane
 
 FIRST_TIER = r"^(?!ClusterProcessTests\.|LongTests\.|TimeBoundTests\.|SimulationTests\.PlacementScale)"
@@ -41,6 +41,7 @@ def all_tier() -> list[Job]:
     others = build("EventStream", "KeyValueStore", "EmbeddedEngine", "ParserFuzz", needs=[tests])
     # The engine as it is released. It has no large dependency.
     released = build("HotPaths", "RaftCheck", needs=[others], variables="CONFIGURATION=release")
+    checked = checked_build("strataPackageTests", released)
     raft = ".build/release/RaftCheck"
     return [
         *first(programs, tests),
@@ -52,6 +53,8 @@ def all_tier() -> list[Job]:
         Job("soundness --self-test", Lane.COMPUTE, f"Scripts/soundness --programs {BUILD} --self-test", [programs]),
         processes(".", tests),
         Job("the engine's example", Lane.WAIT, EMBEDDED_EXAMPLE, [others]),
+        checked_tests("whole clusters", r"^WholeClusterTests\.", checked, variables="STRATA_CLUSTER_SEEDS=150"),
+        checked_tests("the other simulations", r"^SimulationTests\.(?!PlacementScale)", checked),
         # Each parser, of files and of bytes from sockets, reads damaged input for a second.
         command(f"{BUILD}/ParserFuzz", Lane.COMPUTE, others),
         # Hot functions stay free of reference counting, exclusivity checks and allocation; hot paths cost the same.
