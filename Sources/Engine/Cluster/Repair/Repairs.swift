@@ -1,6 +1,6 @@
 // Decides how a running replica is mended, and when (Docs/Decisions/0034-a-cluster-heals-itself.md).
 //
-// - A damaged log whose entries the state covers is trimmed. That needs no peer.
+// - A damaged log is trimmed, if the state's files can cover its entries. That needs no peer.
 // - Any other damage has the replica rebuilt from its peers. A leader first hands over, and a follower waits until its
 //   leader can spare it. So the last leader always keeps its files, and damaged replicas take turns.
 // - A replica whose disk has no room for a snapshot gives up its damaged copies, and then its old state.
@@ -30,11 +30,17 @@ final class Repairs: HostPart {
     /// Nanoseconds for which a replica that can't vote waits for a leader before it asks for the operator, and repeats that.
     private static let leaderlessTime: UInt64 = 10_000_000_000
 
+    /// Nanoseconds after which a replica is rebuilt whose damaged log was not trimmed. A store's files cover no entry
+    /// after its last command, and a full disk may prevent their flush.
+    private static let trimTime: UInt64 = 10_000_000_000
+
     /// A replica with trouble.
     private struct Case {
         weak var group: Group?
         /// When the damage was found.
         var damagedSince: UInt64?
+        /// The damage of a log that is being trimmed, and when that must be done.
+        var trim: (reason: String, due: UInt64)?
         var refusedSnapshots: Int = 0
         var resignations: Int = 0
         var nextResignation: UInt64 = 0
@@ -69,11 +75,16 @@ final class Repairs: HostPart {
         let mayTrim = group.id != .controller || inbox.allows(FeatureLevel.topicPlacement)
         if part == .log, group.machine.replay == .everyEntry, mayTrim, let snapshots = group.snapshots {
             snapshots.discardLog(through: group.core.lastIndex)
+            if self[group].trim == nil { self[group].trim = (reason, now + Self.trimTime) }
             return context.diagnostics.report(.damagedReplica, "\(name): \(reason); the log is trimmed past the damage")
         }
         let isAlone = group.core.voters == [member.id] && !canReplay(group)
         let remedy = isAlone ? "; no other replica has it: " + context.callbacks.remedy(group.id, part) : ""
         context.diagnostics.report(.damagedReplica, "\(name): \(reason)\(remedy)")
+        mark(group, because: reason)
+    }
+
+    private func mark(_ group: Group, because reason: String) {
         guard group.damage == nil else { return }
         group.noteDamage(reason)
         (self[group].damagedSince, nextLook) = (now, now)
@@ -96,6 +107,7 @@ final class Repairs: HostPart {
         return cases.keys.sorted().compactMap { id in
             guard let group = groups[id] else { return nil }
             watchLeader(of: group)
+            watchTrim(of: group)
             return group.damage.flatMap { isTimeToRebuild(group) ? (id, $0) : nil }
         }
     }
@@ -125,6 +137,13 @@ final class Repairs: HostPart {
         }
         self[group].resignations += 1
         self[group].nextResignation = now + min(Self.resignPauseMin << min(count, 16), Self.resignPauseMax)
+    }
+
+    private func watchTrim(of group: Group) {
+        guard let (reason, due) = self[group].trim else { return }
+        guard group.snapshots?.isLogDamaged == true else { return self[group].trim = nil }
+        // The controller's state covers every entry, and it can't be rebuilt while the node runs.
+        if now >= due, group.core.voters.count > 1, group.id != .controller { mark(group, because: reason) }
     }
 
     private func watchLeader(of group: Group) {

@@ -27,8 +27,8 @@ final class Scrubber: HostPart {
     /// The times before which the next step of the pass, and the next urgent one, must not begin.
     private var nextStep: UInt64?
     private var nextUrgentStep: UInt64 = 0
-    /// When the pass began, and its last replica so far.
-    private var pass: (begun: UInt64, last: GroupID)?
+    /// The nanoseconds that the pass has taken at its rate, and its last replica so far.
+    private var pass: (time: UInt64, last: GroupID)?
     private var suspected: [GroupID: UInt64] = [:]
 
     init(context: HostContext, groups: GroupTable) { (self.context, self.groups) = (context, groups) }
@@ -64,11 +64,11 @@ final class Scrubber: HostPart {
     private func continuePass() {
         let rest = groups.withSnapshots.lazy.filter { group in self.pass.map { group.id > $0.last } ?? true }
         if let group = rest.min(by: { $0.id < $1.id }) {
-            pass = (pass?.begun ?? now, group.id)
+            pass = (pass?.time ?? 0, group.id)
             return jobs.append(job(for: group, isUrgent: false))
         }
         HostCounters.add(to: context.counters.scrubPasses)
-        nextStep = now + max(settings.snapshots.scrubPause, Self.restFactor * (now - (pass?.begun ?? now)))
+        nextStep = now + max(settings.snapshots.scrubPause, Self.restFactor * (pass?.time ?? 0))
         pass = nil
     }
 
@@ -82,7 +82,12 @@ final class Scrubber: HostPart {
         let cost = UInt64(max(step.byteCount, Self.stepBytesMin)) * 1_000_000_000
         // A rate that has just become 0 lets this replica's scrub end at the default rate.
         let next = now + cost / (rate > 0 ? rate : SnapshotSettings.usualScrubRate)
-        if job.isUrgent { nextUrgentStep = next } else { nextStep = next }
+        if job.isUrgent {
+            nextUrgentStep = next
+        } else {
+            nextStep = next
+            pass?.time += next - now
+        }
         // A snapshot has replaced what the step was reading.
         return group.snapshots?.isInstalling == true ? nil : step.finding
     }

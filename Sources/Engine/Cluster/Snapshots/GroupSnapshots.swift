@@ -179,7 +179,7 @@ final class GroupSnapshots {
         wake()
     }
 
-    private var isLogDamaged: Bool { log.file.firstIndex <= damagedThrough }
+    var isLogDamaged: Bool { log.file.firstIndex <= damagedThrough }
 
     private func trimLog(of group: Group, into effects: inout SnapshotEffects) {
         guard !sender.isCheckpointing, !receiver.isReceiving else { return }

@@ -24,6 +24,8 @@ struct SnapshotSender {
 
     /// Retry intervals for which a refused checkpoint is offered again.
     private static let refusedIntervalsMax: UInt64 = 5
+    /// How a member of any version says that it has refused the content of files, and not for a reason of its own.
+    private static let wordsOfBadFiles: [String] = ["does not match the manifest", "the received files are refused"]
 
     private let source: SnapshotSource
     /// Members that wait for their turn.
@@ -201,8 +203,7 @@ struct SnapshotSender {
             if index == 0 {
                 effects.problems.append(
                     (.snapshotFailed, "\(source.group): member \(peer) refused the snapshot: \(reason)"))
-                // It had asked for files, so it may have refused their content.
-                if transfer.attempt > 0 { effects.suspectsFiles = true }
+                if Self.wordsOfBadFiles.contains(where: reason.contains) { effects.suspectsFiles = true }
                 pausedUntil = now + source.settings.retryInterval
             }
             end(index: index, now: now, into: &effects)
