@@ -23,7 +23,7 @@ struct WholeClusterTests {
             let lines = Self.count == 1 ? [] : story.lines
             Issue.record("seed \(seed): \(problem.promise)\n\(lines.joined(separator: "\n"))")
         }
-        print(ClusterStory.kinds.map { "\($0) \(counts[$0, default: 0])" }.joined(separator: ", "))
+        print(counts.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }.joined(separator: ", "))
         if Self.count >= 150 {
             #expect(ClusterStory.kinds.filter { counts[$0] == nil } == [], "these never happened")
         }

@@ -22,6 +22,8 @@ final class SimulatedWatcher {
     private var due: UInt64 = 0
     private(set) var told: KeyspaceWatcher
     private(set) var problems: [String] = []
+    /// The batches with events, and the answers that the wanted revision is gone.
+    private(set) var newsCount: Int = 0
 
     init(_ cluster: SimulatedCluster, member: Int, from revision: UInt64) {
         self.cluster = cluster
@@ -63,10 +65,12 @@ final class SimulatedWatcher {
                     record.key, event.kind == .put ? record.value : nil, revision: record.revision, time: time)
             }
             told.receive(events, through: batch.revision)
+            if !events.isEmpty { newsCount += 1 }
         case .ended(let end):
             due = time
             guard case .refused(let refusal) = end else { return }
             if case .compacted(let floor) = refusal, cluster.history != true {
+                newsCount += 1
                 return told.noteCompacted(floor: floor, members: cluster.nodes.count)
             }
             return problems.append("a watch from \(told.next) on member \(member) was refused: \(refusal)")

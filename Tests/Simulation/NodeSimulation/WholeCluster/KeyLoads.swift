@@ -37,7 +37,7 @@ final class KeyspaceLoad: SimulatedLoad {
         var progress = [
             "the clients of the keyspace": clients.calls.count { $0.outcome != .unknown && $0.outcome != .notApplied }
         ]
-        for (number, watcher) in watchers.enumerated() { progress["watcher \(number)"] = Int(watcher.told.next) }
+        for (number, watcher) in watchers.enumerated() { progress["watcher \(number)"] = watcher.newsCount }
         return progress
     }
 

@@ -15,6 +15,8 @@ final class SimulatedOperator {
     private let site: ClusterSite
     private let nemesis: Nemesis
     private var task: Task?
+    /// Goes on beside the planned step, and in every phase.
+    private var replacements: [Task] = []
     private var nextLook: UInt64 = 0
     private var addedCount: Int = 0
     /// Whether the operator knows that no node with a replica is away, and so may accept a loss.
@@ -24,7 +26,7 @@ final class SimulatedOperator {
 
     private var world: SimulatedWorld { site.world }
     private var story: ClusterStory { site.story }
-    var isIdle: Bool { task == nil }
+    var isIdle: Bool { task == nil && replacements.isEmpty }
 
     init(_ site: ClusterSite, nemesis: Nemesis) { (self.site, self.nemesis) = (site, nemesis) }
 
@@ -35,8 +37,9 @@ final class SimulatedOperator {
         guard world.now >= nextLook else { return }
         nextLook = world.now + site.milliseconds(50...250)
         for server in site.servers { try supervise(server) }
+        if try replacements.first?() == true { replacements.removeFirst() }
         if continues, try task?() == true { task = nil }
-        if begins, task == nil, site.chance(0.2), let step = site.pick(site.plan.steps) { try begin(step) }
+        if begins, isIdle, site.chance(0.2), let step = site.pick(site.plan.steps) { try begin(step) }
     }
 
     private func supervise(_ server: SimulatedServer) throws {
@@ -50,6 +53,7 @@ final class SimulatedOperator {
             if !nemesis.explains(failure) { story.fail("a node ends only if its disk fails", failure) }
             node.crash()
         }
+        for outage in node.node?.statuses.outages ?? [] where try obey(outage.reason, at: server) { return }
         if server.health?.problem?.contains("restart this node") == true {
             story.tell("the operator restarts \(server.name), as it asks")
             node.crash()
@@ -71,11 +75,29 @@ final class SimulatedOperator {
 
     /// Runs the command that a node's message names, with the node stopped. Returns false if it names none.
     private func obey(_ message: String, at server: SimulatedServer) throws -> Bool {
+        if message.contains("remove this member") {
+            replace(server)
+            return true
+        }
         guard message.contains("Server storage repair --registry") else { return false }
         story.tell("the operator writes the registry of \(server.name) anew")
         server.node.stop()
         _ = try GroupRegistry.rebuild(directory: "data", fileSystem: server.node.fileSystem)
         return true
+    }
+
+    private func replace(_ server: SimulatedServer) {
+        story.tell("the operator replaces \(server.name)")
+        story.count(ClusterStory.Repair.replacement)
+        site.retire(server)
+        var adding: Task?
+        replacements.append { [unowned self] in
+            if let adding { return try adding() }
+            if holds({ $0.member(server.id) == nil }, orSend: .remove(name: server.name), but: server) {
+                adding = try addNode()
+            }
+            return false
+        }
     }
 
     /// Reads a message in a node's log.
@@ -102,8 +124,7 @@ final class SimulatedOperator {
             task = restart(server)
         case .add:
             guard site.servers.count < 5 else { return }
-            addedCount += 1
-            return task = add(try site.add("added\(addedCount)"))
+            return task = try addNode()
         case .remove:
             guard site.membership?.voters.count ?? 0 > 3, site.membership?.member(server.id) != nil else { return }
             task = drainAndRemove(server)
@@ -134,7 +155,9 @@ final class SimulatedOperator {
         }
     }
 
-    private func add(_ server: SimulatedServer) -> Task {
+    private func addNode() throws -> Task {
+        addedCount += 1
+        let server = try site.add("added\(addedCount)")
         story.tell("the operator: add \(server.name)")
         story.count(ClusterPlan.Step.add)
         return { [unowned self] in
