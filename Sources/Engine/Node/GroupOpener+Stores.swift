@@ -19,7 +19,8 @@ extension GroupOpener {
         /// Checks that the group's state machine can load from a store.
         var check: @Sendable (any KeyValueStore) throws(StorageError) -> Void
 
-        /// The store that the group has run with, if it is opened again. Its holders keep it, and its content is replaced.
+        /// The store that the group has run with, if it is opened again. Its holders keep it, and its content is
+        /// replaced.
         var reused: SwitchableStore?
 
         var storeFolder: String { "\(folder)/\(engine.rawValue)" }

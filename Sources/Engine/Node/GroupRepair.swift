@@ -156,7 +156,8 @@ public enum GroupRepair {
     }
 
     /// Lets a replica that has lost its log vote for any candidate, also for one that lacks some of the lost entries.
-    /// It still can't lead before it has caught up. Returns false, and changes nothing, for a replica that has lost nothing.
+    /// It still can't lead before it has caught up. Returns false, and changes nothing, for a replica that has lost
+    /// nothing.
     package static func acceptLoss(ofRebuilt name: String, in directory: String, fileSystem: any FileSystem)
         throws(NodeError) -> Bool
     {

@@ -20,7 +20,8 @@ final class KeyValueKeeper: @unchecked Sendable {
     private let inbox: HostInbox
     /// Where files are opened.
     private let blocking: any BlockingExecutor
-    /// Counts the rebuilds, so that the confirmation of one does not count for the next. Only the host's thread uses it.
+    /// Counts the rebuilds, so that the confirmation of one does not count for the next. Only the host's thread uses
+    /// it.
     private var round: Int = 0
 
     init(

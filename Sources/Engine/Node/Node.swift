@@ -160,9 +160,7 @@ public final class Node {
         Self.confirm(keeper, access, through: inbox)
         RackReport(rack: options.rack, node: member.id, controller: opened.view, inbox: inbox).check()
         (self.host, self.keeper) = (host, keeper)
-        self.topics = topics
-        self.statuses = statuses
-        self.controller = opened.view
+        (self.topics, self.statuses, self.controller) = (topics, statuses, opened.view)
         broker = ReplicatedBroker(
             inbox: inbox, topics: topics, controller: opened.view, statuses: statuses, clusterID: cluster.id,
             members: host.members, member: member,

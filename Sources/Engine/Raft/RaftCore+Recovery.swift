@@ -58,7 +58,8 @@ extension RaftCore {
         return recovery.lostEnd.map { (request.logTerm, request.index) >= ($0.term, $0.index) } ?? false
     }
 
-    /// Whether the other voters can commit without a follower while it is rebuilt. In a group of two, the leader is enough.
+    /// Whether the other voters can commit without a follower while it is rebuilt. In a group of two, the leader is
+    /// enough.
     package func canSpare(_ follower: NodeID) -> Bool {
         var (voters, able) = (0, 0)
         for slot in progress.indices where progress[slot].isVoter {

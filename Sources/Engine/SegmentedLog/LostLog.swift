@@ -1,5 +1,5 @@
-// Where a damaged log ended. A replica that is rebuilt keeps this in the file `lost` of its new log's folder, so that it
-// can still vote safely. The end must never be lower than an entry that the old log had: if in doubt, it is unknown.
+// Where a damaged log ended. A replica that is rebuilt keeps this in the file `lost` of its new log's folder, so that
+// it can still vote safely. The end must never be lower than an entry that the old log had: if in doubt, it is unknown.
 // Blocks.
 import Base
 package import FileIO

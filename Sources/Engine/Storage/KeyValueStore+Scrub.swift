@@ -1,5 +1,5 @@
-// Reads a store's files in small steps and checks their checksums, so that damage is found before a read needs the data.
-// It delays neither readers nor writers. Blocks.
+// Reads a store's files in small steps and checks their checksums, so that damage is found before a read needs the
+// data. It delays neither readers nor writers. Blocks.
 package import Base
 internal import FileIO
 internal import Synchronization

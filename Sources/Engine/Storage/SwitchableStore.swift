@@ -45,7 +45,8 @@ public final class SwitchableStore: KeyValueStore {
     /// The current store, for a reader of a client; nil from ``discard()`` until ``reveal()``.
     package var readable: (any KeyValueStore)? { state.withLock { $0.isHidden ? nil : $0.current } }
 
-    /// Closes the current store, because an empty one is to replace it. That one must not be read before it has caught up.
+    /// Closes the current store, because an empty one is to replace it. That one must not be read before it has caught
+    /// up.
     package func discard() {
         state.withLock { state in
             (state.isSwitching, state.isHidden) = (true, true)

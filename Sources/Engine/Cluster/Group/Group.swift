@@ -326,8 +326,8 @@ final class Group {
         return seal
     }
 
-    /// The commit index to store with a seal. After a restart without a majority, the node can then apply that much, and
-    /// serve stale reads of keys.
+    /// The commit index to store with a seal. After a restart without a majority, the node can then apply that much,
+    /// and serve stale reads of keys.
     var sealedCommit: LogIndex { id == .keyValue ? min(core.commitIndex, core.durableIndex) : 0 }
 
     func noteDamage(_ reason: String) {

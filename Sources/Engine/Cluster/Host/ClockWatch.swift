@@ -1,5 +1,5 @@
-// Compares this node's Unix time with that of its peers. No commit depends on it. But a leader's clock decides when keys
-// expire and records are removed, so a clock that is far ahead deletes data.
+// Compares this node's Unix time with that of its peers. No commit depends on it. But a leader's clock decides when
+// keys expire and records are removed, so a clock that is far ahead deletes data.
 import Raft
 
 struct ClockWatch {

@@ -1,5 +1,5 @@
-// What a node knows about its own health and that of its peers: pauses of its process, a stalled disk, lag, silent peers,
-// and round-trip times. All groups share this knowledge, so a sleeping group needs no heartbeats of its own.
+// What a node knows about its own health and that of its peers: pauses of its process, a stalled disk, lag, silent
+// peers, and round-trip times. All groups share this knowledge, so a sleeping group needs no heartbeats of its own.
 import Raft
 import Synchronization
 
@@ -130,8 +130,8 @@ final class Liveness: HostPart {
         context.diagnostics.report(
             .clockSkew,
             "the clock of \(context.member(peer)?.name ?? "\(peer)") is \(skew.magnitude / 1000) s "
-                + "\(skew > 0 ? "ahead of" : "behind") this node's. A leader whose clock is ahead expires keys and removes "
-                + "records early: set the clocks with NTP")
+                + "\(skew > 0 ? "ahead of" : "behind") this node's. A leader whose clock is ahead expires keys and "
+                + "removes records early: set the clocks with NTP")
     }
 
     /// Sends the echoes that are due, and adapts all groups' election timeouts to the answers so far.

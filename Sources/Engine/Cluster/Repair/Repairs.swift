@@ -17,7 +17,8 @@ package enum ReplicaPart: Sendable {
 enum RepairRequest: Equatable {
     /// A snapshot of this leader can't be made, or its files were refused.
     case verify
-    /// The disk lacks this many bytes for a snapshot; nil if it is full, and drops the entries that rebuild the replica.
+    /// The disk lacks this many bytes for a snapshot; nil if it is full, and drops the entries that rebuild the
+    /// replica.
     case makeRoom(bytes: UInt64?)
 }
 
@@ -27,7 +28,8 @@ final class Repairs: HostPart {
     /// A leader that can't send its files hands over again after this many nanoseconds, which double up to the maximum.
     private static let resignPauseMin: UInt64 = 1_000_000_000
     private static let resignPauseMax: UInt64 = 60_000_000_000
-    /// Nanoseconds for which a replica that can't vote waits for a leader before it asks for the operator, and repeats that.
+    /// Nanoseconds for which a replica that can't vote waits for a leader before it asks for the operator, and repeats
+    /// that.
     private static let leaderlessTime: UInt64 = 10_000_000_000
 
     /// Nanoseconds after which a replica is rebuilt whose damaged log was not trimmed. A store's files cover no entry
@@ -155,8 +157,8 @@ final class Repairs: HostPart {
         context.diagnostics.report(
             .damagedReplica,
             "\(context.callbacks.nameOfGroup(group.id)) has no leader, and this replica may have lost entries that the "
-                + "others lack. Start all nodes with a replica. If it then has no leader either, those entries are gone: "
-                + context.callbacks.remedy(group.id, .log))
+                + "others lack. Start all nodes with a replica. If it then has no leader either, those entries are "
+                + "gone: " + context.callbacks.remedy(group.id, .log))
     }
 
     // MARK: snapshots

@@ -20,7 +20,7 @@ package struct ClusterDocument: Codable, Sendable {
         /// The program's version; nil if the member did not answer.
         package var version: String?
         /// Committed entries that it lacks, over the groups that it holds; nil when it did not answer, or when one of
-        /// these groups does not run there.
+        /// these groups does not run there. Without a majority it counts against the longest log of those who answer.
         package var behind: UInt64?
         /// The highest feature level that it supports; nil if unknown.
         package var featureLevel: UInt32?

@@ -6,6 +6,7 @@ package import Raft
 package struct MemberReport: Hashable, Sendable {
     package var version: String
     /// Committed entries that the member lacks, over all its groups; nil if one of them does not run there.
+    /// Without a majority nobody knows what is committed, so it counts against the longest log of those who answer.
     package var entriesBehind: UInt64?
     /// Nil for this node, and for a member whose version does not tell it.
     package var traffic: NodeTraffic?

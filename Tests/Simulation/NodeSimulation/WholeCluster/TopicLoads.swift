@@ -117,7 +117,8 @@ private final class PlainProducer {
     }
 }
 
-/// Reads as Kafka's consumers do: it stays at its node until that answers with an error or another epoch, or not at all.
+/// Reads as Kafka's consumers do: it stays at its node until that answers with an error or another epoch, or not at
+/// all.
 private final class SettledConsumer {
     let partition: NamedPartition
     private unowned let run: TransactionRun
