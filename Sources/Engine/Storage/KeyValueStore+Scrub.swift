@@ -19,6 +19,8 @@ extension LSMStore {
         let tables = tree.current.version.levels.flatMap(\.self)
         guard let table = position.next(of: tables, number: \.metadata.number) else { return nil }
         let (offset, size) = (position.offset, table.metadata.fileSize)
+        // A snapshot may have brought a shorter table with the same number.
+        guard offset <= size else { return nil }
         let count = Int(min(UInt64(bytesMax), size - offset))
         let bytes = try disk { () throws(FileIOError) in try table.file.read(count: count, at: offset) }
         guard position.add(bytes, ofFileWith: size, checksum: table.metadata.checksum) else {

@@ -17,6 +17,10 @@ final class Scrubber: HostPart {
         weak var group: Group?
         var step: ScrubStep
         let isUrgent: Bool
+        let installCount: Int?
+
+        /// Whether a snapshot has replaced the files, so that the step's place means nothing. Its own were checked.
+        var isOutdated: Bool { group?.snapshots.map { $0.isInstalling || $0.installCount != installCount } ?? true }
     }
 
     let context: HostContext
@@ -42,7 +46,9 @@ final class Scrubber: HostPart {
     }
 
     private func job(for group: Group, isUrgent: Bool) -> Job {
-        Job(id: group.id, group: group, step: ScrubStep(through: group.applier.applied), isUrgent: isUrgent)
+        Job(
+            id: group.id, group: group, step: ScrubStep(through: group.applier.applied), isUrgent: isUrgent,
+            installCount: group.snapshots?.installCount)
     }
 
     /// Begins the next step, if it is due.
@@ -56,6 +62,7 @@ final class Scrubber: HostPart {
         guard !isReading, now >= (jobs.first?.isUrgent == true ? nextUrgentStep : due) else { return }
         if jobs.isEmpty, settings.snapshots.scrubBytesPerSecond.value > 0 { continuePass() }
         guard let job = jobs.first, let group = job.group, let snapshots = group.snapshots else { return }
+        guard !job.isOutdated else { return jobs.removeFirst(1) }
         let (step, log, store) = (job.step, group.log.file, snapshots.source.store)
         isReading = true
         snapshots.submit(SnapshotTask(group: job.id) { SnapshotOutcome(content: .scrubbed(step.next(log, store))) })
@@ -88,7 +95,6 @@ final class Scrubber: HostPart {
             nextStep = next
             pass?.time += next - now
         }
-        // A snapshot has replaced what the step was reading.
-        return group.snapshots?.isInstalling == true ? nil : step.finding
+        return job.isOutdated ? nil : step.finding
     }
 }

@@ -20,6 +20,8 @@ final class GroupSnapshots {
     private var idleAt: LogIndex?
     /// Submitted tasks whose outcome has not arrived.
     private var taskCount: Int = 0
+    /// Counts the installations that have begun. Each replaces the files, and the new ones may have the old numbers.
+    private(set) var installCount: Int = 0
     /// The log is damaged at or before this entry, and is trimmed until it begins after it.
     private var damagedThrough: LogIndex = 0
 
@@ -249,6 +251,7 @@ final class GroupSnapshots {
     func beginInstalling(_ point: SnapshotPoint, in group: Group) {
         assert(!group.applier.isWorking && !isInstalling, "an installation has the state machine to itself")
         let (install, nextOffset) = receiver.beginInstalling(point)
+        installCount += 1
         group.applier.discardFetched()
         // This node can't tell whether the snapshot includes these writes.
         group.proposer.giveUp(through: point.index, because: "the node fell behind and received a snapshot")
