@@ -140,7 +140,8 @@ final class SimulatedConsumer: Sendable {
 
     /// Fetches the committed offsets of newly assigned partitions.
     private func fetchOffsets(from groups: ReplicatedGroups) {
-        let missing = state.withLock { state in state.owned.filter { $0.value == nil }.map(\.key) }
+        // Else it could resume before an offset that its own commit is about to store.
+        let missing = state.withLock { $0.isCommitting ? [] : $0.owned.filter { $0.value == nil }.map(\.key) }
         guard !missing.isEmpty else { return }
         let (expected, asker) = (ledger.acknowledged, state.withLock { ($0.connection, $0.epoch) })
         groups.offsets(of: Self.group) { [self] result in
@@ -167,7 +168,8 @@ final class SimulatedConsumer: Sendable {
         let (epoch, connection) = state.withLock { ($0.epoch, $0.connection) }
         let commit = NamedCommit(group: Self.group, member: id, epoch: epoch, offsets: offsets)
         node.consumerGroups.commit([commit]) { [self] results in
-            state.withLock { if $0.connection == connection { $0.isCommitting = false } }
+            guard state.withLock({ $0.connection == connection }) else { return }
+            state.withLock { $0.isCommitting = false }
             guard case .success = results[0] else { return }
             let places = offsets.map { (TopicPartition(topic: $0.topicID, partition: $0.partition), $0.offset) }
             ledger.commit(Dictionary(uniqueKeysWithValues: places))
