@@ -349,7 +349,8 @@ final class Group {
     /// Records what an append or a heartbeat of the leader says about this replica.
     func note(fromLeader message: borrowing Message) {
         lag.note(leaderCommit: message.leaderCommit)
-        if message.kind == .heartbeat { sparedAt = message.reject ? 0 : context.now }
+        // Up to 0.18.0 a leader sends no commit index here, and can't tell whether it can spare a follower.
+        if message.kind == .heartbeat { sparedAt = message.reject || message.logTerm == 0 ? 0 : context.now }
     }
 
     /// Whether the replica lags too far to serve.
@@ -361,13 +362,15 @@ final class Group {
         if isBehind != wasBehind { context.schedule.touch(self) }
     }
 
-    /// Transfers the leadership if `successor` has nearly caught up, and returns whether it did. ``ledSince`` starts
-    /// again, so that a transfer that fails is not repeated at once.
+    /// Starts ``ledSince`` again, so that a transfer that fails is not repeated at once.
+    func restartTenure() { ledSince = context.now }
+
+    /// Transfers the leadership if `successor` has nearly caught up, and returns whether it did.
     func yield(to successor: NodeID) -> Bool {
         guard GroupMembers.isCaughtUp(match: core.matchIndex(of: successor), lastIndex: core.lastIndex) else {
             return false
         }
-        ledSince = context.now
+        restartTenure()
         step(.transferLeadership(to: successor))
         return true
     }

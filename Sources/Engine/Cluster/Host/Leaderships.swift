@@ -121,9 +121,11 @@ final class Leaderships: HostPart {
     /// Hands a group to a voter that keeps up with applying, if this node does not.
     private func yieldForLag(_ group: Group) -> Bool {
         guard group.lag.nanoseconds >= ApplyLag.unfitToLead, !group.isTransferring,
+            now >= group.ledSince + ApplyLag.unfitToServe,
             let successor = successor(of: group), liveness.canLead(successor)
         else { return false }
         // The log of a successor that keeps up is long enough, however many entries this node has proposed meanwhile.
+        group.restartTenure()
         return resign(from: group)
     }
 
