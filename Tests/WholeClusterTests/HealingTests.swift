@@ -92,6 +92,20 @@ private let second = SimulatedTime.second
         #expect(try run.keys(of: TransactionRun.left).count == 20)
     }
 
+    @Test func aRunningReplicaKnowsItsEndWhateverItsFilesShow() throws {
+        let run = try records(on: cluster(seed: 2))
+        let leader = try run.leader(of: TransactionRun.left)
+        let damaged = try #require(run.nodes.first { $0 !== leader })
+        let files = try DiskImage(of: "data/events-0", on: damaged.fileSystem).files
+        for path in files.keys where path.hasSuffix(".log") {
+            try damaged.fileSystem.open(path, .readWrite).truncate(to: 0)
+        }
+        #expect(run.world.run(for: 30 * second) { hasSaid("is rebuilt", damaged) })
+        #expect(hasSaid("votes only for replicas with all its entries", damaged))
+        try run.make(damaged, lead: TransactionRun.left)
+        #expect(try run.keys(of: TransactionRun.left).count == 20)
+    }
+
     @Test(arguments: [2, 3] as [UInt64])
     func aLeaderWithADamagedTableLetsAnotherSendTheSnapshot(seed: UInt64) throws {
         let cluster = try cluster(seed: seed, scrubs: false)

@@ -65,7 +65,8 @@ extension GroupOpener {
                 "\(damage); there is no other replica to rebuild it from, so it stays closed: restore \(folder) from a "
                     + "backup")
         }
-        let end = try beginRebuilding(files, group.hardStateFile, because: damage, mayLackEnd: mayLackEnd)
+        let end = try beginRebuilding(
+            files, group.hardStateFile, because: ReplicaDamage(damage, logEnd: mayLackEnd ? .unknown : .inFiles))
         return (try openEmpty(files, group.hardStateFile, lostEnd: end), nil)
     }
 

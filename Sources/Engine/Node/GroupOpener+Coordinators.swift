@@ -24,7 +24,7 @@ extension GroupOpener {
 
     /// - Parameter damage: see ``open(_:_:with:damage:)``.
     func openCoordinator(
-        _ partition: HeldPartition, _ files: GroupFiles, damage: String?
+        _ partition: HeldPartition, _ files: GroupFiles, damage: ReplicaDamage?
     ) throws(NodeError) -> OpenedCoordinator {
         var stores = options.storage
         // All coordinators together must fit into the reserve of a small disk.
@@ -48,7 +48,7 @@ extension GroupOpener {
         } catch {
             opened.store.close()
             guard error.isDamage, damage == nil else { throw .storage(error) }
-            return try openCoordinator(partition, files, damage: "\(error)")
+            return try openCoordinator(partition, files, damage: ReplicaDamage("\(error)"))
         }
     }
 }

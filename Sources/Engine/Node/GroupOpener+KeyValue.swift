@@ -41,7 +41,8 @@ extension GroupOpener {
     }
 
     private func startGroup(
-        on host: ClusterHost, initial: GroupMembership, damage: String? = nil, clock: @escaping @Sendable () -> UInt64
+        on host: ClusterHost, initial: GroupMembership, damage: ReplicaDamage? = nil,
+        clock: @escaping @Sendable () -> UInt64
     ) throws(NodeError) -> (files: GroupFiles, place: StorePlace, store: SwitchableStore, machine: KeyValueMachine)? {
         let wanted = min(Self.segmentBytesMax, options.settings.snapshots.logRetainedBytes / 4)
         let files = GroupFiles(
@@ -72,7 +73,7 @@ extension GroupOpener {
             guard error.scope != .node else { throw .storage(error) }
             opened.store.close()
             if error.isDamage, damage == nil {
-                return try startGroup(on: host, initial: initial, damage: "\(error)", clock: clock)
+                return try startGroup(on: host, initial: initial, damage: ReplicaDamage("\(error)"), clock: clock)
             }
             host.setUnavailable(.keyValue, because: "its store can't be read: \(error)")
             return nil

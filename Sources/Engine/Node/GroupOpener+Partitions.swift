@@ -28,7 +28,7 @@ extension GroupOpener {
     ///   - damage: see ``open(_:damage:)``.
     ///   - threads: open several at once.
     func open(
-        _ partitions: [HeldPartition], damage: String? = nil, on threads: any BlockingExecutor,
+        _ partitions: [HeldPartition], damage: ReplicaDamage? = nil, on threads: any BlockingExecutor,
         done: ([OpenedPartition]) -> Void
     ) {
         for first in stride(from: 0, to: partitions.count, by: Self.partitionsPerNote) {
@@ -54,7 +54,7 @@ extension GroupOpener {
         }
     }
 
-    private func open(_ partition: HeldPartition, damage: String?) throws(NodeError) -> OpenedReplica {
+    private func open(_ partition: HeldPartition, damage: ReplicaDamage?) throws(NodeError) -> OpenedReplica {
         guard budget.admit(partition.group) else {
             throw .refused(replica: partition.title, why: budget.refusal)
         }
@@ -67,6 +67,7 @@ extension GroupOpener {
             let folder = "\(options.directory)/\(partition.title)"
             let owner = owner(of: partition)
             let foreign = try onDisk { () throws(FileIOError) in try owner.problem(in: folder, fileSystem) }
+                .map { ReplicaDamage($0, logEnd: .unknown) }
             if !partition.isFounder, !registry.contains(files.name) { try beginWithoutVote(files) }
             let replica: OpenedReplica
             if partition.isCoordinator {
@@ -88,7 +89,9 @@ extension GroupOpener {
         }
     }
 
-    private func openRecords(of id: GroupID, _ files: GroupFiles, damage: String?) throws(NodeError) -> OpenedReplica {
+    private func openRecords(of id: GroupID, _ files: GroupFiles, damage: ReplicaDamage?) throws(NodeError)
+        -> OpenedReplica
+    {
         let group = try open(files, damage: damage)
         do throws(SegmentedLogError) {
             let folder = BaseFolder(group.log.path, of: id, beside: membershipFile(of: files.name), on: fileSystem)
@@ -97,7 +100,7 @@ extension GroupOpener {
         } catch {
             // With a damage, the replica has begun with an empty folder.
             guard error.isDamage, damage == nil else { throw .log(error) }
-            return try openRecords(of: id, files, damage: "\(error)")
+            return try openRecords(of: id, files, damage: ReplicaDamage("\(error)"))
         }
     }
 

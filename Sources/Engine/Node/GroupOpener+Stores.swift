@@ -35,12 +35,13 @@ extension GroupOpener {
     /// Opens store and log.
     /// - Parameter damage: found while the group ran; its files are not used again.
     func open(
-        _ files: GroupFiles, _ state: HardStateFile, with place: StorePlace, damage known: String? = nil
+        _ files: GroupFiles, _ state: HardStateFile, with place: StorePlace, damage known: ReplicaDamage? = nil
     ) throws(NodeError) -> OpenedStore {
         // This also removes the checkpoints, whose links would hold the space of the old files.
         try finishInstall(files, state, place)
         if let known, hasPeers(files) { return try rebuild(files, state, place, because: known) }
-        let (store, storeDamage) = if let known { (SwitchableStore?.none, known) } else { try openStoreIfWhole(place) }
+        let (store, storeDamage) =
+            if let known { (SwitchableStore?.none, known.reason) } else { try openStoreIfWhole(place) }
         switch try openLog(of: files, state) {
         case .whole(let group):
             if let store {
@@ -49,12 +50,13 @@ extension GroupOpener {
                 }
                 let isShort = group.log.lastIndex < store.flushed.index
                 store.close()
-                return try rebuild(files, state, place, because: gap, mayLackEnd: isShort)
+                return try rebuild(
+                    files, state, place, because: ReplicaDamage(gap, logEnd: isShort ? .unknown : .inFiles))
             }
             // Damage that was found while the group ran may be in the log, and not in the store.
             guard group.log.firstIndex == 1,
                 known == nil || (try? group.log.hash(from: 1, through: group.log.lastIndex)) != nil
-            else { return try rebuild(files, state, place, because: storeDamage) }
+            else { return try rebuild(files, state, place, because: known ?? ReplicaDamage(storeDamage)) }
             diagnostics.report(
                 .damagedReplica,
                 "\(files.title): \(storeDamage); the store is made anew from the log, which is complete")
@@ -62,15 +64,14 @@ extension GroupOpener {
             return opened(files, place, try openStore(place), group)
         case .damaged(let error):
             store?.close()
-            return try rebuild(files, state, place, because: "\(error)", mayLackEnd: error.code == .incomplete)
+            return try rebuild(files, state, place, because: ReplicaDamage(opening: error))
         }
     }
 
     private func rebuild(
-        _ files: GroupFiles, _ state: HardStateFile, _ place: StorePlace, because damage: String,
-        mayLackEnd: Bool = false
+        _ files: GroupFiles, _ state: HardStateFile, _ place: StorePlace, because damage: ReplicaDamage
     ) throws(NodeError) -> OpenedStore {
-        let end = try beginRebuilding(files, state, because: damage, mayLackEnd: mayLackEnd)
+        let end = try beginRebuilding(files, state, because: damage)
         try setAside(place.storeFolder)
         let group = try openEmpty(files, state, lostEnd: end)
         return opened(files, place, try openStore(place), group)

@@ -80,7 +80,7 @@ struct GroupOpener: Sendable {
     /// Opens a group that has no store.
     /// - Parameter damage: found while the group ran; its log is not used again.
     /// - Throws: ``NodeError/refused(replica:why:)`` when it is damaged and can't be rebuilt.
-    func open(_ files: GroupFiles, damage: String? = nil) throws(NodeError) -> OpenedGroup {
+    func open(_ files: GroupFiles, damage: ReplicaDamage? = nil) throws(NodeError) -> OpenedGroup {
         let state = try openState(of: files)
         if let damage {
             let end = try beginRebuilding(files, state, because: damage)
@@ -90,7 +90,7 @@ struct GroupOpener: Sendable {
         case .whole(let group):
             return group
         case .damaged(let damage):
-            let end = try beginRebuilding(files, state, because: "\(damage)", mayLackEnd: damage.code == .incomplete)
+            let end = try beginRebuilding(files, state, because: ReplicaDamage(opening: damage))
             return try openAgain(files, state, lostEnd: end)
         }
     }
@@ -242,12 +242,12 @@ struct GroupOpener: Sendable {
     func refusal(_ files: GroupFiles, _ why: String) -> NodeError { .refused(replica: files.title, why: why) }
 
     /// Durably records that the replica can't vote until it has caught up. Call it before replacing the log.
-    /// - Parameter mayLackEnd: whether the damage shows that files of the log were deleted, cut or replaced.
     /// - Returns: the last entry that the replica has had; nil if that is unknown.
     /// - Throws: ``NodeError/refused(replica:why:)`` when no peer is known to have the data.
-    func beginRebuilding(_ files: GroupFiles, _ state: HardStateFile, because why: String, mayLackEnd: Bool = false)
+    func beginRebuilding(_ files: GroupFiles, _ state: HardStateFile, because damage: ReplicaDamage)
         throws(NodeError) -> LogFloor?
     {
+        let why = damage.reason
         guard hasPeers(files) else {
             throw refusal(
                 files,
@@ -264,7 +264,12 @@ struct GroupOpener: Sendable {
                 "\(why); it may be the only replica that has all records, so it stays closed until another node leads "
                     + "the partition; if none does, restore the files from a backup" + acceptingLoss(of: files))
         }
-        let end = mayLackEnd ? nil : try lastEntry(of: files, state)
+        let end: LogFloor? =
+            switch damage.logEnd {
+            case .inFiles: try lastEntry(of: files, state)
+            case .known(let end): end
+            case .unknown: nil
+            }
         let vote = end == nil ? "has no vote" : "votes only for replicas with all its entries"
         diagnostics.report(
             .damagedReplica, "\(files.title): \(why); it is rebuilt from its peers and \(vote) until it has caught up")

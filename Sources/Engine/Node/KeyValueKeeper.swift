@@ -35,7 +35,7 @@ final class KeyValueKeeper: @unchecked Sendable {
     }
 
     /// Returns what rebuilds the replica, on the host's thread and once its files are no longer in use.
-    func rebuilding(because damage: String) -> @Sendable () -> Void {
+    func rebuilding(because damage: ReplicaDamage) -> @Sendable () -> Void {
         { [self] in
             round += 1
             blocking.run { [self] in
@@ -48,7 +48,9 @@ final class KeyValueKeeper: @unchecked Sendable {
         }
     }
 
-    private func finish(_ result: Result<GroupOpener.OpenedStore, NodeError>, damage: String, on host: ClusterHost) {
+    private func finish(
+        _ result: Result<GroupOpener.OpenedStore, NodeError>, damage: ReplicaDamage, on host: ClusterHost
+    ) {
         switch result {
         case .success(let opened):
             machine.restart(with: opened.snapshots)

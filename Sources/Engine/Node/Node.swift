@@ -181,8 +181,10 @@ public final class Node {
     ) {
         host.connect { id in
             topics.name(of: id)
-        } reopen: { id, damage in
-            id == .keyValue
+        } reopen: { [unowned host] id, reason in
+            let end = host.logEnd(of: id).map { ReplicaDamage.LogEnd.known(LogFloor(index: $0.index, term: $0.term)) }
+            let damage = reason.map { ReplicaDamage($0, logEnd: end ?? .unknown) }
+            return id == .keyValue
                 ? damage.flatMap { keys()?.keeper?.rebuilding(because: $0) } : keeper.reopening(id, damage: damage)
         } outageObserver: { group, outage in
             statuses.set(outage, of: group)

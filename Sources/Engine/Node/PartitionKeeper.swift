@@ -27,7 +27,7 @@ final class PartitionKeeper: Sendable {
         var phase = Phase.closed
         /// Set while the replica is refused, and no peer is known to have the records; with the damage that was found
         /// while it ran. Replay may have shown an outdated assignment, or a peer may turn out to lead.
-        var refusal: (held: HeldPartition, damage: String?)?
+        var refusal: (held: HeldPartition, damage: ReplicaDamage?)?
     }
 
     private struct State {
@@ -119,7 +119,7 @@ final class PartitionKeeper: Sendable {
 
     /// Rebuilds a replica that was refused for want of a peer, now that another node has announced that it leads.
     func noteLeaderElsewhere(of group: GroupID) {
-        let next = state.withLock { state -> (held: HeldPartition, damage: String?)? in
+        let next = state.withLock { state -> (held: HeldPartition, damage: ReplicaDamage?)? in
             guard state.isCurrent, let slot = state.slots[group], slot.phase == .open, let refusal = slot.refusal,
                 var wanted = slot.wanted, !wanted.isOnlyReplica
             else { return nil }
@@ -167,7 +167,7 @@ final class PartitionKeeper: Sendable {
     private enum Step {
         case open(HeldPartition)
         case update(HeldPartition)
-        case reopen(HeldPartition, damage: String?)
+        case reopen(HeldPartition, damage: ReplicaDamage?)
         case remove(HeldPartition)
     }
 
@@ -226,7 +226,7 @@ final class PartitionKeeper: Sendable {
 
     // MARK: opening
 
-    private func open(_ partitions: [HeldPartition], damage: String? = nil) {
+    private func open(_ partitions: [HeldPartition], damage: ReplicaDamage? = nil) {
         guard !partitions.isEmpty else { return }
         blocking.run { [self] in
             // A replica that is being reopened still has its store or its base open.
@@ -247,7 +247,7 @@ final class PartitionKeeper: Sendable {
         state.withLock { $0.bases.removeValue(forKey: group) }?.close()
     }
 
-    private func finish(_ item: GroupOpener.OpenedPartition, damage: String?, on host: ClusterHost) {
+    private func finish(_ item: GroupOpener.OpenedPartition, damage: ReplicaDamage?, on host: ClusterHost) {
         let held = item.held
         let isRefusedAlone = if case .failure(.refused) = item.result { held.peerCopy != .proven } else { false }
         state.withLock { state in
@@ -298,12 +298,12 @@ final class PartitionKeeper: Sendable {
     }
 
     /// Returns a closure that reopens a failed partition; nil if the group is not a partition.
-    func reopening(_ group: GroupID, damage: String?) -> (@Sendable () -> Void)? {
+    func reopening(_ group: GroupID, damage: ReplicaDamage?) -> (@Sendable () -> Void)? {
         guard state.withLock({ $0.slots[group] != nil }) else { return nil }
         return { [self] in openAgain(group, damage: damage) }
     }
 
-    private func openAgain(_ group: GroupID, damage: String?) {
+    private func openAgain(_ group: GroupID, damage: ReplicaDamage?) {
         let wanted = state.withLock { state -> HeldPartition? in
             guard let slot = state.slots[group], slot.phase == .open else { return nil }
             state.slots[group]?.phase = .opening

@@ -52,6 +52,23 @@ extension RaftCore {
     /// Tells a recovering member the last entry that its log had before the loss, or a later one.
     package mutating func noteLostEnd(_ end: SnapshotPoint) { recovery?.lostEnd = end }
 
+    /// The last entry of this member's log, or of the one that it has lost; nil if that end is unknown.
+    package var lastEverHeld: SnapshotPoint? {
+        let last = SnapshotPoint(index: lastIndex, term: lastTerm)
+        guard let recovery else { return last }
+        return recovery.lostEnd.map { ($0.term, $0.index) > (last.term, last.index) ? $0 : last }
+    }
+
+    /// Whether this member leads, and knows that each other voter lacks committed entries.
+    package var isLastWholeVoter: Bool {
+        guard role == .leader else { return false }
+        // A match of 0 says that the follower has not answered yet.
+        return !progress.indices.contains { slot in
+            progress[slot].isVoter && progress[slot].id != id && !progress[slot].isRecovering
+                && (progress[slot].match == 0 || progress[slot].match >= commitIndex)
+        }
+    }
+
     /// Whether a candidate has every committed entry that this member may have acknowledged and lost.
     func hasAllThatWasLost(_ request: Message) -> Bool {
         guard let recovery else { return true }

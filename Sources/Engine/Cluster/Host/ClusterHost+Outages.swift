@@ -43,6 +43,10 @@ extension ClusterHost {
             setUnavailable(id, because: reason, retry: passes ? context.callbacks.reopen(id, nil) : nil)
         case .damagedLog:
             guard let group = groups[id] else { return }
+            if group.core.voters.count > 1, group.core.isLastWholeVoter {
+                let remedy = context.callbacks.remedy(id, .log)
+                return setUnavailable(id, because: "\(reason); no other replica has all its entries: \(remedy)")
+            }
             // A cluster's new voters can't rebuild a store that they have not received yet.
             let isOnlyCopy =
                 group.machine.replay == .everyEntry && group.core.voters == [member.id]

@@ -174,6 +174,9 @@ public final class ClusterHost: HostPart {
     /// Tells a replica that is rebuilt where its lost log ended, so that it can vote. Call it right after adding it.
     package func noteLostEnd(_ end: SnapshotPoint, of id: GroupID) { groups[id]?.noteLostEnd(end) }
 
+    /// The last entry that a running replica has had, also in a log that it has lost; nil if that is unknown.
+    package func logEnd(of id: GroupID) -> SnapshotPoint? { groups[id]?.core.lastEverHeld }
+
     /// Whether the group runs here.
     public func hasGroup(_ id: GroupID) -> Bool { groups[id] != nil }
 

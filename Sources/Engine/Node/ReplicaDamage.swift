@@ -1,0 +1,25 @@
+// Why a replica is rebuilt, and where its log ended. With the end it can still vote; with one that is too low, its
+// vote could cost acknowledged entries.
+import SegmentedLog
+
+struct ReplicaDamage: Sendable {
+    enum LogEnd: Sendable {
+        /// The files show it. That holds only right after they were opened: the newest entries of a running log may
+        /// be in the journal alone, and its floor is seconds old.
+        case inFiles
+        /// The replica knew it while it ran.
+        case known(LogFloor)
+        /// Files of the log were deleted, cut or replaced.
+        case unknown
+    }
+
+    let reason: String
+    let logEnd: LogEnd
+
+    init(_ reason: String, logEnd: LogEnd = .inFiles) { (self.reason, self.logEnd) = (reason, logEnd) }
+
+    /// Damage that kept a log from opening.
+    init(opening error: SegmentedLogError) {
+        self.init("\(error)", logEnd: error.code == .incomplete ? .unknown : .inFiles)
+    }
+}
