@@ -158,6 +158,17 @@ private let second = SimulatedTime.second
         }
     }
 
+    @Test func aTornOwnerFileCostsNoReplica() throws {
+        let run = try records(on: cluster(seed: 2, scrubs: false))
+        let node = run.nodes[0]
+        node.stop()
+        try node.fileSystem.open("data/events-0/owner", .readWrite).write(bytes: [0, 0, 0, 0], at: 24)
+        try node.start()
+        try run.make(node, lead: TransactionRun.left)
+        #expect(node.reports.texts(of: .damagedReplica) == [])
+        #expect(try node.fileSystem.readFile("data/events-0/owner", bytesMax: 4096)?.contains(0) == false)
+    }
+
     @Test func onlyTheOperatorLetsAReplicaLeadThatLacksRecords() throws {
         let run = try records(on: cluster(seed: 2, scrubs: false))
         let (lagging, damaged) = (run.nodes[0], run.nodes[1])

@@ -20,21 +20,24 @@ struct LogOwner {
 
     /// Returns an error message if the folder's owner file names another group or cluster.
     func problem(in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) -> String? {
-        guard let bytes = try fileSystem.readFile("\(folder)/\(Self.fileName)", bytesMax: Self.bytesMax) else {
-            return nil
-        }
-        let found = String(decoding: bytes, as: UTF8.self)
-        guard found != line, found.hasPrefix("strata log of "), found.hasSuffix("\n") else { return nil }
+        guard let found = try Self.line(in: folder, fileSystem), found != line else { return nil }
         return "its folder \(folder) holds the \(found.dropFirst("strata ".count).dropLast()): put both where they "
             + "belong"
     }
 
     /// Reads a folder's owner file; nil if it is missing or malformed.
     static func read(in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) -> LogOwner? {
-        guard let bytes = try fileSystem.readFile("\(folder)/\(fileName)", bytesMax: bytesMax) else { return nil }
-        let words = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isWhitespace).map(String.init)
-        guard words.count == 8, words[..<3] == ["strata", "log", "of"], let group = UInt64(words[5]) else { return nil }
+        let words = try line(in: folder, fileSystem)?.split(whereSeparator: \.isWhitespace).map(String.init) ?? []
+        guard words.count == 8, let group = UInt64(words[5]) else { return nil }
         return LogOwner(title: words[3], group: GroupID(rawValue: group), cluster: words[7])
+    }
+
+    /// Nil if the file is missing or incomplete. It is not synced, so a power cut may leave zeros anywhere in it.
+    private static func line(in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) -> String? {
+        guard let bytes = try fileSystem.readFile("\(folder)/\(fileName)", bytesMax: bytesMax), !bytes.contains(0)
+        else { return nil }
+        let found = String(decoding: bytes, as: UTF8.self)
+        return found.hasPrefix("strata log of ") && found.hasSuffix("\n") ? found : nil
     }
 
     /// Writes the owner file unless it is already correct.
