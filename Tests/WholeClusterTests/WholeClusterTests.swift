@@ -24,7 +24,7 @@ struct WholeClusterTests {
             Issue.record("seed \(seed): \(problem.promise)\n\(lines.joined(separator: "\n"))")
         }
         print(counts.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }.joined(separator: ", "))
-        if Self.count >= 150 {
+        if Self.count >= 200 {
             #expect(ClusterStory.kinds.filter { counts[$0] == nil } == [], "these never happened")
         }
     }

@@ -53,7 +53,7 @@ def all_tier() -> list[Job]:
         Job("soundness --self-test", Lane.COMPUTE, f"Scripts/soundness --programs {BUILD} --self-test", [programs]),
         processes(".", tests),
         Job("the engine's example", Lane.WAIT, EMBEDDED_EXAMPLE, [others]),
-        checked_tests("whole clusters", r"^WholeClusterTests\.", checked, variables="STRATA_CLUSTER_SEEDS=150"),
+        checked_tests("whole clusters", r"^WholeClusterTests\.", checked, variables="STRATA_CLUSTER_SEEDS=200"),
         checked_tests("the other simulations", r"^SimulationTests\.(?!PlacementScale)", checked),
         # Each parser, of files and of bytes from sockets, reads damaged input for a second.
         command(f"{BUILD}/ParserFuzz", Lane.COMPUTE, others),

@@ -10,7 +10,7 @@ final class ClusterStory {
         case acceptedLoss, replacement
     }
 
-    /// The name of each kind of event that 150 runs together must have. The operator's repairs are too rare for that.
+    /// The name of each kind of event that 200 runs together must have. The operator's repairs are too rare for that.
     static let kinds: [String] =
         ClusterPlan.Load.allCases.map(\.rawValue) + ClusterPlan.Fault.allCases.map(\.rawValue)
         + ClusterPlan.Step.allCases.map(\.rawValue) + ClusterPlan.Ending.allCases.map(\.rawValue)
@@ -18,6 +18,7 @@ final class ClusterStory {
     private static let wordings: [(String, Repair)] = [
         ("it is rebuilt from its peers", .rebuild), ("the scrub has found", .scrubFinding),
         ("trimmed past the damage", .trimPastDamage), ("old copies are deleted", .roomForSnapshot),
+        ("no room for that beside the old state", .roomForSnapshot),
     ]
     /// The messages of one kind and node after which only every hundredth is told.
     private static let repeatsMax: Int = 12

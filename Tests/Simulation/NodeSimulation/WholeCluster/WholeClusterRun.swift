@@ -24,6 +24,8 @@ final class WholeClusterRun {
     private let keeper: SimulatedOperator
     private let health: HealthOracle
     private var loads: [any SimulatedLoad] = []
+    /// Also the loads that have stopped, because the world may still call them back.
+    private var begunLoads: [any SimulatedLoad] = []
 
     private var plan: ClusterPlan { site.plan }
     private var story: ClusterStory { site.story }
@@ -81,6 +83,7 @@ final class WholeClusterRun {
         if plan.loads.contains(.counters) { loads.append(CounterLoad(site)) }
         if plan.loads.contains(.reads) { loads.append(ReadOracle(site)) }
         if plan.hasTopics { loads.append(try TopicLoads(site)) }
+        begunLoads = loads
         for load in plan.loads { story.count(load) }
         story.tell("PHASE: faults")
     }
