@@ -18,6 +18,8 @@ import SwiftProtobuf
 struct MemberAnswer: Sendable {
     /// How long a member may take to answer.
     static let timeout = Duration.milliseconds(700)
+    /// The pause before a member without groups is asked again.
+    private static let startPause: Duration = .milliseconds(50)
 
     var version: String
     /// The groups that run there.
@@ -58,8 +60,19 @@ struct MemberAnswer: Sendable {
     }
 
     private static func ask(_ member: Member, withVoters: Bool, _ directory: PeerDirectory) async throws -> Self {
-        let answer = try await call(member, directory, timeout: timeout) {
-            try await $0.describeNode(.with { $0.withVoters = withVoters }, options: $1)
+        let deadline = ContinuousClock.now + timeout
+        let answer = try await call(member, directory, timeout: timeout) { admin, options in
+            let request = Strata_V1_DescribeNodeRequest.with { $0.withVoters = withVoters }
+            var answer = try await admin.describeNode(request, options: options)
+            // A member that starts is heard before its groups are open. If it then fails, its first answer stands.
+            var again = options
+            while answer.groups.isEmpty, ContinuousClock.now.duration(to: deadline) > startPause * 2 {
+                try await Task.sleep(for: startPause)
+                again.timeout = max(deadline - .now, .milliseconds(1))
+                guard let next = try? await admin.describeNode(request, options: again) else { break }
+                answer = next
+            }
+            return answer
         }
         let replicas = answer.groups.map { group in
             let report = ReplicaReport(
