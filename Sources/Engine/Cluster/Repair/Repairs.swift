@@ -151,7 +151,8 @@ final class Repairs: HostPart {
     private func watchLeader(of group: Group) {
         guard let since = self[group].leaderlessSince else { return }
         guard group.core.isRecovering else { return self[group].leaderlessSince = nil }
-        guard group.core.leader == nil else { return self[group].leaderlessSince = now }
+        // Before the host's first turn its time is 0.
+        guard group.core.leader == nil, since > 0 else { return self[group].leaderlessSince = now }
         guard now >= since + Self.leaderlessTime else { return }
         self[group].leaderlessSince = now
         context.diagnostics.report(
