@@ -158,6 +158,18 @@ private let second = SimulatedTime.second
         }
     }
 
+    @Test func aStartWithADamagedLogAsksForNoOperator() throws {
+        let cluster = try cluster(seed: 2, scrubs: false)
+        _ = try cluster.ask { $0.keyValue.put(key: key(0), value: [1], completion: $1) }
+        cluster.world.run(for: 15 * second)
+        let damaged = try #require(cluster.nodes.first { $0 !== cluster.leader })
+        damaged.stop()
+        try damage("data/node/keyvalue/log", ".log", on: damaged)
+        try damaged.start()
+        cluster.world.run(for: 5 * second)
+        #expect(hasSaid("is rebuilt", damaged) && !hasSaid("--accept-loss", damaged))
+    }
+
     @Test func aTornOwnerFileCostsNoReplica() throws {
         let run = try records(on: cluster(seed: 2, scrubs: false))
         let node = run.nodes[0]
