@@ -1,6 +1,5 @@
 // Tests a nearly full disk. Writes are refused while there is no room and accepted soon afterwards. A disk that hangs
 // has at most one query pending.
-import Cluster
 import FileIO
 import SimulatedIO
 import SuiteTraits
@@ -8,6 +7,7 @@ import Synchronization
 import Testing
 
 @testable import Broker
+@testable import Cluster
 
 @Suite(.shared) struct DiskWatermarkTests {
     private static let millisecond: UInt64 = 1_000_000
@@ -77,6 +77,16 @@ import Testing
         }
         // The reserve is 5% of the disk. At most 50 ms of writes go into it.
         #expect(size <= capacity * 19 / 20 + 6 * perStep, "\(capacity - size) bytes are left")
+    }
+
+    @Test func aCompactionLowersTheGrantAndNeverRaisesIt() {
+        let (before, after) = (
+            DiskSpace(freeBytes: 1000, totalBytes: 4000), DiskSpace(freeBytes: 250, totalBytes: 4000)
+        )
+        inbox.diskBudget.renew(before)
+        #expect(inbox.diskBudget.remainingBytes == 300)
+        for space in [after, before] { inbox.diskBudget.restrict(to: space) }
+        #expect(inbox.diskBudget.remainingBytes == 50)
     }
 
     @Test func aDiskThatDoesNotAnswerIsAskedOnce() {

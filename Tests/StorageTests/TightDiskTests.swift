@@ -3,6 +3,7 @@ import Base
 import FileIO
 import SimulatedIO
 import SuiteTraits
+import Synchronization
 import Testing
 
 @testable import Storage
@@ -50,6 +51,50 @@ import Testing
         #expect(try freeBytes(system) > 100_000 + 800 * 200 * 3 / 4)
         #expect(try keys.store.scan(from: [], to: nil, limit: .max).count == 3200)
         #expect(try keys.idle() == 0, "the work ends")
+    }
+
+    /// A store whose compaction of about a megabyte has begun, and has written nothing yet.
+    private func compacting(on system: SimulatedFileSystem, observer: DiskSpaceObserver? = nil) throws -> NumberedKeys {
+        var options = StoreOptions()
+        options.lsm.spaceObserver = observer
+        (options.lsm.memtableBytes, options.lsm.tableBytes, options.lsm.level0Trigger) = (1 << 20, 16 << 10, 2)
+        options.lsm.leavesSpaceForLogs = true
+        system.capacityBytes = Self.capacity
+        let keys = NumberedKeys(
+            store: try openStore(kind: .lsm, directory: "store", fileSystem: system, options: options))
+        for range in [0..<250, 249..<500] {
+            try keys.put(range, valueBytes: 2000)
+            try keys.store.flush()
+        }
+        #expect(try keys.store.performMaintenance())
+        return keys
+    }
+
+    @Test func aCompactionLeavesTheReserveToTheLogs() throws {
+        let (system, reserve) = (SimulatedFileSystem(seed: 1), Self.capacity / 20)
+        let heard = Mutex(0)
+        let observer = DiskSpaceObserver { space in heard.withLock { $0 = Int(space.freeBytes) } }
+        let keys = try compacting(on: system, observer: observer)
+        try leave(reserve + 100_000, on: system)
+        let free = try (0..<20).map { _ in
+            try maintain(keys.store, calls: 1)
+            return try freeBytes(system)
+        }
+        // A step that fills the disk removes its output at once, so no look between two steps would see any.
+        #expect((reserve * 3 / 4..<reserve).contains(try #require(free.min())), "\(free)")
+        #expect(free.last == reserve + 100_000)
+        #expect((reserve..<reserve * 5 / 4).contains(heard.withLock { $0 }))
+    }
+
+    @Test func aCompactionGivesItsSpaceToAFlushThatLacksIt() throws {
+        let system = SimulatedFileSystem(seed: 1)
+        let keys = try compacting(on: system)
+        try maintain(keys.store, calls: 20)
+        try leave(100_000, on: system)
+        try keys.put(1000..<1100, valueBytes: 2000)
+        #expect(throws: StorageError.self) { try keys.store.flush() }
+        _ = try keys.store.performCompaction()
+        try keys.store.flush()
     }
 
     @Test func whatHasNoSpaceWaitsInMemoryUntilItIsDeleted() throws {

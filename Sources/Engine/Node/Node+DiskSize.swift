@@ -7,9 +7,10 @@ import Storage
 
 extension Node.Options {
     /// These options for the disk of the data folder, which must exist.
-    func fitted(to fileSystem: any FileSystem) -> Node.Options {
+    func fitted(to fileSystem: any FileSystem, budget: DiskBudget) -> Node.Options {
         var options = self
         options.storage.lsm.leavesSpaceForLogs = true
+        options.storage.lsm.spaceObserver = DiskSpaceObserver(budget.restrict)
         guard let space = try? fileSystem.space(at: directory), space.totalBytes > 0,
             space.reserveBytes < DiskSpace.reserveBytesMax
         else { return options }

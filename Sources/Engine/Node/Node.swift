@@ -110,7 +110,7 @@ public final class Node {
         opening: (any BlockingExecutor)? = nil, clock: @escaping @Sendable () -> UInt64
     ) throws(NodeError) {
         try GroupOpener.prepare(options.directory, fileSystem)
-        let (options, opening) = (options.fitted(to: fileSystem), opening ?? blocking)
+        let (options, opening) = (options.fitted(to: fileSystem, budget: inbox.diskBudget), opening ?? blocking)
         let budget = GroupBudget(groupsMax: options.partitionsMax)
         let statuses = StatusTable()
         let topics = TopicTable()

@@ -57,9 +57,10 @@ struct StoreFolder: Sendable {
     var diskSpace: DiskSpace? { try? fileSystem.space(at: directory) }
 
     /// Whether a rewrite that could wait stays out of the disk's reserve, with a margin for the writes beside it.
-    func hasCapacity(toRewrite bytes: UInt64) -> Bool {
+    /// - Parameter unwritten: bytes in memory that will be written meanwhile. The margin is at least that.
+    func hasCapacity(toRewrite bytes: UInt64, beside unwritten: UInt64 = 0) -> Bool {
         guard let space = diskSpace else { return true }
-        return space.freeBytes(beyond: space.reserveBytes) >= bytes + min(bytes, space.reserveBytes)
+        return space.freeBytes(beyond: space.reserveBytes) >= bytes + max(min(bytes, space.reserveBytes), unwritten)
     }
 
     /// Throws if the folder exists.

@@ -21,3 +21,15 @@ extension DiskSpace {
         DiskSpace(freeBytes: freeBytes(beyond: bytes), totalBytes: totalBytes)
     }
 }
+
+/// Hears of the free space that a background writer finds, on that writer's thread. Options can hold it, as it compares
+/// by identity.
+package final class DiskSpaceObserver: Sendable, Hashable {
+    package let note: @Sendable (DiskSpace) -> Void
+
+    package init(_ note: @escaping @Sendable (DiskSpace) -> Void) { self.note = note }
+
+    package static func == (left: DiskSpaceObserver, right: DiskSpaceObserver) -> Bool { left === right }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
+}

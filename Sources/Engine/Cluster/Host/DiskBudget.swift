@@ -22,13 +22,19 @@ package final class DiskBudget: Sendable {
     /// Adopts the result of a check; nil if the disk's size is unknown.
     package func renew(_ space: DiskSpace?) {
         let space = space ?? DiskSpace(freeBytes: .max, totalBytes: .max)
-        let share = space.freeBytes(beyond: space.reserveBytes / 2) / Self.copies
         let least = Int64(max(space.reserveBytes / Self.leastPart, 1))
         let debt = min(-min(grantedBytes.load(ordering: .relaxed), 0), Self.debtChecksMax * least)
-        grantedBytes.store(max(Int64(share), least) - debt, ordering: .relaxed)
+        grantedBytes.store(max(Self.share(of: space), least) - debt, ordering: .relaxed)
         commandLimit.store(space.freeBytes(beyond: space.reserveBytes / 4) / 2, ordering: .relaxed)
         reserve.store(space.reserveBytes, ordering: .relaxed)
         tight.store(space.isTight, ordering: .relaxed)
+    }
+
+    /// Lowers the grant between two checks, because a compaction is taking the space that it was made for.
+    package func restrict(to space: DiskSpace) { grantedBytes.min(Self.share(of: space), ordering: .relaxed) }
+
+    private static func share(of space: DiskSpace) -> Int64 {
+        Int64(space.freeBytes(beyond: space.reserveBytes / 2) / copies)
     }
 
     /// Commands wait while this is not positive.

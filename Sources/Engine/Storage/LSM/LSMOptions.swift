@@ -1,4 +1,5 @@
 // The options of the LSM store.
+package import FileIO
 public import Memory
 
 /// The configuration of an ``LSMStore``.
@@ -47,6 +48,8 @@ public struct LSMOptions: Sendable, Hashable {
     /// Whether the store shares its disk with logs that must not run out of space. If so, applied entries wait in
     /// memory instead of taking the last free bytes.
     package var leavesSpaceForLogs: Bool = false
+    /// Hears before each step of a compaction what space is left for those logs.
+    package var spaceObserver: DiskSpaceObserver?
     /// The bytes of the next memtable that writers may fill during a flush, on top of the usual allowance.
     package var overlapBytes: Int = 0
 

@@ -23,7 +23,7 @@ struct CompactionJob: ~Copyable, @unchecked Sendable {
     /// Numbers of all files begun, finished or not.
     private var files: [UInt64] = []
 
-    /// Bytes of keys and values that one step reads.
+    /// Bytes of keys and values that one step reads, unless the disk is small.
     static let stepBytes = 4 << 20
 
     init(_ plan: CompactionPlan, version: Version, snapshots: [UInt64], space: TableSpace) throws(StorageError) {
@@ -48,11 +48,11 @@ struct CompactionJob: ~Copyable, @unchecked Sendable {
         try merge.seekToFirst()
     }
 
-    /// Merges about ``stepBytes`` more.
+    /// Merges about `bytesMax` more.
     /// - Returns: true when everything is written and synced, names included.
-    mutating func step() throws(StorageError) -> Bool {
+    mutating func step(bytesMax: Int) throws(StorageError) -> Bool {
         var bytes = 0
-        while merge.isValid, bytes < Self.stepBytes {
+        while merge.isValid, bytes < bytesMax {
             let key = merge.key
             let value = merge.value
             bytes += key.count + value.count

@@ -32,6 +32,8 @@ struct Compactor: ~Copyable, Sendable {
     private static var compactionPauseCalls: Int { 100 }
     /// A table is purged if more than one in this many of its bytes is dead.
     private static var deadPartMin: UInt64 { 64 }
+    /// The free space is checked only between steps, so one step may write this part of the disk's reserve.
+    private static let stepsInReserve: UInt64 = 8
 
     init(flusher: Flusher, versions: VersionSet, tree: LSMTree) {
         self.flusher = flusher
@@ -41,6 +43,8 @@ struct Compactor: ~Copyable, Sendable {
 
     private var options: LSMOptions { tree.options }
     private var folder: StoreFolder { versions.space.folder }
+    private var unwrittenBytes: UInt64 { UInt64(tree.memory.unwrittenBytes) }
+    private var spaceAfterFlushes: DiskSpace? { folder.diskSpace?.using(unwrittenBytes) }
 
     // MARK: Choosing work
 
@@ -52,14 +56,17 @@ struct Compactor: ~Copyable, Sendable {
             if job == nil { return false }
             throw failure
         }
+        // Other writers may have taken the space that the compaction began with. A flush may be waiting for it.
+        let space = job == nil ? nil : spaceAfterFlushes
+        if let space, space.freeBytes < space.reserveBytes {
+            abandonJob()
+            return true
+        }
         if tree.throttle.mayCompactionWait || flusher.lacksSpace { return false }
         if job != nil {
-            // Other writers may have taken the space that the compaction began with.
-            if let space = folder.diskSpace, space.freeBytes < space.reserveBytes {
-                abandonJob()
-            } else {
-                try advance()
-            }
+            if let space { options.spaceObserver?.note(space) }
+            let allowed = space.map { max($0.reserveBytes / Self.stepsInReserve, 1) } ?? .max
+            try advance(bytesMax: Int(min(allowed, UInt64(CompactionJob.stepBytes))))
             return true
         }
         if pause > 0 {
@@ -75,7 +82,8 @@ struct Compactor: ~Copyable, Sendable {
         let due = dueCompaction(version, defersLevel0: defersLevel0)
         let plan = due ?? planForDeletes(version)
         let fits = plan.map {
-            $0.isMove(in: version, options: options) || folder.hasCapacity(toRewrite: $0.inputBytes)
+            $0.isMove(in: version, options: options)
+                || folder.hasCapacity(toRewrite: $0.inputBytes, beside: unwrittenBytes)
         }
         tree.throttle.noteCompaction(lacksSpace: due != nil && fits == false)
         if let plan, fits == true {
@@ -84,7 +92,7 @@ struct Compactor: ~Copyable, Sendable {
         }
         // Calls with work don't advance the pace, so the check stays due until a purge has ended.
         if pace.isSpaceCheckDue {
-            let isTight = folder.diskSpace?.using(UInt64(tree.memory.unwrittenBytes)).isTight == true
+            let isTight = spaceAfterFlushes?.isTight == true
             if isTight || fits == false, try purgeStep() { return true }
             if isTight, sealForSpace() { return true }
         }
@@ -178,10 +186,10 @@ struct Compactor: ~Copyable, Sendable {
         }
     }
 
-    private mutating func advance() throws(StorageError) {
+    private mutating func advance(bytesMax: Int = CompactionJob.stepBytes) throws(StorageError) {
         let isDone: Bool?
         do throws(StorageError) {
-            isDone = try job?.step()
+            isDone = try job?.step(bytesMax: bytesMax)
         } catch {
             abandonJob()
             return try fail(error)
