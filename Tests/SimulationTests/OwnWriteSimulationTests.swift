@@ -102,4 +102,15 @@ import Testing
         let answer = try cluster.answer { follower.node?.keyValue.put(key: [1], value: [1], completion: $0) }
         #expect(answer == .success(1))
     }
+
+    @Test(arguments: [false, true]) func aFollowerThatGivesUpWaitingHoldsItsStaleReads(fails: Bool) throws {
+        let cluster = try SimulatedCluster(seed: 0)
+        let follower = try follower(of: cluster)
+        let keys = try #require(follower.node?.keyValue)
+        follower.diskStalledUntil = cluster.world.now + 4 * Self.second
+        if fails { cluster.world.after(Self.second) { follower.node?.host.stop(because: "its disk has failed") } }
+        _ = try cluster.answer { keys.put(key: [1], value: [1], completion: $0) }.get()
+        let read = try cluster.answer { keys.get(key: [1], consistency: .stale, completion: $0) }
+        if fails { #expect(throws: RequestError.self) { try read.get() } } else { #expect(read == .success([1])) }
+    }
 }

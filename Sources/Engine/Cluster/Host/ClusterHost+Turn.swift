@@ -31,7 +31,9 @@ extension ClusterHost {
         flush(turn)
         let unfinished = apply(in: turn)
         guard failure == nil else { return now + settings.tickInterval }
-        if router.forwarded.holdsAnswers { router.deliverHeldAnswers { disks.lacksEntries($0) || handover.isUnderWay } }
+        if router.forwarded.holdsAnswers {
+            router.deliverHeldAnswers(isStopping: handover.isUnderWay, dropsEntries: disks.lacksEntries)
+        }
         handover.advance()
         let running = groups.removals == removed ? turn : turn.filter(groups.isRunning)
         flush(running)

@@ -30,7 +30,7 @@ struct HeldAnswer {
 
     var applied: LogIndex { result.applied }
 
-    func deliver(timedBy timer: (any WriteTimer)? = nil) {
+    func deliver(timedBy timer: (any WriteTimer)?) {
         if let timer, proposal.arrival > 0, case .success = result.result {
             let nanoseconds = max(timer.now(), proposal.arrival) - proposal.arrival
             timer.record(.forward, of: .keys, nanoseconds: nanoseconds, writes: proposal.commandCount)

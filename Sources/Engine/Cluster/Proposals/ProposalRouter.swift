@@ -178,18 +178,28 @@ final class ProposalRouter: HostPart {
     }
 
     /// Passes on the leaders' answers whose effect this node can show, so that a client reads its own write here even
-    /// without a confirmation. A node that can't get the entry soon passes the answer on without it.
-    func deliverHeldAnswers(expectsNoEntries: (Group) -> Bool) {
+    /// without a confirmation. A node that can't get the entry soon passes the answer on without it, and its stale
+    /// reads wait instead.
+    func deliverHeldAnswers(isStopping: Bool, dropsEntries: (Group) -> Bool) {
         let due = forwarded.drainHeld { held in
-            guard let group = groups[held.group] else {
-                // The store stays readable, and will never get this write.
-                if held.group == .keyValue { context.setLagsAnswers(true) }
-                return true
+            if let group = groups[held.group] {
+                // A full disk can last for hours, and the node serves what it has meanwhile.
+                if held.applied <= group.applier.applied || dropsEntries(group) { return true }
+                guard isStopping || held.deadline <= now || desired.isRemoved || group.reads.isReplaying else {
+                    return false
+                }
             }
-            return held.applied <= group.applier.applied || held.deadline <= now || expectsNoEntries(group)
-                || desired.isRemoved || group.reads.answersEarly(held)
+            holdStaleReads(behind: held)
+            return true
         }
         for answer in due { answer.deliver(timedBy: context.timer) }
+    }
+
+    private func holdStaleReads(behind answer: HeldAnswer) {
+        guard answer.group == .keyValue else { return }
+        // The store stays readable also when its group does not run.
+        context.setLagsAnswers(true)
+        groups[.keyValue]?.reads.noteAnswered(through: answer.applied)
     }
 
     /// Answers "unknown" to forwarded proposals whose result will never arrive.
@@ -252,7 +262,7 @@ final class ProposalRouter: HostPart {
     func close(because reason: String) {
         parked.drainAll().fail(.unavailable(reason))
         forwarded.drain { _ in true }.map(\.proposal).fail(.unknown(reason))
-        for answer in forwarded.drainHeld(where: { _ in true }) { answer.deliver() }
+        deliverHeldAnswers(isStopping: true) { _ in false }
         forwarded.drainReturned().fail(.unavailable(reason))
     }
 }

@@ -19,8 +19,9 @@ final class GroupReads {
     private var wasRecovering: Bool = false
     /// The newest write that was answered before this node had applied it. Nil once it is applied.
     private var answeredEarly: LogIndex?
-    /// Stale reads that wait for those two.
-    private var held: [ReadRequest] = []
+    private var answeredAt: UInt64 = 0
+    /// Stale reads that wait for those two, each with the newest write that was answered before it came.
+    private var held: [(request: ReadRequest, answered: LogIndex)] = []
     private let id: GroupID
     private let context: HostContext
 
@@ -76,8 +77,8 @@ final class GroupReads {
             request.completion(.failure(.unavailable("no leader confirmed the read in time")))
         }
         guard !held.isEmpty else { return }
-        let expired = held.filter { $0.deadline <= now }
-        held.removeAll { $0.deadline <= now }
+        let expired = held.map(\.request).filter { $0.deadline <= now }
+        held.removeAll { $0.request.deadline <= now }
         let why = "this node has not yet applied all that it has shown or acknowledged; try again, or ask another node"
         for request in expired { request.completion(.failure(.unavailable(why))) }
     }
@@ -110,13 +111,12 @@ final class GroupReads {
         serveLocally(request, in: group)
     }
 
-    /// Whether to pass the leader's answer on before this node has applied the write. After a start it first replays
-    /// its log, and writers should not wait for that. Reads that need no confirmation then wait in their place.
-    func answersEarly(_ answer: HeldAnswer) -> Bool {
-        guard id == .keyValue, contact.last == 0 else { return false }
-        answeredEarly = max(answer.applied, answeredEarly ?? 0)
-        context.setLagsAnswers(true)
-        return true
+    /// Whether the replica of the keys has not caught up since its start. Writers should not wait for that.
+    var isReplaying: Bool { id == .keyValue && contact.last == 0 }
+
+    /// Records that a write was answered before this node has applied it.
+    func noteAnswered(through index: LogIndex) {
+        (answeredEarly, answeredAt) = (max(index, answeredEarly ?? 0), context.now)
     }
 
     private var lagsAnswers: Bool { shownBefore != nil || answeredEarly != nil }
@@ -125,7 +125,7 @@ final class GroupReads {
     func serveLocally(_ request: ReadRequest, in group: Group) {
         guard lagsAnswers else { return request.completion(.success(())) }
         guard held.count < Self.heldMax else { return request.completion(.failure(.tooManyReads)) }
-        held.append(request)
+        held.append((request, answeredEarly ?? 0))
         context.schedule.touch(group)
     }
 
@@ -137,10 +137,16 @@ final class GroupReads {
             wasRecovering = group.core.isRecovering
             shownBefore = wasRecovering || applied < bound ? bound : nil
         }
-        if applied >= answeredEarly ?? 0 { answeredEarly = nil }
-        guard !lagsAnswers else { return }
-        context.setLagsAnswers(false)
-        for request in exchange(&held, with: []) { request.completion(.success(())) }
+        // After an accepted loss the write may never come. This node has then been up to date long after its answer.
+        contact.update(applied: applied)
+        let leads = group.core.role == .leader && group.applier.isCurrent && group.core.hasCommittedInTerm
+        let isLost = (leads ? context.now : contact.last) > answeredAt + context.settings.requestTimeout
+        if applied >= answeredEarly ?? 0 || isLost { answeredEarly = nil }
+        guard shownBefore == nil else { return }
+        if !lagsAnswers { context.setLagsAnswers(false) }
+        let due = held.prefix { $0.answered <= applied || isLost }.map(\.request)
+        held.removeFirst(due.count)
+        for request in due { request.completion(.success(())) }
     }
 
     // MARK: reads on the only member

@@ -7,15 +7,13 @@ import StrataNode
 
 final class ReadOracle: SimulatedLoad {
     private enum Reply {
-        case written(UInt64, at: NodeID, sent: UInt64)
+        case written(UInt64, at: NodeID, epoch: Int)
         case read(UInt64, at: NodeID, ReadConsistency, least: UInt64, promise: String)
     }
 
     private static let key: [UInt8] = Array("rising".utf8)
     /// What a read may be older than its bound: a message's way, and the time until a cut-off leader resigns.
     private static let stalenessSlack: UInt64 = 700 * SimulatedTime.millisecond
-    /// A follower that lags by more than this may pass the leader's answer on before it has applied the write.
-    private static let ownWriteTime: UInt64 = SimulatedTime.second
 
     private let site: ClusterSite
     private let mailbox: Mailbox<Reply>
@@ -24,16 +22,21 @@ final class ReadOracle: SimulatedLoad {
     /// The highest value that each node has shown, and has acknowledged since its start.
     private var shown: [NodeID: UInt64] = [:]
     private var acknowledged: [NodeID: (value: UInt64, epoch: Int)] = [:]
+    /// When each node's disk was last seen to be nearly full.
+    private var lastFull: [NodeID: UInt64] = [:]
     private(set) var progress: [String: Int] = ["a writer": 0, "a reader": 0]
 
     init(_ site: ClusterSite) { (self.site, mailbox) = (site, Mailbox(site.world)) }
 
     func advance() {
+        for server in site.running where server.status?.status().disk != .enough {
+            lastFull[server.id] = site.world.now
+        }
         for (reply, time) in mailbox.drain() { take(reply, at: time) }
         if let server = site.pick(site.running) {
-            let (id, sent) = (server.id, site.world.now)
+            let (id, epoch) = (server.id, server.node.epoch)
             server.node.node?.keyValue.write(.increment(key: Self.key, by: 1), session: nil) { [mailbox] in
-                if case .success(let value) = $0 { mailbox.post(.written(value, at: id, sent: sent)) }
+                if case .success(let value) = $0 { mailbox.post(.written(value, at: id, epoch: epoch)) }
             }
         }
         let bounded = ReadConsistency.bounded(milliseconds: site.pick([100, 1000]) ?? 0)
@@ -72,13 +75,12 @@ final class ReadOracle: SimulatedLoad {
 
     private func take(_ reply: Reply, at time: UInt64) {
         switch reply {
-        case .written(let value, let id, let sent):
+        case .written(let value, let id, let epoch):
             progress["a writer", default: 0] += 1
             note(value, at: time)
-            guard let server = site.servers.first(where: { $0.id == id }), time < sent + Self.ownWriteTime,
-                !server.isStopping, server.health?.disk == .enough, site.membership?.voters.contains(id) == true
-            else { return }
-            acknowledged[id] = (max(value, acknowledged[id]?.value ?? 0), server.node.epoch)
+            // A follower with a full disk takes no entries, and serves what it has.
+            guard lastFull[id].map({ time > $0 + site.plan.pace }) ?? true else { return }
+            acknowledged[id] = (max(value, acknowledged[id]?.value ?? 0), epoch)
         case .read(let value, let id, let consistency, let least, let promise):
             if consistency == .linearizable { progress["a reader", default: 0] += 1 }
             if value < least {

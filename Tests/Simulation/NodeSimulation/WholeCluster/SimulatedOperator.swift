@@ -144,7 +144,6 @@ final class SimulatedOperator {
     private func restart(_ server: SimulatedServer) -> Task {
         let (node, epoch, end) = (server.node, server.node.epoch, world.now + 5 * SimulatedTime.second)
         let handedOver = Mailbox<Bool>(world)
-        server.isStopping = true
         node.post(.run { $0.handOver(patience: SimulatedTime.second) { handedOver.post($0) } }, lane: .control)
         return { [world] in
             guard node.epoch == epoch else { return true }

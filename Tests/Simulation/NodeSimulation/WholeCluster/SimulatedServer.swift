@@ -12,8 +12,6 @@ final class SimulatedServer {
     /// Nil while the node is down.
     private(set) var status: NodeStatusReader?
     var flushesSlowly: Bool = false
-    /// Whether the operator has told it to stop, and it still hands its groups over.
-    var isStopping: Bool = false
     private var snapshotsCounted: UInt64 = 0
 
     var name: String { node.member.name }
@@ -40,7 +38,7 @@ final class SimulatedServer {
 
     private func begin() {
         guard let running = node.node else { return }
-        (isStopping, snapshotsCounted, node.maintenanceStuck) = (false, 0, nil)
+        (snapshotsCounted, node.maintenanceStuck) = (0, nil)
         status = NodeStatusReader(node: running, cluster: node.formed, member: node.member)
         status?.catchUp.start()
         running.host.membershipObserver = { [unowned node] in
