@@ -24,6 +24,8 @@ final class SimulatedWatcher {
     private(set) var problems: [String] = []
     /// The batches with events, and the answers that the wanted revision is gone.
     private(set) var newsCount: Int = 0
+    /// Whether a disk was nearly full, so that the cluster may have dropped its history (decision 22).
+    var mayLackHistory: Bool = false
 
     init(_ cluster: SimulatedCluster, member: Int, from revision: UInt64) {
         self.cluster = cluster
@@ -69,7 +71,7 @@ final class SimulatedWatcher {
         case .ended(let end):
             due = time
             guard case .refused(let refusal) = end else { return }
-            if case .compacted(let floor) = refusal, cluster.history != true {
+            if case .compacted(let floor) = refusal, cluster.history != true || mayLackHistory {
                 newsCount += 1
                 return told.noteCompacted(floor: floor, members: cluster.nodes.count)
             }

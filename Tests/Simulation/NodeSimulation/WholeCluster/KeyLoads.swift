@@ -45,7 +45,10 @@ final class KeyspaceLoad: SimulatedLoad {
 
     private func advance(beginsCalls: Bool) {
         clients.advance(beginsCalls: beginsCalls)
-        for watcher in watchers { watcher.advance() }
+        for watcher in watchers {
+            watcher.mayLackHistory = site.story.counts[ClusterPlan.Fault.fullDisk.rawValue] != nil
+            watcher.advance()
+        }
     }
 
     private func run(until isDone: () -> Bool) -> Bool {
