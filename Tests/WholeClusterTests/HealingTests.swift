@@ -81,6 +81,40 @@ private let second = SimulatedTime.second
         try expectEqualKeys(cluster, count: 200)
     }
 
+    @Test(
+        arguments: [
+            (2, "/CURRENT"), (2, "/MANIFEST-"), (3, "/CHECKPOINT"), (2, "/keyvalue.members"), (2, "/keyvalue.state"),
+            (2, "/registry"),
+        ] as [(UInt64, String)])
+    func aSingleNodeWritesItsSmallFilesAnew(seed: UInt64, name: String) throws {
+        let cluster = try cluster(seed: seed, size: 1)
+        let node = cluster.nodes[0]
+        try write(0..<200, to: cluster)
+        cluster.world.run(for: 3 * second)
+        let files = try DiskImage(of: "data", on: node.fileSystem).files
+        let file = try #require(files.first { $0.key.contains(name) })
+        try node.fileSystem.open(file.key, .readWrite).write(bytes: file.value.map { ~$0 }, at: 0)
+        cluster.world.run(for: 10 * second)
+        #expect(
+            node.reports.texts(of: .damagedReplica).map { $0.contains("\(file.key); it is written anew") } == [true])
+        node.crash()
+        node.reports.removeAll()
+        try node.start()
+        try expectEqualKeys(cluster, count: 200)
+        #expect(node.reports.texts(of: .damagedReplica) == [])
+    }
+
+    @Test(arguments: [2, 3] as [UInt64]) func theScrubNoticesThatAnOpenFileWasDeleted(seed: UInt64) throws {
+        let cluster = try cluster(seed: seed)
+        try write(0..<200, to: cluster)
+        cluster.world.run(for: second)
+        let node = cluster.nodes[0]
+        let paths = try DiskImage(of: "data/node/keyvalue", on: node.fileSystem).files.keys
+        try node.fileSystem.remove(#require(paths.filter { $0.hasSuffix(".sst") || $0.hasSuffix(".data") }.min()))
+        #expect(cluster.world.run(for: 30 * second) { hasSaid("is rebuilt", node) })
+        try expectEqualKeys(cluster, count: 200)
+    }
+
     @Test func theScrubFindsABitInAnUnreadSegment() throws {
         let run = try records(on: cluster(seed: 2))
         let leader = try run.leader(of: TransactionRun.left)

@@ -72,6 +72,17 @@ public final class GroupRegistry: Sendable {
     /// Forgets groups whose replicas are being deleted; durable on return.
     public func forget(_ names: [String]) throws(NodeError) { try replace { $0.subtracting(names) } }
 
+    /// Writes the file anew if it is damaged or missing, and then returns its path.
+    func mend() throws -> [String] {
+        try writer.withLock { _ in
+            guard try fileSystem.scrubFile(path, bytesMax: Self.fileBytesMax).flatMap(Self.decode) == nil else {
+                return []
+            }
+            _ = try Self.write(content.withLock { $0 }, path, fileSystem)
+            return [path]
+        }
+    }
+
     private func replace(by change: (Set<String>) -> Set<String>) throws(NodeError) {
         var failure: NodeError?
         writer.withLock { _ in

@@ -147,6 +147,7 @@ public final class Node {
         var keys: (service: ReplicatedKeyValue, keeper: KeyValueKeeper?)?
         Self.connect(host, topics, statuses, inbox, keeper) { keys }
         host.nameRemedies { [options] in options.remedy(for: $1, of: topics.name(of: $0), isKeys: $0 == .keyValue) }
+        host.mendNodeFiles(by: registry.mend)
         opened.group.start(.controller, on: host, machine: controller, durability: options.durability)
         let started = try opener.startKeyValue(
             on: host, initial: founding, blocking: blocking, opening: opening, clock: clock)

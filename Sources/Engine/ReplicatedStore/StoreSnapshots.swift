@@ -231,6 +231,8 @@ extension StoreSnapshots: ScrubbedSnapshotStore {
     package var stateBytes: UInt64 { snapshotBytes }
     package var stateFolder: String? { "\(directory)/\(kind.rawValue)" }
 
+    package func mendMetadata() throws -> [String] { try store.mendMetadata().map { [$0] } ?? [] }
+
     package func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(SnapshotFailure) -> Int? {
         do throws(StorageError) {
             return try store.scrub(&position, bytesMax: bytesMax)

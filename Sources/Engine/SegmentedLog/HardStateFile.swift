@@ -72,7 +72,15 @@ public final class HardStateFile: Sendable {
         var newest: Slot
         /// Both slots hold the same record.
         var isSettled: Bool
+        /// The writes that are left until a damaged slot is replaced.
+        var owedWrites: Int = 0
         var failure: SegmentedLogError?
+
+        mutating func noteWritten(_ slot: Slot) {
+            owedWrites = max(owedWrites - 1, 0)
+            isSettled = slot.record == newest.record && owedWrites == 0
+            newest = slot
+        }
     }
 
     private let file: any File
@@ -148,6 +156,12 @@ public final class HardStateFile: Sendable {
         return try fileSystem.open(path, .read).read(count: 2 * slotBytes, at: 0)
     }
 
+    private static func validSlots(in bytes: [UInt8]) -> [Slot] {
+        [0, slotBytes].compactMap { start in
+            start + slotBytes <= bytes.count ? decode(Array(bytes[start..<start + slotBytes])) : nil
+        }
+    }
+
     private static func newest(
         of bytes: [UInt8], _ path: String
     ) throws(SegmentedLogError) -> (slot: Slot, isSettled: Bool) {
@@ -158,9 +172,7 @@ public final class HardStateFile: Sendable {
                     + "start "
                     + "this node with that version", path: path, offset: UInt64(start))
         }
-        let slots = [0, slotBytes].compactMap { start in
-            start + slotBytes <= bytes.count ? decode(Array(bytes[start..<start + slotBytes])) : nil
-        }
+        let slots = validSlots(in: bytes)
         guard let newest = slots.max(by: { $0.sequence < $1.sequence }) else {
             throw SegmentedLogError(
                 .corruption, "neither slot of the term and vote is valid", path: path, offset: 0)
@@ -213,8 +225,7 @@ public final class HardStateFile: Sendable {
                 state.failure = failure
                 throw failure
             }
-            state.isSettled = slot.record == state.newest.record
-            state.newest = slot
+            state.noteWritten(slot)
         }
     }
 
@@ -248,8 +259,7 @@ public final class HardStateFile: Sendable {
             store.file.state.withLock { state in
                 do throws(FileIOError) {
                     _ = try operation.get()
-                    state.isSettled = store.slot.record == state.newest.record
-                    state.newest = store.slot
+                    state.noteWritten(store.slot)
                 } catch {
                     state.failure = SegmentedLogError(.disk, "", path: error.path, cause: error)
                 }
@@ -277,9 +287,18 @@ public final class HardStateFile: Sendable {
     /// Stores a record in both slots, so that damage to one slot of an idle file loses nothing.
     /// - Complexity: at most two durable writes; none when both hold it already.
     public func settle(_ record: HardStateRecord) throws(SegmentedLogError) {
-        let isStored = state.withLock { $0.newest.record == record }
-        if !isStored { try store(record) }
-        if !state.withLock({ $0.isSettled }) { try store(record) }
+        for _ in 0..<2 where state.withLock({ !$0.isSettled || $0.newest.record != record }) { try store(record) }
+    }
+
+    /// Returns whether a slot is damaged or can't be read. The next ``settle(_:)`` then writes both.
+    package func findDamage() -> Bool {
+        // A write on another thread may tear one read.
+        for _ in 0..<2 {
+            let bytes = (try? file.read(count: 2 * Self.slotBytes, at: 0)) ?? []
+            if Self.validSlots(in: bytes).count == 2 { return false }
+        }
+        state.withLock { ($0.owedWrites, $0.isSettled) = (2, false) }
+        return true
     }
 
     /// magic u32 | version u32 | sequence u64 | term u64 | vote u64 | commit u64 | floor: index u64, term u64, head u64

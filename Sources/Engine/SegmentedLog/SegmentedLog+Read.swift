@@ -93,6 +93,34 @@ extension SegmentedLog {
         return try read(from: index, through: index, maxBytes: 0).headers.first
     }
 
+    /// Checks about `bytesMax` bytes from an entry on. Unlike a read, it also checks the sync markers around the
+    /// entries, which a start needs.
+    /// - Returns: the entry to go on with, which is above `through` at the end; and the bytes of the checked entries.
+    package func scrub(from index: UInt64, through: UInt64, bytesMax: Int) throws(SegmentedLogError) -> (
+        next: UInt64, byteCount: Int
+    ) {
+        var (next, byteCount) = (index, 0)
+        _ = try consistently { () throws(SegmentedLogError) in
+            let plan = try state.withLock { state throws(SegmentedLogError) in
+                try state.checkHealth()
+                let position = state.segmentPosition(index: index)
+                let isFirst = index <= state.segments[position].head.lastIndex + 1
+                return ReadPlan(state, position, isFirst ? nil : state.segments[position].index.floor(index: index))
+            }
+            // With nothing collected, any damage is thrown.
+            var nothing = FrameBatch()
+            (next, byteCount) = (index, 0)
+            _ = try collect(plan, into: &nothing, maxBytes: bytesMax) { header in
+                guard header.index >= index else { return .skip }
+                guard header.index <= through, byteCount < bytesMax else { return .stop }
+                (next, byteCount) = (header.index + 1, byteCount + header.frameByteCount)
+                return .skip
+            }
+            return nothing
+        }
+        return (byteCount > 0 ? next : max(index, through + 1), byteCount)
+    }
+
     /// The file range to read, captured under the lock.
     struct ReadPlan {
         var segment: Int

@@ -12,6 +12,15 @@ extension KeyValueStore {
         if let store = store as? LSMStore { return try store.scrubTable(&position, bytesMax: bytesMax) }
         return try (store as? HashLogStore)?.scrubDataFile(&position, bytesMax: bytesMax)
     }
+
+    /// Checks the files that list the others, and writes them anew from memory if one is damaged. Returns that one.
+    package func mendMetadata() throws(StorageError) -> String? {
+        let store: any KeyValueStore = (self as? SwitchableStore)?.current ?? self
+        if let store = store as? LSMStore { return try store.versions.mendManifest() }
+        return try (store as? HashLogStore)?.maintenance.withLock { (maintenance) throws(StorageError) in
+            try maintenance.mendCheckpoint()
+        }
+    }
 }
 
 extension LSMStore {
@@ -21,12 +30,22 @@ extension LSMStore {
         let (offset, size) = (position.offset, table.metadata.fileSize)
         // A snapshot may have brought a shorter table with the same number.
         guard offset <= size else { return nil }
+        if offset == 0 { try checkName(of: table) }
         let count = Int(min(UInt64(bytesMax), size - offset))
         let bytes = try disk { () throws(FileIOError) in try table.file.read(count: count, at: offset) }
         guard position.add(bytes, ofFileWith: size, checksum: table.metadata.checksum) else {
             throw .corruption(path: table.file.path, position: 0, detail: "the table does not match its checksum")
         }
         return count
+    }
+
+    /// A table that someone has deleted stays readable until the next start.
+    private func checkName(of table: Table) throws(StorageError) {
+        let folder = versions.space.folder
+        let path = folder.path(StoreFile.table(table.metadata.number).name)
+        guard try !disk({ () throws(FileIOError) in try folder.fileSystem.exists(path) }) else { return }
+        // A compaction removes its inputs from the version before it deletes them.
+        if tree.current.version.levels.joined().contains(where: { $0 === table }) { throw .missingFile(path: path) }
     }
 }
 
@@ -35,6 +54,11 @@ extension HashLogStore {
         // The newest bytes may still be in a buffer.
         let files = log.state.withLock { $0.files.all.map { (data: $0.data, end: $0.syncedBytes) } }
         guard let (data, end) = position.next(of: files, number: { UInt64($0.data.number) }) else { return nil }
+        if position.offset == 0 {
+            try maintenance.withLock { (maintenance) throws(StorageError) in
+                try maintenance.checkHeader(of: data.number)
+            }
+        }
         let start = max(position.offset, UInt64(DataFile.headerBytes))
         var scanner = RecordScanner(data, from: start, end: end)
         while scanner.position - start < UInt64(bytesMax), try scanner.next({ _, _, _ in }) {}

@@ -240,6 +240,16 @@ extension FileSystem {
         return size <= bytesMax ? try file.read(count: Int(size), at: 0) : []
     }
 
+    /// Like ``readFile(_:bytesMax:)``, but a file with a sector that can't be read also comes back empty.
+    package func scrubFile(_ path: String, bytesMax: Int) throws(FileIOError) -> [UInt8]? {
+        do throws(FileIOError) {
+            return try readFile(path, bytesMax: bytesMax)
+        } catch {
+            guard error.operation == .read, error.reason == .device else { throw error }
+            return []
+        }
+    }
+
     /// Replaces a small file atomically and durably: temporary name, sync, rename, directory sync.
     public func replaceFile(_ path: String, with bytes: [UInt8]) throws(FileIOError) {
         let temporary = path + ".tmp"

@@ -176,6 +176,22 @@ package final class PartitionBase: Sendable {
         }
     }
 
+    /// Stores the manifest again if its file is damaged or missing, and then returns its path. Blocks.
+    func mendManifest() throws(SegmentedLogError) -> String? {
+        guard exists else { return nil }
+        return try files.withLock { _ throws(SegmentedLogError) in
+            let (manifest, isOpen) = state.withLock { ($0.manifest, $0.isOpen) }
+            guard isOpen, manifest != BaseManifest() else { return nil }
+            do throws(SegmentedLogError) {
+                if try folder.readManifest(in: folder.path) != nil { return nil }
+            } catch {
+                guard error.isDamage || error.cause?.reason == .device else { throw error }
+            }
+            try onDisk { () throws(FileIOError) in try folder.store(manifest) }
+            return "\(folder.path)/\(BaseFolder.manifestName)"
+        }
+    }
+
     /// Links the files into a checkpoint's folder. Blocks.
     /// - Parameter start: the partition's start offset.
     /// - Returns: the manifest of the checkpoint. Later trims are entries behind its end.

@@ -205,10 +205,12 @@ public final class PartitionSnapshots: SnapshotStore {
     }
 
     /// Saves the producer table durably if entries were applied since the last save.
-    public func flush() throws(SnapshotFailure) {
+    public func flush() throws(SnapshotFailure) { try save(isForced: false) }
+
+    private func save(isForced: Bool) throws(SnapshotFailure) {
         try exclusively { () throws(SnapshotFailure) in
             let (table, point) = try known()
-            guard point.index > flushed.index else { return }
+            guard isForced || point.index > flushed.index else { return }
             do {
                 // The file must never cover entries that a power cut could remove from the log.
                 if partition.log.durableIndex < point.index { try partition.log.sync() }
@@ -363,6 +365,19 @@ extension PartitionSnapshots: ScrubbedSnapshotStore {
     private var baseFiles: [BaseFile] { partition.base?.view.manifest.files ?? [] }
     package var stateBytes: UInt64 { baseFiles.reduce(0) { $0 + $1.byteCount } }
     package var stateFolder: String? { nil }
+
+    package func mendMetadata() throws -> [String] {
+        try [partition.base?.mendManifest(), mendTable()].compactMap(\.self)
+    }
+
+    private func mendTable() throws -> String? {
+        // The file is replaced atomically, so reading it needs no lock.
+        let wasSaved = flushed.index > 0
+        let bytes = try fileSystem.scrubFile(folder.file, bytesMax: SnapshotFolder.fileBytesMax)
+        guard bytes.map({ ProducerTable(encoded: $0, for: group) == nil }) ?? wasSaved else { return nil }
+        try save(isForced: true)
+        return folder.file
+    }
 
     package func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(SnapshotFailure) -> Int? {
         guard let file = position.next(of: baseFiles, number: \.number) else { return nil }

@@ -1,6 +1,7 @@
 // Saves the controller's state beside its log. This shortens replay, allows log compaction, and gives lagging members a
 // snapshot. The file must never cover entries that a power cut could remove from the log. File operations block and
 // must not run on the host's thread.
+package import Base
 public import Cluster
 public import FileIO
 public import Raft
@@ -58,16 +59,19 @@ public final class ControllerSnapshots: SnapshotStore {
     public func flush() throws(SnapshotFailure) {
         try files.withLock { (_) throws(SnapshotFailure) in
             let snapshot = view.snapshot
-            guard snapshot.point.index > flushed.index else { return }
-            let bytes = try Self.encode(snapshot)
-            do {
-                if log.durableIndex < snapshot.point.index { try log.sync() }
-                try fileSystem.replaceFile(folder.file, with: bytes)
-            } catch {
-                throw SnapshotFailure("\(error)")
-            }
-            saved.withLock { $0 = snapshot.point }
+            if snapshot.point.index > flushed.index { try save(snapshot) }
         }
+    }
+
+    private func save(_ snapshot: ControllerSnapshot) throws(SnapshotFailure) {
+        let bytes = try Self.encode(snapshot)
+        do {
+            if log.durableIndex < snapshot.point.index { try log.sync() }
+            try fileSystem.replaceFile(folder.file, with: bytes)
+        } catch {
+            throw SnapshotFailure("\(error)")
+        }
+        saved.withLock { $0 = snapshot.point }
     }
 
     private static func encode(_ snapshot: ControllerSnapshot) throws(SnapshotFailure) -> [UInt8] {
@@ -143,5 +147,24 @@ public final class ControllerSnapshots: SnapshotStore {
         let folder = folder(log.path, fileSystem)
         let snapshot = try received(manifest, in: folder)
         try folder.finish(manifest, with: snapshot.encoded, log: log, membershipFile: membershipFile)
+    }
+}
+
+/// The whole state is in memory, so its one file is mended like metadata.
+extension ControllerSnapshots: ScrubbedSnapshotStore {
+    package var stateBytes: UInt64 { 0 }
+    package var stateFolder: String? { nil }
+
+    package func scrub(_ position: inout ScrubPosition, bytesMax: Int) -> Int? { nil }
+
+    package func mendMetadata() throws -> [String] {
+        try files.withLock { _ in
+            let bytes = try fileSystem.scrubFile(folder.file, bytesMax: ControllerSnapshot.bytesMax)
+            let isWhole = bytes.map { (try? ControllerSnapshot(encoded: $0, from: folder.file)) != nil }
+            let snapshot = view.snapshot
+            guard !(isWhole ?? (flushed.index == 0)), snapshot.point.index > 0 else { return [] }
+            try save(snapshot)
+            return [folder.file]
+        }
     }
 }

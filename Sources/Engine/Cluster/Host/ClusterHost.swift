@@ -148,6 +148,12 @@ public final class ClusterHost: HostPart {
         context.callbacks.remedy = remedy
     }
 
+    /// Sets what mends the files that belong to no group, and returns their paths. Each pass of the scrub calls it, on
+    /// a thread that may block.
+    package func mendNodeFiles(by mend: @escaping @Sendable () throws -> [String]) {
+        context.callbacks.mendNodeFiles = mend
+    }
+
     /// Sets where the host finds the leader of any group, also of one without a replica here.
     package func lookUpLeaders(by lookup: @escaping (GroupID) -> NodeID?) { context.callbacks.leaderOf = lookup }
 
@@ -312,5 +318,6 @@ final class HostCallbacks {
     fileprivate(set) var targetsReached: ([ReachedTarget]) -> Void = { _ in }
     fileprivate(set) var lossObserver: (NodeID) -> Void = { _ in }
     fileprivate(set) var leaderOf: (GroupID) -> NodeID? = { _ in nil }
+    fileprivate(set) var mendNodeFiles: @Sendable () throws -> [String] = { [] }
     fileprivate(set) var remedy: (GroupID, ReplicaPart) -> String = { _, _ in "restore it from a backup" }
 }

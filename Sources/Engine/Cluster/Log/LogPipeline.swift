@@ -17,7 +17,7 @@ final class LogPipeline: LogReader {
 
     let group: GroupID
     let file: SegmentedLog
-    private let hardStateFile: HardStateFile
+    let hardStateFile: HardStateFile
     /// The durability of future appends.
     var durability: WriteDurability
 

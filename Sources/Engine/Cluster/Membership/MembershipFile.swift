@@ -147,6 +147,15 @@ public struct MembershipFile: Sendable {
         }
     }
 
+    /// Stores the base again if the file is damaged or missing, and returns whether it did. No trim or installation of
+    /// `log` may run meanwhile.
+    func mend(from history: MembershipHistory, log: SegmentedLog) throws -> Bool {
+        if try fileSystem.scrubFile(path, bytesMax: Self.entriesBytesMax).flatMap(Self.decode) != nil { return false }
+        let index = max(history.base.index, log.firstIndex - 1)
+        try store(index: index, membership: history.membership(asOf: index))
+        return true
+    }
+
     private static func encode(index: LogIndex, membership: GroupMembership) -> [UInt8] {
         var writer = ByteWriter(bytes: magic)
         writer.write(index)

@@ -1,4 +1,4 @@
-// One step of the scrub of a replica: first its state's files, then the committed entries of its log.
+// One step of the scrub of a replica: its state's files, then the committed entries of its log, and last its metadata.
 import Base
 import FileIO
 import Raft
@@ -15,6 +15,8 @@ struct ScrubStep: Sendable {
     /// The bytes that the last step has read.
     private(set) var byteCount: Int = 0
     private(set) var finding: (part: ReplicaPart, reason: String)?
+    /// The files of metadata that the last step has mended.
+    private(set) var mended: Result<[String], any Error> = .success([])
 
     /// - Parameter lastIndex: an entry that is committed and written, so that it can't be replaced.
     init(through lastIndex: LogIndex) { self.lastIndex = lastIndex }
@@ -22,10 +24,12 @@ struct ScrubStep: Sendable {
     var isLast: Bool { finding != nil || state == nil && nextIndex > lastIndex }
 
     /// Reads on. Blocks.
-    func next(_ log: SegmentedLog, _ store: any SnapshotStore) -> ScrubStep {
+    func next(_ log: SegmentedLog, _ store: any SnapshotStore, _ metadata: ReplicaMetadata?) -> ScrubStep {
         // A trim or a snapshot may replace a file in the middle of a read. Damage is still there the second time.
-        let step = attempt(log, store)
-        return step.finding == nil ? step : attempt(log, store)
+        var step = attempt(log, store)
+        if step.finding != nil { step = attempt(log, store) }
+        if step.isLast, let metadata { step.mended = Result(catching: metadata.mend) }
+        return step
     }
 
     private func attempt(_ log: SegmentedLog, _ store: any SnapshotStore) -> ScrubStep {
@@ -41,10 +45,9 @@ struct ScrubStep: Sendable {
             if step.state != nil { return step }
         }
         step.nextIndex = max(nextIndex, log.firstIndex)
-        guard step.nextIndex <= lastIndex else { return step }
         do throws(SegmentedLogError) {
-            let frames = try log.read(from: step.nextIndex, through: lastIndex, maxBytes: Self.bytesMax)
-            (step.nextIndex, step.byteCount) = ((frames.isEmpty ? lastIndex : frames.lastIndex) + 1, frames.byteCount)
+            (step.nextIndex, step.byteCount) = try log.scrub(
+                from: step.nextIndex, through: lastIndex, bytesMax: Self.bytesMax)
         } catch {
             guard step.nextIndex >= log.firstIndex else { return step }
             // Any other failure, such as a lack of descriptors, leaves the rest to the next pass.

@@ -64,8 +64,10 @@ final class Scrubber: HostPart {
         guard let job = jobs.first, let group = job.group, let snapshots = group.snapshots else { return }
         guard !job.isOutdated else { return jobs.removeFirst(1) }
         let (step, log, store) = (job.step, group.log.file, snapshots.source.store)
+        let metadata = ReplicaMetadata(of: group)
         isReading = true
-        snapshots.submit(SnapshotTask(group: job.id) { SnapshotOutcome(content: .scrubbed(step.next(log, store))) })
+        snapshots.submit(
+            SnapshotTask(group: job.id) { SnapshotOutcome(content: .scrubbed(step.next(log, store, metadata))) })
     }
 
     private func continuePass() {
@@ -95,6 +97,23 @@ final class Scrubber: HostPart {
             nextStep = next
             pass?.time += next - now
         }
+        report(step.mended, of: group)
         return job.isOutdated ? nil : step.finding
+    }
+
+    private func report(_ mended: Result<[String], any Error>, of group: Group) {
+        var name: String { context.callbacks.nameOfGroup(group.id) }
+        switch mended {
+        case .success(let paths):
+            for path in paths {
+                context.diagnostics.report(
+                    .damagedReplica, "\(name): the scrub has found damage in \(path); it is written anew from memory")
+            }
+            if paths.contains(group.log.hardStateFile.path) { groups.noteUnsealed(group) }
+        case .failure(let error):
+            context.diagnostics.report(
+                .logReadFailed,
+                "\(name): the scrub can't check or mend a file, and tries again in its next pass: \(error)")
+        }
     }
 }

@@ -72,6 +72,9 @@ package protocol ScrubbedSnapshotStore: SnapshotStore {
     /// - Returns: the bytes read; nil if all files were read, or if they can't be read now.
     /// - Throws: only for damage.
     func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(SnapshotFailure) -> Int?
+    /// Checks the small files that only a start reads, and writes the damaged ones anew from memory. Blocks.
+    /// - Returns: their paths.
+    func mendMetadata() throws -> [String]
 }
 
 /// A checkpoint on disk.

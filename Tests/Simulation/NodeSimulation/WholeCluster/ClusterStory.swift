@@ -7,7 +7,7 @@ final class ClusterStory {
     /// What nodes do to heal, and what the operator does because a message says so.
     enum Repair: String, CaseIterable {
         case election, tornTail, snapshot, rebuild, scrubFinding, trimPastDamage, roomForSnapshot, clockWarning
-        case acceptedLoss, replacement
+        case rewrite, acceptedLoss, replacement
     }
 
     /// The name of each kind of event that 200 runs together must have. The operator's repairs are too rare for that.
@@ -18,7 +18,7 @@ final class ClusterStory {
     private static let wordings: [(String, Repair)] = [
         ("it is rebuilt from its peers", .rebuild), ("the scrub has found", .scrubFinding),
         ("trimmed past the damage", .trimPastDamage), ("old copies are deleted", .roomForSnapshot),
-        ("no room for that beside the old state", .roomForSnapshot),
+        ("no room for that beside the old state", .roomForSnapshot), ("anew from memory", .rewrite),
     ]
     /// The messages of one kind and node after which only every hundredth is told.
     private static let repeatsMax: Int = 12

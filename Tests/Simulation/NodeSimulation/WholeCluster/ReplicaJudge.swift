@@ -1,9 +1,10 @@
 // Says what a cluster still lacks to be whole: each group is led, runs on the nodes that should have it, and its
 // replicas agree on their members and their content.
 import Broker
-import Cluster
 import Raft
 import StrataNode
+
+@testable import Cluster
 
 struct ReplicaJudge {
     let site: ClusterSite
@@ -13,7 +14,8 @@ struct ReplicaJudge {
         for server in site.servers {
             guard let node = server.node.node, let health = server.health else { return "\(server.name) is down" }
             if let outage = node.statuses.outages.first { return "\(outage.name): \(site.describe(outage.group))" }
-            if let damaged = node.statuses.all.first(where: \.status.isDamaged)?.group {
+            let groups = node.host.groups.all
+            if let damaged = groups.first(where: { $0.damage != nil || $0.snapshots?.isLogDamaged == true })?.id {
                 return "\(damaged) is damaged on \(server.name): \(site.describe(damaged))"
             }
             if let why = health.problem ?? health.lag { return "\(server.name): \(why); \(site.describe(.keyValue))" }

@@ -26,6 +26,8 @@ final class WholeClusterRun {
     private var loads: [any SimulatedLoad] = []
     /// Also the loads that have stopped, because the world may still call them back.
     private var begunLoads: [any SimulatedLoad] = []
+    /// Whether no damage may be left.
+    private var isMended: Bool = false
 
     private var plan: ClusterPlan { site.plan }
     private var story: ClusterStory { site.story }
@@ -72,7 +74,7 @@ final class WholeClusterRun {
         guard try demandService() else { return }
         if !keeper.hasAcceptedLoss { for load in running { try load.finish() } }
         loads = []
-        guard try demandWholeReplicas(), let ending = plan.ending else { return }
+        guard try demandWholeReplicas(), try demandCleanStarts(), let ending = plan.ending else { return }
         try replaceCluster(by: ending)
     }
 
@@ -101,6 +103,9 @@ final class WholeClusterRun {
             for server in site.servers {
                 for (kind, text) in server.node.reports.drain() {
                     story.note(kind, text, from: server.name)
+                    // The scrub leaves `owner` alone, because it can't tell damage from a folder in the wrong place.
+                    if text.contains("put both where they belong") { isMended = false }
+                    if isMended, kind == .damagedReplica { story.fail("the scrub finds what a start finds", text) }
                     try keeper.read(text, of: server)
                 }
                 story.count(ClusterStory.Repair.snapshot, times: server.drainSnapshots())
@@ -166,6 +171,21 @@ final class WholeClusterRun {
     private func demandWholeReplicas() throws -> Bool {
         let judge = ReplicaJudge(site: site)
         return try demand("the replicas become whole and equal") { try judge.flaw ?? judge.difference() }
+    }
+
+    /// Restarts the nodes that were damaged. A start must find no damage, as the scrub has mended it.
+    private func demandCleanStarts() throws -> Bool {
+        let damaged = site.servers.filter { nemesis.damaged.contains($0.id) }
+        guard !damaged.isEmpty else { return true }
+        // This reads the messages of the last repairs.
+        try run(for: plan.pace, probes: false) { false }
+        story.tell("PHASE: the damaged nodes restart")
+        isMended = true
+        for server in damaged {
+            server.node.stop()
+            try server.node.start()
+        }
+        return try demandWholeReplicas()
     }
 
     // MARK: A new cluster

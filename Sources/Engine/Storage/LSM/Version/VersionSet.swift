@@ -128,7 +128,32 @@ final class VersionSet: Sendable {
         space.discard(exchange(&durable.orphans, with: []))
     }
 
-    /// Makes the next edit start a new manifest, so that tests can interrupt that step.
+    /// Reads CURRENT and the manifest as a start would, and writes them anew if they are damaged.
+    /// - Returns: the damaged file.
+    func mendManifest() throws(StorageError) -> String? {
+        let damaged = try durable.withLock { (durable) throws(StorageError) -> String? in
+            guard durable.failure == nil else { return nil }
+            let folder = space.folder
+            var name = StoreFile.current.name
+            do throws(StorageError) {
+                if let number = try CurrentFile.read(directory: folder.directory, fileSystem: folder.fileSystem) {
+                    name = Manifest.name(number)
+                    let stored = try Manifest.load(from: folder.open(name, .read), number: number)
+                    // A manifest that was cut still loads. One whose last edit has failed may be ahead.
+                    if stored.tables == durable.state.tables || durable.manifest.wantsRewrite { return nil }
+                }
+            } catch {
+                guard error.isDamage else { throw error }
+            }
+            return folder.path(name)
+        }
+        guard let damaged else { return nil }
+        retireManifest()
+        try publish(VersionEdit(), adding: [], to: 0, flushed: [])
+        return damaged
+    }
+
+    /// Makes the next edit start a new manifest.
     func retireManifest() { durable.withLock { $0.manifest.retire() } }
 
     /// Creates a store at `target` from hard links to the tables. The lock keeps them from being removed meanwhile.
