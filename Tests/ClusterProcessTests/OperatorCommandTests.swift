@@ -160,5 +160,18 @@ extension ProcessTests {
             let missing = try run("groups describe \(typed)", at: node).errors
             #expect(missing.contains(shown) && missing.count { $0 == "\n" } == 1, "\(missing)")
         }
+
+        @Test func aReplicaIsRebuiltUnlessItIsTheLastCopy() throws {
+            let cluster = try clusterWithOneCopy()
+            let node = cluster.nodes[2]
+            try node.put("k", "v")
+            try node.stopWell()
+            let refused = try Program.shell("Server storage repair --rebuild t-0 --data node3", folder: node.folder)
+            #expect(refused.status == 1 && refused.errors.contains("no other replica"), "\(refused)")
+            let done = try Program.shell("Server storage repair --rebuild keyvalue --data node3", folder: node.folder)
+            #expect(done.status == 0 && done.output.contains("log~damaged-1"), "\(done)")
+            try node.start()
+            #expect(try node.get("k") == "v")
+        }
     }
 }

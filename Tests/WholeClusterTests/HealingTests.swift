@@ -233,6 +233,58 @@ private let second = SimulatedTime.second
         #expect(try run.keys(of: TransactionRun.left).count == 20)
     }
 
+    private func giveUp(_ name: String, on node: SimulatedNode) throws -> [String] {
+        node.stop()
+        let kept = try GroupRepair.giveUp(name, of: node.formed, in: "data", fileSystem: node.fileSystem)
+        try node.start()
+        return kept
+    }
+
+    @Test func theOperatorRebuildsAnyReplicaThatHasPeers() throws {
+        let run = try records(on: cluster(seed: 2))
+        try write(0..<200, to: run.cluster)
+        let node = run.nodes[0]
+        #expect(try giveUp("events-0", on: node) == ["data/events-0~damaged-1"])
+        #expect(try giveUp("keyvalue", on: node).count == 2)
+        #expect(try giveUp("controller", on: node).count == 1)
+        try expectEqualKeys(run.cluster, count: 200)
+        try run.make(node, lead: TransactionRun.left)
+        #expect(try run.keys(of: TransactionRun.left).count == 20)
+        #expect(throws: NodeError.self) { try giveUp("events-9", on: node) }
+
+        let single = try cluster(seed: 2, size: 1)
+        try write(0..<1, to: single)
+        #expect(throws: NodeError.self) { try giveUp("keyvalue", on: single.nodes[0]) }
+        try single.heal()
+        try expectEqualKeys(single, count: 1)
+    }
+
+    @Test(arguments: [2, 3] as [UInt64]) func aDamagedLeaderOfOlderReplicasNamesTheWayOut(seed: UInt64) throws {
+        let cluster = try cluster(seed: seed, scrubs: false)
+        let (old, damaged, empty) = (cluster.nodes[0], cluster.nodes[1], cluster.nodes[2])
+        try write(0..<10, to: cluster)
+        cluster.world.run(for: second)
+        old.stop()
+        try write(10..<200, to: cluster)
+        cluster.world.run(for: second)
+        try damageStore(of: damaged)
+        _ = try giveUp("keyvalue", on: empty)
+        cluster.world.run(for: 15 * second)
+        #expect(!hasSaid("--rebuild", damaged), "the node that is away may be whole and current")
+        try old.start()
+        cluster.world.run(for: 15 * second)
+        #expect(hasSaid("Server storage repair --rebuild keyvalue --data data", damaged))
+
+        _ = try giveUp("keyvalue", on: damaged)
+        #expect(try giveUp("keyvalue", on: damaged) == [], "a second time changes nothing")
+        #expect(!cluster.world.run(for: 15 * second) { cluster.leader != nil })
+        #expect(hasSaid("--accept-loss keyvalue", damaged))
+        damaged.stop()
+        #expect(try GroupRepair.acceptLoss(ofRebuilt: "keyvalue", in: "data", fileSystem: damaged.fileSystem))
+        try damaged.start()
+        try expectEqualKeys(cluster, count: 10)
+    }
+
     @Test func membersWarnWhileTheirClocksDiffer() throws {
         let cluster = try cluster(seed: 2)
         func skew() -> UInt64? { cluster.nodes[0].counters?.clockSkewMilliseconds.load(ordering: .relaxed) }

@@ -111,10 +111,8 @@ public enum GroupRepair {
     ) throws(NodeError) -> Report? {
         try JournalRepair.settle(directory, fileSystem: fileSystem)
         let state = try ReplicaNames.controllerState(in: directory, founders: founders, fileSystem: fileSystem)
-        let named = state.records.flatMap { topic in
-            topic.partitions.enumerated().filter { "\(topic.name)-\($0.offset)" == name }.map(\.element)
-        }
-        guard let partition = named.first, partition.replicas.count == 1, partition.isHeld(by: node.id),
+        guard let partition = state.partition(titled: name), partition.replicas.count == 1,
+            partition.isHeld(by: node.id),
             !partition.founders.contains(where: { $0 != node.id && partition.isHeld(by: $0) })
         else { return nil }
         let report = try acceptLoss(of: name, in: directory, fileSystem: fileSystem)
@@ -155,38 +153,6 @@ public enum GroupRepair {
         }
     }
 
-    /// Lets a replica that has lost its log vote for any candidate, also for one that lacks some of the lost entries.
-    /// It still can't lead before it has caught up. Returns false, and changes nothing, for a replica that has lost
-    /// nothing.
-    package static func acceptLoss(ofRebuilt name: String, in directory: String, fileSystem: any FileSystem)
-        throws(NodeError) -> Bool
-    {
-        try JournalRepair.settle(directory, fileSystem: fileSystem)
-        let (stem, folder): (String, String)
-        switch name {
-        case "keyvalue": (stem, folder) = (name, "node/keyvalue/log")
-        case "controller": (stem, folder) = (name, "node/controller")
-        default:
-            let names = try ReplicaNames.find(name, in: directory, fileSystem: fileSystem)
-            (stem, folder) = (names.stem, names.isCoordinator ? "\(names.title)/log" : names.folder)
-        }
-        do throws(SegmentedLogError) {
-            let path = "\(directory)/node/raft/\(stem).state"
-            guard var record = try HardStateFile.read(path: path, fileSystem: fileSystem), record.isRecovering else {
-                return false
-            }
-            // Otherwise the next start would take these for signs of another loss.
-            (record.unsyncedIn, record.floor) = (0, .none)
-            try HardStateFile.replace(path: path, with: record, fileSystem: fileSystem)
-        } catch {
-            throw .log(error)
-        }
-        try onDisk { () throws(FileIOError) in
-            try LostLog.store(LogFloor.none, in: "\(directory)/\(folder)", fileSystem: fileSystem)
-        }
-        return true
-    }
-
     /// Moves the stored membership to the log's start if its index lies outside the log.
     static func fitMembers(
         _ stem: String, in directory: String, to log: SegmentedLog, _ fileSystem: any FileSystem
@@ -224,4 +190,13 @@ public enum GroupRepair {
 extension FormedCluster {
     /// The members with which the logs of the controller and of the keys begin.
     var founding: GroupMembership { ClusterMembership(founders: founders).initial }
+}
+
+extension ControllerState {
+    /// The partition with a name such as `events-3`.
+    func partition(titled title: String) -> PartitionRecord? {
+        records.flatMap { topic in
+            topic.partitions.enumerated().filter { "\(topic.name)-\($0.offset)" == title }.map(\.element)
+        }.first
+    }
 }

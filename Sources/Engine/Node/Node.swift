@@ -146,7 +146,7 @@ public final class Node {
         // The key-value group is opened after the observers are in place.
         var keys: (service: ReplicatedKeyValue, keeper: KeyValueKeeper?)?
         Self.connect(host, topics, statuses, inbox, keeper) { keys }
-        host.nameRemedies { [options] in options.remedy(for: $1, of: topics.name(of: $0), isKeys: $0 == .keyValue) }
+        host.nameRemedies { [options] in options.words(for: $1, of: topics.name(of: $0), isKeys: $0 == .keyValue) }
         host.mendNodeFiles(by: registry.mend)
         opened.group.start(.controller, on: host, machine: controller, durability: options.durability)
         let started = try opener.startKeyValue(
@@ -252,14 +252,21 @@ extension TopicTable {
 
 extension Node.Options {
     /// The command with which an operator goes on without what a replica has lost.
-    fileprivate func remedy(for part: ReplicaPart, of name: String, isKeys: Bool) -> String {
-        guard part == .state, isKeys else {
-            return "stop this node, and accept the loss with: Server storage repair --accept-loss \(name) --data "
-                + directory.shellWord
+    fileprivate func words(for remedy: Remedy, of name: String, isKeys: Bool) -> String {
+        let (repair, replica) = ("Server storage repair", "\(name) --data \(directory.shellWord)")
+        switch remedy {
+        case .acceptLoss(.state) where isKeys:
+            let store = "\(directory)/node/keyvalue/\(engine.rawValue)"
+            return "restore a backup, or stop this node and save what is readable with: \(repair) --salvage "
+                + "\(store.shellWord) --to \((store + ".salvaged").shellWord)"
+        case .acceptLoss:
+            return "stop this node, and accept the loss with: \(repair) --accept-loss \(replica)"
+        case .rebuild:
+            return "restore a backup, or stop this node and give its replica up with: \(repair) --rebuild \(replica)"
+        case .restore:
+            return "the others are being rebuilt, so restore a backup, or make a new cluster from this node with: "
+                + "Server recover --data \(directory.shellWord)"
         }
-        let store = "\(directory)/node/keyvalue/\(engine.rawValue)"
-        return "restore a backup, or stop this node and save what is readable with: Server storage repair --salvage "
-            + "\(store.shellWord) --to \((store + ".salvaged").shellWord)"
     }
 }
 

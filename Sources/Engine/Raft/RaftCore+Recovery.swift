@@ -69,6 +69,9 @@ extension RaftCore {
         }
     }
 
+    /// Whether this leader has a follower that may campaign, however old its log is.
+    package var hasOtherCandidate: Bool { progress.contains { $0.isVoter && $0.id != id && !$0.isRecovering } }
+
     /// Whether a candidate has every committed entry that this member may have acknowledged and lost.
     func hasAllThatWasLost(_ request: Message) -> Bool {
         guard let recovery else { return true }

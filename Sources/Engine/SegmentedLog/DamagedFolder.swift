@@ -56,17 +56,25 @@ public enum DamagedFolder {
     /// Sets an existing folder aside for an operator, and never removes it: fails if the most copies exist already.
     /// - Returns: the new path.
     public static func keep(_ folder: String, fileSystem: any FileSystem) throws(SegmentedLogError) -> String {
+        try checkCopies(of: folder, fileSystem: fileSystem)
+        guard let kept = try setAside(folder, fileSystem: fileSystem) else {
+            throw SegmentedLogError(.incomplete, "it is missing", path: folder)
+        }
+        return kept
+    }
+
+    /// Throws if the most copies of a folder exist already.
+    package static func checkCopies(of folder: String, fileSystem: any FileSystem) throws(SegmentedLogError) {
         let isFree = try onDisk { () throws(FileIOError) in
             for number in 1...copiesMax where try !fileSystem.exists(path(ofCopy: number, of: folder)) { return true }
             return false
         }
-        guard isFree, let kept = try setAside(folder, fileSystem: fileSystem) else {
+        guard isFree else {
             throw SegmentedLogError(
                 .incomplete,
                 "\(copiesMax) damaged copies are kept beside it (\(infix)1 and so on): move one elsewhere, "
                     + "and try again",
                 path: folder)
         }
-        return kept
     }
 }

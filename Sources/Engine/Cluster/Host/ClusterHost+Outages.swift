@@ -44,8 +44,7 @@ extension ClusterHost {
         case .damagedLog:
             guard let group = groups[id] else { return }
             if group.core.voters.count > 1, group.core.isLastWholeVoter {
-                let remedy = context.callbacks.remedy(id, .log)
-                return setUnavailable(id, because: "\(reason); no other replica has all its entries: \(remedy)")
+                return setUnavailable(id, because: "\(reason); \(repairs.advice(forLastCopy: group))")
             }
             // A cluster's new voters can't rebuild a store that they have not received yet.
             let isOnlyCopy =

@@ -136,6 +136,7 @@ extension ClusterHost {
             with(result.fetch.group) { (group) throws(StateMachineFailure) in try group.fetched(result) }
             if result.fetch.purpose == .replication, result.scope == .damagedLog, let failure = result.failure {
                 noteDamage(of: result.fetch.group, failure)
+                context.request(.unreadableEntries, for: result.fetch.group)
             }
         case .applied(let outcome):
             groups.endTask(ofRemoved: outcome.group) { $0.applier.abandonTask() }

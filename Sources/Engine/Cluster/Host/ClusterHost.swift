@@ -109,7 +109,8 @@ public final class ClusterHost: HostPart {
             context: context, groups: groups, liveness: liveness, leaderships: leaderships, router: router)
         gauges = HostGauges(context: context, groups: groups, liveness: liveness, router: router)
         scrubber = Scrubber(context: context, groups: groups)
-        repairs = Repairs(context: context, groups: groups, leaderships: leaderships, scrubber: scrubber)
+        repairs = Repairs(
+            context: context, groups: groups, leaderships: leaderships, liveness: liveness, scrubber: scrubber)
     }
 
     deinit {
@@ -144,7 +145,7 @@ public final class ClusterHost: HostPart {
     package func observeLosses(_ observer: @escaping (NodeID) -> Void) { context.callbacks.lossObserver = observer }
 
     /// Sets the words that tell the operator how to go on without a replica's damaged files.
-    package func nameRemedies(by remedy: @escaping (GroupID, ReplicaPart) -> String) {
+    package func nameRemedies(by remedy: @escaping (GroupID, Remedy) -> String) {
         context.callbacks.remedy = remedy
     }
 
@@ -319,5 +320,5 @@ final class HostCallbacks {
     fileprivate(set) var lossObserver: (NodeID) -> Void = { _ in }
     fileprivate(set) var leaderOf: (GroupID) -> NodeID? = { _ in nil }
     fileprivate(set) var mendNodeFiles: @Sendable () throws -> [String] = { [] }
-    fileprivate(set) var remedy: (GroupID, ReplicaPart) -> String = { _, _ in "restore it from a backup" }
+    fileprivate(set) var remedy: (GroupID, Remedy) -> String = { _, _ in "restore it from a backup" }
 }

@@ -13,10 +13,22 @@ package enum ReplicaPart: Sendable {
     case log, state
 }
 
+/// What the operator can do when a group can't heal itself.
+package enum Remedy: Sendable {
+    /// Go on without what these files have lost.
+    case acceptLoss(ReplicaPart)
+    /// Give the replica up, although the whole ones are older.
+    case rebuild
+    /// No other replica has anything.
+    case restore
+}
+
 /// What a group's parts ask of the host's ``Repairs``.
 enum RepairRequest: Equatable {
     /// A snapshot of this leader can't be made, or its files were refused.
     case verify
+    /// This leader can't read the entries that a follower needs.
+    case unreadableEntries
     /// The disk lacks this many bytes for a snapshot; nil if it is full, and drops the entries that rebuild the
     /// replica.
     case makeRoom(bytes: UInt64?)
@@ -28,10 +40,9 @@ final class Repairs: HostPart {
     /// A leader that can't send its files hands over again after this many nanoseconds, which double up to the maximum.
     private static let resignPauseMin: UInt64 = 1_000_000_000
     private static let resignPauseMax: UInt64 = 60_000_000_000
-    /// Nanoseconds for which a replica that can't vote waits for a leader before it asks for the operator, and repeats
+    /// Nanoseconds for which a replica waits for a leader that can mend it before it asks for the operator, and repeats
     /// that.
     private static let leaderlessTime: UInt64 = 10_000_000_000
-
     /// Nanoseconds after which a replica is rebuilt whose damaged log was not trimmed. A store's files cover no entry
     /// after its last command, and a full disk may prevent their flush.
     private static let trimTime: UInt64 = 10_000_000_000
@@ -50,16 +61,20 @@ final class Repairs: HostPart {
         var lackingBytes: UInt64?
         var nextRemoval: UInt64 = 0
         var leaderlessSince: UInt64?
+        /// Since when all voters of a damaged replica have been there, so that a whole one could have taken over.
+        var attendedSince: UInt64?
     }
 
     let context: HostContext
     private let groups: GroupTable
     private let leaderships: Leaderships
+    private let liveness: Liveness
     private let scrubber: Scrubber
     private var cases: [GroupID: Case] = [:]
     private var nextLook: UInt64 = 0
 
-    init(context: HostContext, groups: GroupTable, leaderships: Leaderships, scrubber: Scrubber) {
+    init(context: HostContext, groups: GroupTable, leaderships: Leaderships, liveness: Liveness, scrubber: Scrubber) {
+        self.liveness = liveness
         (self.context, self.groups, self.leaderships, self.scrubber) = (context, groups, leaderships, scrubber)
     }
 
@@ -81,7 +96,8 @@ final class Repairs: HostPart {
             return context.diagnostics.report(.damagedReplica, "\(name): \(reason); the log is trimmed past the damage")
         }
         let isAlone = group.core.voters == [member.id] && !canReplay(group)
-        let remedy = isAlone ? "; no other replica has it: " + context.callbacks.remedy(group.id, part) : ""
+        let remedy =
+            isAlone ? "; no other replica has it: " + context.callbacks.remedy(group.id, .acceptLoss(part)) : ""
         context.diagnostics.report(.damagedReplica, "\(name): \(reason)\(remedy)")
         mark(group, because: reason)
     }
@@ -110,6 +126,7 @@ final class Repairs: HostPart {
             guard let group = groups[id] else { return nil }
             watchLeader(of: group)
             watchTrim(of: group)
+            watchVoters(of: group)
             return group.damage.flatMap { isTimeToRebuild(group) ? (id, $0) : nil }
         }
     }
@@ -159,14 +176,43 @@ final class Repairs: HostPart {
             .damagedReplica,
             "\(context.callbacks.nameOfGroup(group.id)) has no leader, and this replica may have lost entries that the "
                 + "others lack. Start all nodes with a replica. If it then has no leader either, those entries are "
-                + "gone: " + context.callbacks.remedy(group.id, .log))
+                + "gone: " + context.callbacks.remedy(group.id, .acceptLoss(.log)))
+    }
+
+    private func watchVoters(of group: Group) {
+        guard group.damage != nil else { return }
+        guard group.core.voters.allSatisfy({ liveness.isAlive($0) && !context.lowMembers.contains($0) }) else {
+            return self[group].attendedSince = nil
+        }
+        guard self[group].attendedSince == nil else { return }
+        // The voter that has come back may be the whole one.
+        (self[group].attendedSince, self[group].resignations, self[group].nextResignation) = (now, 0, now)
+    }
+
+    /// Asks for the operator if a follower still needs this leader's damaged files, after all others had time to lead.
+    private func noteUnservedFollower(of group: Group) {
+        guard group.core.role == .leader, let since = self[group].attendedSince, now >= since + Self.leaderlessTime
+        else { return }
+        self[group].attendedSince = now
+        let name = context.callbacks.nameOfGroup(group.id)
+        context.diagnostics.report(.damagedReplica, "\(name) is damaged on this node; \(advice(forLastCopy: group))")
+    }
+
+    /// What to do about a damaged leader that no follower can replace.
+    func advice(forLastCopy group: Group) -> String {
+        let hasHeir = group.core.hasOtherCandidate
+        return "no whole replica has all its entries: "
+            + context.callbacks.remedy(group.id, hasHeir ? .rebuild : .restore)
     }
 
     // MARK: snapshots
 
     private func handle(_ request: RepairRequest, of group: Group) {
         switch request {
+        case .unreadableEntries:
+            noteUnservedFollower(of: group)
         case .verify:
+            noteUnservedFollower(of: group)
             scrubber.suspect(group)
             self[group].refusedSnapshots += 1
             // Whatever is wrong with these files, another member has others.

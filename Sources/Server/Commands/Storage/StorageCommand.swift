@@ -121,8 +121,9 @@ struct StorageRepairCommand: ParsableCommand {
             node of a cluster does better to start with an empty folder and catch up from its peers. With \
             --accept-loss a lone replica that a node refuses goes on with the entries that are left at the front of \
             its log, and the key-value group with what is left of its store and its log; what is damaged is kept \
-            beside it. A replica that has lost entries and therefore can't vote gets its vote back. With --registry \
-            the list of the groups that a node holds is written anew.
+            beside it. A replica that has lost entries and therefore can't vote gets its vote back. With --rebuild \
+            a replica's files are set aside, and the next start fetches it from its peers. With --registry the list \
+            of the groups that a node holds is written anew.
             """)
 
     @Option(help: "The damaged store's folder.", transform: TypedOption.path)
@@ -133,6 +134,9 @@ struct StorageRepairCommand: ParsableCommand {
 
     @Option(name: .customLong("accept-loss"), help: "A refused replica, as the node names it: tt-0, or controller.")
     var acceptLoss: String?
+
+    @Option(help: "A replica to rebuild from its peers, as the node names it: tt-0, or keyvalue.")
+    var rebuild: String?
 
     @Option(
         help: "The engine that the node runs with, lsm or hashlog; for --accept-loss keyvalue when its store is gone.",
@@ -146,18 +150,18 @@ struct StorageRepairCommand: ParsableCommand {
     var journal: Bool = false
 
     @Option(
-        help: "The node's data folder, for --accept-loss, --registry and --journal; the node must not be running.",
+        help: "The node's data folder, for all repairs but --salvage; the node must not be running.",
         transform: TypedOption.path)
     var data: String?
 
     func validate() throws {
-        let orders = (salvage == nil ? 0 : 1) + (acceptLoss == nil ? 0 : 1) + (registry ? 1 : 0) + (journal ? 1 : 0)
+        let orders = [salvage != nil, acceptLoss != nil, rebuild != nil, registry, journal].count { $0 }
         guard orders == 1 else {
-            throw ValidationError("give one of --salvage, --accept-loss, --registry and --journal.")
+            throw ValidationError("give one of --salvage, --accept-loss, --rebuild, --registry and --journal.")
         }
         guard (salvage == nil) == (to == nil) else { throw ValidationError("--salvage and --to belong together.") }
         guard (salvage == nil) == (data != nil) else {
-            throw ValidationError("--data belongs to --accept-loss, --registry and --journal.")
+            throw ValidationError("--data belongs to --accept-loss, --rebuild, --registry and --journal.")
         }
         guard engine == nil || acceptLoss == "keyvalue" else {
             throw ValidationError("--engine belongs to --accept-loss keyvalue.")
@@ -184,6 +188,8 @@ struct StorageRepairCommand: ParsableCommand {
                         ?? "the journal was intact, and nothing is lost")
             } else if let acceptLoss {
                 try accept(acceptLoss, data, disk)
+            } else if let rebuild {
+                try giveUp(rebuild, data, disk)
             } else {
                 let names = try GroupRegistry.rebuild(directory: data, fileSystem: disk)
                 StandardOutput.write("the registry names \(names.count) groups: " + names.joined(separator: ", "))
@@ -195,6 +201,16 @@ struct StorageRepairCommand: ParsableCommand {
         } catch let error as ServerError {
             throw CommandError.failed(error.description)
         }
+    }
+
+    private func giveUp(_ name: String, _ data: String, _ disk: PosixFileSystem) throws {
+        guard let cluster = try DataFolder.storedMember(in: data, fileSystem: disk)?.cluster else {
+            throw CommandError.failed("\(data) belongs to no cluster; give the data folder of a member")
+        }
+        for kept in try GroupRepair.giveUp(name, of: cluster, in: data, fileSystem: disk) {
+            StandardOutput.write("the old files are now \(kept); the node deletes them if it needs the space")
+        }
+        StandardOutput.write("start this node, and \(name) is rebuilt from its peers")
     }
 
     private func accept(_ name: String, _ data: String, _ disk: PosixFileSystem) throws {

@@ -23,6 +23,8 @@ final class SimulatedOperator {
     var mayAcceptLoss: Bool = false
     /// Whether acknowledged writes may be gone, so that the oracles prove nothing any more.
     private(set) var hasAcceptedLoss: Bool = false
+    /// How often the cluster has rightly waited for a person.
+    private(set) var decisionCount: Int = 0
 
     private var world: SimulatedWorld { site.world }
     private var story: ClusterStory { site.story }
@@ -79,6 +81,7 @@ final class SimulatedOperator {
             replace(server)
             return true
         }
+        if try giveUpReplica(namedIn: message, at: server) { return true }
         guard message.contains("Server storage repair --registry") else { return false }
         story.tell("the operator writes the registry of \(server.name) anew")
         server.node.stop()
@@ -102,17 +105,31 @@ final class SimulatedOperator {
 
     /// Reads a message in a node's log.
     func read(_ message: String, of server: SimulatedServer) throws {
-        let words = message.split(separator: " ").map(String.init)
-        guard mayAcceptLoss, message.contains("has no leader"), let flag = words.firstIndex(of: "--accept-loss") else {
-            return
-        }
-        let name = words[flag + 1]
+        guard try !giveUpReplica(namedIn: message, at: server), message.contains("has no leader"),
+            let name = decide(on: "--accept-loss", in: message, at: server)
+        else { return }
         story.tell("the operator accepts the loss in \(name) of \(server.name)")
         story.count(ClusterStory.Repair.acceptedLoss)
         hasAcceptedLoss = true
-        if nemesis.damaged.count < 2 { story.fail("one damaged node needs no operator", message) }
-        server.node.stop()
         _ = try GroupRepair.acceptLoss(ofRebuilt: name, in: "data", fileSystem: server.node.fileSystem)
+    }
+
+    private func giveUpReplica(namedIn message: String, at server: SimulatedServer) throws -> Bool {
+        guard let name = decide(on: "--rebuild", in: message, at: server) else { return false }
+        story.tell("the operator gives up \(name) of \(server.name)")
+        story.count(ClusterStory.Repair.givenUp)
+        _ = try GroupRepair.giveUp(name, of: server.node.formed, in: "data", fileSystem: server.node.fileSystem)
+        return true
+    }
+
+    /// Stops the node if the message names a command with this flag, and returns the replica to run it on.
+    private func decide(on flag: Substring, in message: String, at server: SimulatedServer) -> String? {
+        guard mayAcceptLoss, let name = message.split(separator: " ").drop(while: { $0 != flag }).dropFirst().first
+        else { return nil }
+        if nemesis.damaged.count < 2 { story.fail("one damaged node needs no operator", message) }
+        decisionCount += 1
+        server.node.stop()
+        return String(name)
     }
 
     // MARK: Planned steps

@@ -18,6 +18,8 @@ final class WholeClusterRun {
     static let progressTime: UInt64 = 20 * SimulatedTime.second
     /// The time in which a repaired cluster must be whole.
     static let healingTime: UInt64 = 60 * SimulatedTime.second
+    /// Nodes wait about this long before they ask a person, which counts towards neither time.
+    static let decisionTime: UInt64 = 12 * SimulatedTime.second
 
     let site: ClusterSite
     private let nemesis: Nemesis
@@ -93,8 +95,8 @@ final class WholeClusterRun {
     /// Runs the loads until `step` returns true, or for `duration`. Returns whether it did.
     @discardableResult
     private func run(for duration: UInt64, probes: Bool = true, _ step: () throws -> Bool) throws -> Bool {
-        let end = world.now + duration
-        while world.now < end {
+        let (end, decisions) = (world.now + duration, keeper.decisionCount)
+        while world.now < end + UInt64(min(keeper.decisionCount - decisions, 4)) * Self.decisionTime {
             if try step() { return true }
             if keeper.hasAcceptedLoss { loads = [] }
             for load in loads { load.advance() }
