@@ -5,6 +5,7 @@ import KeyValue
 import Storage
 import StrataNode
 import SuiteTraits
+import Synchronization
 import Testing
 
 @testable import NodeSimulation
@@ -19,11 +20,12 @@ import Testing
     }
 
     /// Writes keys in both forms, and counts those that the follower's store lacks at the moment of the answer.
-    private func unseenWrites(seed: UInt64, level: UInt32) throws -> Int {
+    private func unseenWrites(seed: UInt64, level: UInt32, isLevelKnown: Bool = true) throws -> Int {
         let cluster = try SimulatedCluster(seed: seed, featureLevel: level)
         let node = try #require(try follower(of: cluster).node)
         let store = try #require(node.store)
-        return try (0..<100).count { number in
+        if !isLevelKnown { cluster.leader?.node?.host.inbox.featureLevel.store(0, ordering: .relaxed) }
+        return try (0..<(isLevelKnown ? 100 : 50)).count { number in
             let key = Array("key\(number)".utf8)
             let isUnseen: @Sendable () -> Bool = { (try? store.get(key)) == nil }
             return try cluster.answer { (done: @escaping SimulatedCluster.Completion<Bool>) in
@@ -40,6 +42,11 @@ import Testing
 
     @Test(arguments: 0..<4 as Range<UInt64>) func aFollowerShowsTheWriteThatItAnswers(seed: UInt64) throws {
         #expect(try unseenWrites(seed: seed, level: FeatureLevel.supported) == 0)
+    }
+
+    /// After a power cut, the keys may have a leader before the controller has.
+    @Test func aLeaderThatDoesNotKnowTheLevelYetSendsTheIndex() throws {
+        #expect(try unseenWrites(seed: 0, level: FeatureLevel.supported, isLevelKnown: false) == 0)
     }
 
     @Test func anOlderLevelGetsAnswersWithoutAnIndex() throws {

@@ -39,6 +39,11 @@ final class FeatureFence: HostPart {
     /// Whether a command has to wait until the members can all read it.
     func isFenced(_ proposal: Proposal) -> Bool { !inbox.allows(proposal.requiredLevel) }
 
+    /// Whether a peer can read a message of `level`. After a start, its handshake comes before the cluster's level.
+    func canRead(_ level: UInt32, _ peer: NodeID) -> Bool {
+        inbox.allows(level) || min(supported[peer] ?? 0, settings.featureLevel) >= level
+    }
+
     /// Whether every member supports `level`, so that the controller will soon adopt it.
     func isLevelComing(_ level: UInt32) -> Bool { level <= FeatureLevel.supported && missing(level).isEmpty }
 

@@ -156,7 +156,7 @@ final class ProposalRouter: HostPart {
     /// Answers a peer's proposal, and tells it how far it must apply the log to show the effect.
     private func send(_ result: ForwardedResult, of id: GroupID, to peer: NodeID) {
         var result = result
-        if case .success = result.result, inbox.allows(FeatureLevel.appliedAnswers) {
+        if case .success = result.result, fence.canRead(FeatureLevel.appliedAnswers, peer) {
             result.applied = groups[id]?.applier.applied ?? 0
         }
         outbox.add(result, to: peer)
