@@ -237,6 +237,8 @@ final class GroupSnapshots {
         group.members.fold(through: min(dropped, group.applier.applied))
         guard dropped > group.core.snapshot.index, !isInstalling else { return }
         group.compact(through: dropped)
+        // A sleeping group would go on showing the log's old start.
+        context.schedule.touch(group)
         source.counters.noteCompaction()
         guard !context.lowMembers.isEmpty, source.store is any SizedSnapshotStore else { return }
         // A full follower drops appends without an answer. Only a probe shows the core that it needs a snapshot now.
