@@ -285,6 +285,26 @@ private let second = SimulatedTime.second
         try expectEqualKeys(cluster, count: 10)
     }
 
+    @Test func aReplicaThatReturnsAfterAnAcceptedLossIsRebuilt() throws {
+        let cluster = try cluster(seed: 2, scrubs: false)
+        let (old, emptied, ahead) = (cluster.nodes[0], cluster.nodes[1], cluster.nodes[2])
+        try write(0..<10, to: cluster)
+        cluster.world.run(for: second)
+        old.stop()
+        try write(10..<15, to: cluster)
+        cluster.world.run(for: second)
+        cluster.isolated = [ahead.member.id]
+        _ = try giveUp("keyvalue", on: emptied)
+        emptied.stop()
+        #expect(try GroupRepair.acceptLoss(ofRebuilt: "keyvalue", in: "data", fileSystem: emptied.fileSystem))
+        for node in [old, emptied] { try node.start() }
+        cluster.world.run(for: 5 * second)
+        try cluster.heal()
+        #expect(cluster.world.run(for: 30 * second) { hasSaid("is rebuilt", ahead) })
+        #expect(hasSaid("acknowledged writes are lost", ahead))
+        try expectEqualKeys(cluster, count: 10)
+    }
+
     @Test func membersWarnWhileTheirClocksDiffer() throws {
         let cluster = try cluster(seed: 2)
         func skew() -> UInt64? { cluster.nodes[0].counters?.clockSkewMilliseconds.load(ordering: .relaxed) }

@@ -69,6 +69,16 @@ extension RaftCore {
         }
     }
 
+    /// Whether an append shows that the current leader lacks an entry that is committed here. That takes a disk which
+    /// has lost an acknowledged write unnoticed, or an operator who has accepted a loss.
+    package func contradictsCommit(_ append: borrowing Message) -> Bool {
+        guard append.index <= commitIndex, append.term >= term else { return false }
+        let count = Int(min(commitIndex - append.index, UInt64(append.entries.count)))
+        guard let own = log.term(at: append.index + UInt64(count)) else { return false }
+        let other = count == 0 ? append.logTerm : append.entries[count - 1].term
+        return own != other && own < append.term
+    }
+
     /// Whether this leader has a follower that may campaign, however old its log is.
     package var hasOtherCandidate: Bool { progress.contains { $0.isVoter && $0.id != id && !$0.isRecovering } }
 

@@ -470,6 +470,9 @@ final class Group {
         }
     }
 
+    /// See `RaftCore.contradictsCommit`.
+    func hasDiverged(from append: Message) -> Bool { append.kind == .append && ask { $0.contradictsCommit(append) } }
+
     /// Checks the record offsets of an append. Returns the problem, or nil if they fit or the core will reject the
     /// append anyway.
     ///

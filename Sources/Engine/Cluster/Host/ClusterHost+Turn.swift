@@ -225,6 +225,7 @@ extension ClusterHost {
             return
         }
         if message.kind == .readIndex, id == .keyValue { outbox.noteAsking(peer, now: now) }
+        if group.hasDiverged(from: message) { return repairs.noteDivergence(of: group) }
         if disks.lacksRoom(for: message, frames, of: group) { return }
         if !frames.isEmpty, let problem = group.contradiction(in: frames, of: message) {
             return diagnostics.report(.undecodableBatch, "an append of \(peer) to group \(id) is dropped: \(problem)")

@@ -102,6 +102,16 @@ final class Repairs: HostPart {
         mark(group, because: reason)
     }
 
+    /// Has a replica rebuilt that has applied entries which its group has lost. It could never follow again.
+    func noteDivergence(of group: Group) {
+        guard group.damage == nil else { return }
+        // The controller can't be rebuilt while the node runs.
+        let remedy = group.id == .controller ? ": " + context.callbacks.remedy(group.id, .rebuild) : ""
+        noteDamage(
+            of: group, in: .state,
+            "acknowledged writes are lost, as the leader lacks entries that are committed here" + remedy)
+    }
+
     private func mark(_ group: Group, because reason: String) {
         guard group.damage == nil else { return }
         group.noteDamage(reason)
