@@ -28,6 +28,8 @@ final class TransactionRun {
     private(set) var partitions: [NamedPartition] = []
     /// How often a call goes to any node that believes that it leads, also one that is cut off or frozen.
     var strayProbability = 0.0
+    /// Whether the clients send no more calls.
+    var isAbandoned: Bool = false
     private var plainSequences: [NamedPartition: Int32] = [:]
     var nodes: [SimulatedNode] { cluster.nodes }
     var world: SimulatedWorld { cluster.world }
@@ -188,6 +190,7 @@ final class TransactionRun {
     func start<Value>(
         _ call: SimulatedCall<Value>, until end: UInt64 = .max, then: @escaping (Result<Value, RequestError>) -> Void
     ) {
+        guard !isAbandoned else { return }
         func finish(_ answer: Result<Value, RequestError>) {
             if case .success(let value) = answer { call.succeeded(value) }
             guard answer.isRetriable, world.now < end else { return then(answer) }

@@ -7,14 +7,14 @@ final class ClusterStory {
     /// What nodes do to heal, and what the operator does because a message says so.
     enum Repair: String, CaseIterable {
         case election, tornTail, snapshot, rebuild, scrubFinding, trimPastDamage, roomForSnapshot, clockWarning
-        case rewrite, givenUp, acceptedLoss, replacement
+        case rewrite, damagedTail, givenUp, acceptedLoss, replacement
     }
 
-    /// The name of each kind of event that 200 runs together must have. The operator's repairs are too rare for that.
+    /// The name of each kind of event that 200 runs together must have. Four are too rare for that.
     static let kinds: [String] =
         ClusterPlan.Load.allCases.map(\.rawValue) + ClusterPlan.Fault.allCases.map(\.rawValue)
         + ClusterPlan.Step.allCases.map(\.rawValue) + ClusterPlan.Ending.allCases.map(\.rawValue)
-        + Repair.allCases.filter { ![.givenUp, .acceptedLoss, .replacement].contains($0) }.map(\.rawValue)
+        + Repair.allCases.filter { ![.damagedTail, .givenUp, .acceptedLoss, .replacement].contains($0) }.map(\.rawValue)
     private static let wordings: [(String, Repair)] = [
         ("it is rebuilt from its peers", .rebuild), ("the scrub has found", .scrubFinding),
         ("trimmed past the damage", .trimPastDamage), ("old copies are deleted", .roomForSnapshot),

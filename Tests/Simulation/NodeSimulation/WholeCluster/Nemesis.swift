@@ -4,6 +4,7 @@ import Base
 import Cluster
 import FileIO
 import Raft
+import SegmentedLog
 import SimulatedIO
 
 final class Nemesis {
@@ -27,6 +28,9 @@ final class Nemesis {
     /// The nodes whose files may be damaged, and those whose files were.
     private let fragile: [NodeID]
     private(set) var damaged: Set<NodeID> = []
+    private var flips: [(node: NodeID, path: String, position: UInt64)] = []
+    /// Whether a start has cut a flipped bit off as a torn write. No node can tell the two apart (decision 34).
+    private(set) var hasFakedTornWrite: Bool = false
     /// Nodes that hear the others, but whose own messages are lost.
     private var muted: Set<NodeID> = []
     /// The times in which some clock was wrong.
@@ -185,8 +189,23 @@ final class Nemesis {
         let position = UInt64(world.random.below(end + 1))
         try disk.damage(path, at: position, mask: 1 << UInt8(world.random.below(8)))
         damaged.insert(server.id)
+        flips.append((server.id, path, position))
         site.story.tell("damage of \(server.name): byte \(position) of \(end + 1) in \(path)")
         site.story.count(ClusterPlan.Fault.damage)
+    }
+
+    /// Reads a node's message about a torn write.
+    func noteTornWrite(_ message: String, at server: SimulatedServer) {
+        let words = message.split { $0 == " " || $0 == ":" }
+        guard let cut = words.drop(while: { $0 != "byte" }).dropFirst().first.flatMap({ UInt64($0) }),
+            // The loss of a marker or of an empty entry costs no write.
+            let count = UInt64(words[1]), count > FrameHeader.byteCount,
+            flips.contains(where: {
+                $0.node == server.id && $0.path == words[0] && (cut..<cut + count).contains($0.position)
+            })
+        else { return }
+        hasFakedTornWrite = true
+        site.story.count(ClusterStory.Repair.damagedTail)
     }
 
     private static func files(below path: String, on disk: SimulatedFileSystem) throws -> [String] {

@@ -126,7 +126,9 @@ final class SimulatedOperator {
     private func decide(on flag: Substring, in message: String, at server: SimulatedServer) -> String? {
         guard mayAcceptLoss, let name = message.split(separator: " ").drop(while: { $0 != flag }).dropFirst().first
         else { return nil }
-        if nemesis.damaged.count < 2 { story.fail("one damaged node needs no operator", message) }
+        if nemesis.damaged.count < 2, !nemesis.hasFakedTornWrite {
+            story.fail("one damaged node needs no operator", message)
+        }
         decisionCount += 1
         server.node.stop()
         return String(name)

@@ -62,6 +62,9 @@ final class TopicLoads: SimulatedLoad {
         site.pick(members)?.pause(until: site.world.now + site.milliseconds(0...3000))
     }
 
+    /// Stops the clients wherever they are.
+    func abandon() { run.isAbandoned = true }
+
     func finish() throws {
         run.strayProbability = 0
         for producer in producers { try producer.stop() }

@@ -34,6 +34,8 @@ final class WholeClusterRun {
     private var plan: ClusterPlan { site.plan }
     private var story: ClusterStory { site.story }
     private var world: SimulatedWorld { site.world }
+    /// The oracles of the loads then prove nothing, but the cluster must still heal.
+    private var mayHaveLostWrites: Bool { keeper.hasAcceptedLoss || nemesis.hasFakedTornWrite }
 
     /// Runs a seed to its end, or until a phase has failed.
     static func run(seed: UInt64, isLive: Bool = false) -> (story: ClusterStory, hash: UInt64) {
@@ -74,7 +76,7 @@ final class WholeClusterRun {
         keeper.mayAcceptLoss = true
         let running = exchange(&loads, with: loads.filter { $0 is TopicLoads })
         guard try demandService() else { return }
-        if !keeper.hasAcceptedLoss { for load in running { try load.finish() } }
+        if !mayHaveLostWrites { for load in running { try load.finish() } }
         loads = []
         guard try demandWholeReplicas(), try demandCleanStarts(), let ending = plan.ending else { return }
         try replaceCluster(by: ending)
@@ -98,22 +100,32 @@ final class WholeClusterRun {
         let (end, decisions) = (world.now + duration, keeper.decisionCount)
         while world.now < end + UInt64(min(keeper.decisionCount - decisions, 4)) * Self.decisionTime {
             if try step() { return true }
-            if keeper.hasAcceptedLoss { loads = [] }
+            if mayHaveLostWrites {
+                for case let topics as TopicLoads in exchange(&loads, with: []) { topics.abandon() }
+            }
             for load in loads { load.advance() }
             if probes { health.advance() }
             world.run(for: plan.pace)
             for server in site.servers {
-                for (kind, text) in server.node.reports.drain() {
-                    story.note(kind, text, from: server.name)
-                    // The scrub leaves `owner` alone, because it can't tell damage from a folder in the wrong place.
-                    if text.contains("put both where they belong") { isMended = false }
-                    if isMended, kind == .damagedReplica { story.fail("the scrub finds what a start finds", text) }
-                    try keeper.read(text, of: server)
-                }
+                try readMessages(of: server)
                 story.count(ClusterStory.Repair.snapshot, times: server.drainSnapshots())
             }
         }
         return false
+    }
+
+    private func readMessages(of server: SimulatedServer) throws {
+        for (kind, text) in server.node.reports.drain() {
+            story.note(kind, text, from: server.name)
+            // The scrub leaves `owner` alone, because it can't tell damage from a folder in the wrong place.
+            if text.contains("put both where they belong") { isMended = false }
+            if isMended, kind == .damagedReplica { story.fail("the scrub finds what a start finds", text) }
+            if kind == .tornTail { nemesis.noteTornWrite(text, at: server) }
+            if text.contains("acknowledged writes are lost"), !mayHaveLostWrites {
+                story.fail("no acknowledged write is lost", text)
+            }
+            try keeper.read(text, of: server)
+        }
     }
 
     private var progress: [String: Int] {
@@ -179,8 +191,7 @@ final class WholeClusterRun {
     private func demandCleanStarts() throws -> Bool {
         let damaged = site.servers.filter { nemesis.damaged.contains($0.id) }
         guard !damaged.isEmpty else { return true }
-        // This reads the messages of the last repairs.
-        try run(for: plan.pace, probes: false) { false }
+        for server in site.servers { try readMessages(of: server) }
         story.tell("PHASE: the damaged nodes restart")
         isMended = true
         for server in damaged {
