@@ -29,7 +29,7 @@ struct WholeClusterTests {
         }
     }
 
-    @Test(.enabled(if: count == usualCount, "it does not depend on the chosen seeds"))
+    @Test(.enabled(if: first == 0, "it does not depend on the chosen seeds"))
     func theSameSeedIsTheSameRun() {
         let runs = (0..<2).map { _ in WholeClusterRun.run(seed: 4) }
         #expect(runs[0].hash == runs[1].hash && runs[0].story.lines == runs[1].story.lines)

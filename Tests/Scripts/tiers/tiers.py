@@ -1,5 +1,5 @@
 """The first tier, and what CI adds to it."""
-from .jobs import BUILD, build, check, checked_build, checked_tests, command, suites
+from .jobs import BUILD, CHECKED_TARGETS, build, check, checked_build, checked_tests, command, suites
 from .schedule import Job, Lane
 
 FIRST_TIER = r"^(?!ClusterProcessTests\.|LongTests\.|TimeBoundTests\.|SimulationTests\.PlacementScale)"
@@ -11,7 +11,7 @@ rm -rf {BUILD}/embedded
 rm -r {BUILD}/embedded"""
 
 
-def first(programs: Job, tests: Job) -> list[Job]:
+def first(programs: Job, tests: Job, pattern: str = FIRST_TIER) -> list[Job]:
     return [
         command("Scripts/format --lint", Lane.COMPUTE),
         command("Tests/Scripts/check-style", Lane.COMPUTE),
@@ -19,7 +19,7 @@ def first(programs: Job, tests: Job) -> list[Job]:
         command("Tests/Scripts/check-performance", Lane.COMPUTE),
         command("Tests/Scripts/check-tiers", Lane.WAIT),
         Job("soundness", Lane.COMPUTE, f"Scripts/soundness --programs {BUILD}", [programs]),
-        suites("the first tier", FIRST_TIER, tests),
+        suites("the first tier", pattern, tests),
     ]
 
 
@@ -44,7 +44,8 @@ def all_tier() -> list[Job]:
     checked = checked_build("strataPackageTests", released)
     raft = ".build/release/RaftCheck"
     return [
-        *first(programs, tests),
+        # The simulations run below, with their asserts.
+        *first(programs, tests, rf"{FIRST_TIER}(?!({'|'.join(CHECKED_TARGETS)})\.)"),
         check("security", BUILD, "", programs),
         *(check(name, BUILD, "--short", programs) for name in ("kafka", "redis", "etcd", "leaks", "full-disk")),
         *(check(name, BUILD, "", programs, places=1) for name in ("console", "http")),
