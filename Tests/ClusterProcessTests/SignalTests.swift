@@ -18,10 +18,12 @@ extension ProcessTests {
         /// Starts a line that reads the pipe `held`, and sends the signal once it has opened that.
         private func start(_ line: String, signal: String, isProcessOne: Bool, in folder: String) throws -> Program {
             let target = isProcessOne ? "$(cat /proc/$$/task/$$/children | tr ' ' '\\n' | grep -vx $BASHPID)" : "$$"
+            // Another thread handles the signal. If the pipe had content at once, the line could fail on that first.
+            let pause = isProcessOne ? "timeout 10 tail --pid=$$ -s 0.05 -f /dev/null;" : ""
             return try Program.startShell(
                 """
                 mkfifo held
-                (exec 3>held; kill -\(signal) \(target); echo '{"strata": {}}' >&3) &
+                (exec 3>held; kill -\(signal) \(target); \(pause) echo '{"strata": {}}' >&3) &
                 exec env --default-signal \(isProcessOne ? asProcessOne : "") \(line)
                 """, folder: folder, name: "signalled")
         }
