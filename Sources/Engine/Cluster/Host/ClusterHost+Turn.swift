@@ -241,9 +241,10 @@ extension ClusterHost {
         } else {
             disks.receiveGrantedPart(of: message, frames, in: group)
         }
-        guard message.from == group.core.leader else { return }
+        // Only these two tell what the leader has committed.
+        guard message.from == group.core.leader, message.kind == .heartbeat || message.kind == .append else { return }
         if message.kind == .heartbeat { disks.discardRemoved(by: message, in: group) }
-        if message.kind == .heartbeat || message.kind == .append { group.note(fromLeader: message) }
+        group.note(fromLeader: message)
         // After a pause of this process, a message may be as old as the pause.
         if !liveness.peers.isInDoubt(peer, now: now) { group.reads.noteContact(message, in: group) }
     }
