@@ -305,6 +305,21 @@ private let second = SimulatedTime.second
         try expectEqualKeys(cluster, count: 10)
     }
 
+    @Test func aNewcomerWithAFullDiskCostsNoMajority() throws {
+        let cluster = try cluster(seed: 2, size: 1)
+        try write(0..<1, to: cluster)
+        let (first, added) = (cluster.nodes[0], try cluster.addNode(named: "added", diskBytes: 8 << 20))
+        let space = try #require(try added.fileSystem.space(at: ""))
+        try added.fileSystem.open("other", .create).truncate(to: space.freeBytes - space.reserveBytes * 9 / 10)
+        cluster.world.run(for: second)
+        first.node?.administration.change(.add(added.member, .voter)) { _ in }
+        cluster.world.run(for: 5 * second)
+        _ = try cluster.answer { first.node?.keyValue.put(key: [1], value: [1], completion: $0) }.get()
+        try added.fileSystem.remove("other")
+        cluster.world.run(for: 5 * second)
+        #expect(first.node?.host.groupMemberships.map(\.configuration.voters.count) == [2, 2])
+    }
+
     @Test func membersWarnWhileTheirClocksDiffer() throws {
         let cluster = try cluster(seed: 2)
         func skew() -> UInt64? { cluster.nodes[0].counters?.clockSkewMilliseconds.load(ordering: .relaxed) }

@@ -27,15 +27,17 @@ extension Group {
     ///   - mayAdd: whether another replica may start to catch up.
     ///   - isGone: tells whether a node has left the cluster.
     ///   - isAlive: tells whether a node is this one or in contact with it.
+    ///   - isFit: tells whether a node can take entries now.
     /// - Returns: true if the step adds a replica.
     func reconcile(
-        orElse all: GroupTarget, mayRemove: Bool, mayAdd: Bool, isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool
+        orElse all: GroupTarget, mayRemove: Bool, mayAdd: Bool, isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool,
+        isFit: (NodeID) -> Bool
     ) -> Bool {
         guard core.role == .leader, !isTransferring else { return false }
         let target = target(orElse: all)
         let step = members.nextStep(
             towards: target, core: core, applied: applier.applied, mayRemove: mayRemove, mayAdd: mayAdd,
-            now: context.now, isGone: isGone, isAlive: isAlive)
+            now: context.now, isGone: isGone, isAlive: isAlive, isFit: isFit)
         switch step {
         case .nothing: break
         case .change(let change):

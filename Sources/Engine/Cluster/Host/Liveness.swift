@@ -46,13 +46,22 @@ final class Liveness: HostPart {
             && !peers.lags(peer)
     }
 
+    /// Whether a node is this one, or a peer that is alive, keeps up and has disk space.
+    func takesEntries(_ node: NodeID) -> Bool {
+        node == member.id || isAlive(node) && !peers.lackingRoom.contains(node) && !peers.lags(node)
+    }
+
     /// The last contact with a peer; 0 if there was none since this process last paused, which resets all contacts.
     func provenContact(with peer: NodeID?) -> UInt64 {
         guard let peer, !peers.isInDoubt(peer, now: now) else { return 0 }
         return peers.lastContact(of: peer).flatMap { $0 > stalls.pauseEnd ? $0 : nil } ?? 0
     }
 
-    func noteContact(with peer: NodeID) { peers.hear(peer, now: now) }
+    func noteContact(with peer: NodeID) {
+        // A peer that is new or back should know this node's troubles before it relies on it.
+        if lags || context.isDiskLow, !isAlive(peer) { sendEcho(to: peer) }
+        peers.hear(peer, now: now)
+    }
 
     func passOver(_ peer: NodeID) { peers.passOver(peer, now: now) }
 

@@ -62,9 +62,10 @@ final class GroupMembers {
     ///   - mayAdd: whether another replica may start to catch up.
     ///   - isGone: tells whether a node has left the cluster. Its removal need not wait for a replacement.
     ///   - isAlive: tells whether a node is this one or in contact with it.
+    ///   - isFit: tells whether a node can take entries now.
     func nextStep(
         towards target: GroupTarget, core: RaftCore, applied: LogIndex, mayRemove: Bool, mayAdd: Bool, now: UInt64,
-        isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool
+        isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool, isFit: (NodeID) -> Bool
     ) -> MembershipStep {
         guard !hasReached(target), target.version >= history.membership(asOf: applied).version else { return .nothing }
         // A short log is always "nearly" copied. A learner must also have all that came before, which may be damaged.
@@ -73,6 +74,9 @@ final class GroupMembers {
             from: core.configuration, to: target, leader: core.id, mayRemove: mayRemove, mayAdd: mayAdd, isGone: isGone,
             isAlive: isAlive
         ) { node in
+            // One more vote that can't be given must not cost the group its majority.
+            let (fit, voters) = (core.voters.count(where: isFit), core.voters.count)
+            if !isFit(node), fit > voters / 2, fit <= (voters + 1) / 2 { return false }
             let match = core.matchIndex(of: node)
             return Self.isCaughtUp(match: match, lastIndex: core.lastIndex) && match ?? 0 >= lastChange
         }

@@ -97,7 +97,7 @@ final class MembershipReconciler: HostPart {
             if group.members.assigned != nil || declared.version > 0 {
                 let isFilled = group.reconcile(
                     orElse: all, mayRemove: group.id != .controller || now >= removalsDue, mayAdd: mayAdd,
-                    isGone: { declared.member($0) == nil }, isAlive: liveness.isAlive)
+                    isGone: { declared.member($0) == nil }, isAlive: liveness.isAlive, isFit: liveness.takesEntries)
                 if isPartition, isFilled { filling += 1 }
                 if !group.members.hasReached(group.target(orElse: all)) { areSettled = false }
             }

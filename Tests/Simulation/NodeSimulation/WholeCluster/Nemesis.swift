@@ -82,7 +82,8 @@ final class Nemesis {
             }
             // A damaged replica may have lost entries, so it does not count for a majority.
             let unable = damaged.union((broken + [server]).map(\.id))
-            let voters = configurations.flatMap { [$0.voters, $0.outgoing] }.filter { !$0.isEmpty }
+            // The promotion of a learner may be under way.
+            let voters = configurations.flatMap { [$0.voters, $0.outgoing, $0.members] }.filter { !$0.isEmpty }
             let isKnown = site.running.count > site.servers.count / 2
             if isKnown, voters.allSatisfy({ $0.count { !unable.contains($0) } > $0.count / 2 }) {
                 broken.append(server)
