@@ -177,7 +177,11 @@ final class WholeClusterRun {
         // The pass under way may have begun before the damage. A restart counts from 0 again.
         let begun = site.servers.filter { nemesis.damaged.contains($0.id) }.map { ($0, $0.node.epoch, $0.scrubPasses) }
         return try demand("each node serves again") {
-            let unread = begun.first { $0.scrubPasses < ($0.node.epoch == $1 ? $2 + 2 : 1) }
+            // The operator may have replaced one meanwhile.
+            let unread = begun.filter { each in site.servers.contains { $0 === each.0 } }.first {
+                $0.scrubPasses < ($0.node.epoch == $1 ? $2 + 2 : 1)
+            }
+            guard keeper.isIdle else { return "a node is not replaced" }
             return judge.outage ?? unread.map { "the scrub of \($0.0.name) does not end" }
         }
     }
