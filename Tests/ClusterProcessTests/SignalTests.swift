@@ -19,7 +19,8 @@ extension ProcessTests {
         private func start(_ line: String, signal: String, isProcessOne: Bool, in folder: String) throws -> Program {
             let target = isProcessOne ? "$(cat /proc/$$/task/$$/children | tr ' ' '\\n' | grep -vx $BASHPID)" : "$$"
             // Another thread handles the signal. If the pipe had content at once, the line could fail on that first.
-            let pause = isProcessOne ? "timeout 10 tail --pid=$$ -s 0.05 -f /dev/null;" : ""
+            let wait = "for _ in {1..200}; do grep -qs '^State:.[^Z]' /proc/$$/status || exit; sleep 0.05; done;"
+            let pause = isProcessOne ? wait : ""
             return try Program.startShell(
                 """
                 mkfifo held
