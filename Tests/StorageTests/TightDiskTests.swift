@@ -86,6 +86,18 @@ import Testing
         #expect((reserve..<reserve * 5 / 4).contains(heard.withLock { $0 }))
     }
 
+    @Test func aFlushTellsTheLogsWhatItLeaves() throws {
+        let system = SimulatedFileSystem(seed: 1)
+        let heard = Mutex(0)
+        let observer = DiskSpaceObserver { space in heard.withLock { $0 = Int(space.freeBytes) } }
+        let keys = try compacting(on: system, observer: observer)
+        try leave(600_000, on: system)
+        try keys.put(1000..<1100, valueBytes: 2000)
+        try keys.store.flush()
+        let free = try freeBytes(system)
+        #expect((1...free).contains(heard.withLock { $0 }))
+    }
+
     @Test func aCompactionGivesItsSpaceToAFlushThatLacksIt() throws {
         let system = SimulatedFileSystem(seed: 1)
         let keys = try compacting(on: system)

@@ -30,7 +30,7 @@ package final class DiskBudget: Sendable {
         tight.store(space.isTight, ordering: .relaxed)
     }
 
-    /// Lowers the grant between two checks, because a compaction is taking the space that it was made for.
+    /// Lowers the grant between two checks, because a store is taking the space that it was made for.
     package func restrict(to space: DiskSpace) { grantedBytes.min(Self.share(of: space), ordering: .relaxed) }
 
     private static func share(of space: DiskSpace) -> Int64 {

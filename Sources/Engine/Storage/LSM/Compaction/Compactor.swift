@@ -246,7 +246,7 @@ struct Compactor: ~Copyable, Sendable {
             let dead = try purge.estimateDeadBytes()
             // Joining small tables keeps level 0 short while no compaction runs.
             if purge.inputs.count == 1, dead <= bytes / Self.deadPartMin, try !purge.blocksOthers() { return true }
-            if bytes - dead <= scratch {
+            if bytes - dead <= scratch, versions.claimSpace(bytes - dead) {
                 try carryOut(purge, bytesMax: scratch)
             } else {
                 round.postpone(until: bytes - dead)

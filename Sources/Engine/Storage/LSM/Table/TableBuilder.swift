@@ -43,6 +43,8 @@ struct TableBuilder: ~Copyable {
 
     /// Bytes buffered before one write call.
     private static let writeBytes = 1 << 20
+    /// Is asked before each write to the file, with its size. False ends the table for lack of space.
+    var mayWrite: (Int) -> Bool = { _ in true }
 
     init(file: any File, identity: TableIdentity, options: TableOptions) {
         self.file = file
@@ -180,6 +182,7 @@ struct TableBuilder: ~Copyable {
     }
 
     private mutating func writePending() throws(StorageError) {
+        guard mayWrite(pending.count) else { throw .exceedsScratchSpace(in: file.path) }
         try disk { () throws(FileIOError) in try file.write(bytes: pending, at: position) }
         fileChecksum = strata_crc32c(fileChecksum, pending, pending.count)
         position += UInt64(pending.count)

@@ -39,6 +39,7 @@ final class VersionSet: Sendable {
         defer { if tables.isEmpty { space.discard([number]) } }
         do throws(StorageError) {
             var builder = try space.create(number)
+            builder.mayWrite = { self.claimSpace(UInt64($0)) }
             try fill(&builder)
             if builder.isEmpty { return [] }
             let metadata = TableMetadata(number: number, level: level, summary: try builder.finish())
@@ -52,6 +53,14 @@ final class VersionSet: Sendable {
             }
             throw error
         }
+    }
+
+    /// Tells the logs on this disk that a table is about to take `bytes`, and returns whether it may. They go on
+    /// writing meanwhile, so the space that was free when the table began proves nothing.
+    func claimSpace(_ bytes: UInt64) -> Bool {
+        guard let observer = tree.options.spaceObserver, let left = space.folder.diskSpace else { return true }
+        observer.note(left.using(bytes).using(UInt64(tree.memory.unwrittenBytes)))
+        return bytes <= max(left.scratchBytes, left.freeBytes / 2)
     }
 
     /// Publishes tables of level 0 in place of the oldest memtables, and then reports the log as flushed up to `end`.
