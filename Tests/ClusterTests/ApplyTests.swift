@@ -26,7 +26,7 @@ import Testing
     }
 
     @Test func aFollowerWithASlowStoreKeepsItsBacklogOnDisk() throws {
-        let (memory, machine) = (MemoryPlan(totalBytes: 1 << 20), ScriptedMachine())
+        let (memory, machine) = (MemoryBudget(totalBytes: 1 << 20), ScriptedMachine())
         let node = try LoneHost(size: 3, memory: memory)
         try node.add(.keyValue, machine)
         (machine.slow, node.holdsApply) = ([1], true)
@@ -40,14 +40,16 @@ import Testing
             node.inbox.post(.received(from: message.from, messages: writer.bytes))
             node.run(turns: 2)
         }
-        #expect(node.host.groups[.keyValue]?.log.memoryBytes ?? .max <= memory.tailBytes && machine.applied.isEmpty)
+        #expect(
+            node.host.groups[.keyValue]?.log.memoryBytes ?? .max <= memory.shareBytes(of: .log)
+                && machine.applied.isEmpty)
         node.releaseApply()
         node.run()
         #expect(machine.applied == payloads)
     }
 
     @Test func aSmallNodeTakesOneLargeProposalAtATime() throws {
-        let node = try LoneHost(memory: MemoryPlan(totalBytes: 80_000))
+        let node = try LoneHost(memory: MemoryBudget(totalBytes: 80_000))
         try node.add(Self.group, ScriptedMachine())
         node.run(turns: 100)
         let answers = (0..<2).map { _ in node.propose([UInt8](repeating: 1, count: 20_000), to: Self.group) }

@@ -71,10 +71,10 @@ final class ProduceBudget: Sendable {
     private let waitingLimit: Int
 
     /// - Parameter clock: monotonic nanoseconds.
-    init(memory: MemoryPlan = .unlimited, clock: @escaping @Sendable () -> UInt64) {
+    init(memory: MemoryBudget = .unlimited, clock: @escaping @Sendable () -> UInt64) {
         // Half of the proposals' share is left to keys.
-        limit = min(Self.bytesMax, memory.proposalBytes / 2)
-        waitingLimit = min(Self.waitingBytesMax, memory.inputBytes)
+        limit = min(Self.bytesMax, memory.ceilingBytes(of: .writes) / 2)
+        waitingLimit = min(Self.waitingBytesMax, memory.ceilingBytes(of: .requests))
         self.clock = clock
     }
 

@@ -65,7 +65,7 @@ extension GroupOpener {
             let machine = try KeyValueMachine(
                 store: opened.store, snapshots: opened.snapshots, limits: options.sessions, diagnostics: diagnostics,
                 clock: clock, wallClock: options.wallClock, seed: options.seed,
-                ringBytes: min(WatchLimits.ringBytes, host.inbox.memory.changeBytes))
+                ringBytes: min(WatchLimits.ringBytes, host.inbox.memory.ceilingBytes(of: .changes)))
             opened.group.start(.keyValue, on: host, machine: machine, durability: options.durability)
             return (files, place, opened.store, machine)
         } catch {

@@ -46,9 +46,8 @@ package struct ServerConfiguration: Sendable {
     package var threads = ResourceLimits.own.eventLoops(takesAll: false)
     /// The event loops of HTTP. Their number differs from `threads` only by default.
     package var httpThreads: Int = ResourceLimits.own.eventLoops(takesAll: true)
-    /// Follows the memory limit, or else the machine's memory.
-    package let memory: MemoryPlan = MemoryPlan(
-        totalBytes: Int(clamping: ResourceLimits.own.memoryLimitBytes ?? ResourceLimits.own.machineBytes))
+    /// What the node may use: `--memory`, or the memory limit, or the machine's memory.
+    package var memoryBytes: Int = Int(clamping: ResourceLimits.own.memoryLimitBytes ?? ResourceLimits.own.machineBytes)
     /// The most partitions that the node may hold; nil for no limit. Derived from the open-file limit, not configured.
     package var partitionsMax: Int?
     /// Nanoseconds after which a log write that is not done counts as a stuck disk.
@@ -180,6 +179,9 @@ package struct ServerConfiguration: Sendable {
         if let word = try text(.io) { runtimeOptions.io = .init(rawValue: word) ?? runtimeOptions.io }
         if let word = try text(.allocator) {
             runtimeOptions.allocator = .init(rawValue: word) ?? runtimeOptions.allocator
+        }
+        if let bytes = try text(.memory).flatMap({ Int($0) }) {
+            (memoryBytes, storeBytes) = (bytes, max(ResourceLimits.storeBytesMin, bytes / 4))
         }
         if let bytes = try text(.storeMemory).flatMap({ Int($0) }) { storeBytes = bytes }
         let hasGRPCPeers = !peers.isEmpty && runtimeOptions.transport != .tcp

@@ -115,9 +115,13 @@ package struct Setting: Hashable, Sendable {
     package static let allocator = Setting(
         "allocator", kind: .words(AllocatorKind.self), standard: "arena",
         help: "The store's memory allocator: arena, jemalloc or system.")
+    static let memory: Setting = Setting(
+        "memory", kind: .number(UInt64(ResourceLimits.memoryBytesMin)...UInt64(Int64.max), unit: "bytes"),
+        standard: "the memory limit; without one the machine's memory",
+        help: "Bytes of memory for the whole node. Requests, answers, logs and the store share them.")
     static let storeMemory = Setting(
         "store", "memory", kind: .number(UInt64(ResourceLimits.storeBytesMin)...UInt64(Int64.max), unit: "bytes"),
-        standard: "a quarter of the memory limit; without one 536870912",
+        standard: "a quarter of --memory or of the memory limit; without either 536870912",
         help: "Bytes of memory for the key-value store's memtables, indexes and cached blocks.")
     static let threads = Setting(
         "threads", kind: .number(1...1024, unit: "threads"),
@@ -177,7 +181,7 @@ package struct Setting: Hashable, Sendable {
     package static let all: [Setting] =
         [
             id, address, advertise, port, http, resp, peers, peerPort, join, rack, transport, engine, history,
-            compression, io, allocator, storeMemory, threads,
+            compression, io, allocator, memory, storeMemory, threads,
             leases,
             stallLimit, heartbeatInterval, electionTimeout, logRetained, snapshotRate, scrubRate, featureLevel, fault,
             data,

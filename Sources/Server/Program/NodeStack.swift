@@ -24,7 +24,8 @@ struct NodeStack {
         configuration: ServerConfiguration, folder: DataFolder, starts: StartRecord, member: Member,
         fileSystem: any FileSystem, certificates: NodeCertificates? = nil, tracer: TraceFile? = nil, logger: Logger
     ) async throws {
-        let (runtimeOptions, memory) = (configuration.runtimeOptions, configuration.memory)
+        let runtimeOptions = configuration.runtimeOptions
+        let memory = MemoryBudget(totalBytes: configuration.memoryBytes, storeBytes: configuration.storeBytes)
         let connections = ConnectionGate(
             certificates: certificates, isSecured: configuration.isSecured, limits: configuration.connectionLimits,
             memory: memory)

@@ -40,7 +40,7 @@ struct ServeCommand: AsyncParsableCommand {
         try configuration.checkExposure()
         let certificates = try configuration.tls.map { try NodeCertificates($0, node: configuration.id) }
         if let file = configuration.traceFile { try TraceFile.check(file, data: configuration.data) }
-        FreedMemory.startReturning(within: configuration.memory)
+        FreedMemory.startReturning(within: configuration.memoryBytes)
         let descriptors = DescriptorLimit.raise()
         let backend = IOBackend.ofServer(configuration.runtimeOptions.io)
         let seed = UInt64.random(in: 0...UInt64.max)

@@ -1,6 +1,5 @@
 // Makes a node shrink again after a peak, for example after many connections have closed.
 import CJemalloc
-package import Cluster
 import Foundation
 import Memory
 
@@ -10,10 +9,10 @@ package enum FreedMemory {
     static let keepingBytesMin: Int = 512 << 20
 
     /// Has it returned to the kernel, unless the operator has chosen how in `MALLOC_CONF`.
-    package static func startReturning(within memory: MemoryPlan) {
+    package static func startReturning(within memoryBytes: Int) {
         let chosen = ProcessInfo.processInfo.environment["MALLOC_CONF"] ?? ""
         if !chosen.contains("background_thread:") { MallocPurging.start() }
-        if memory.totalBytes < keepingBytesMin, !chosen.contains("dirty_decay_ms:") { returnAtOnce() }
+        if memoryBytes < keepingBytesMin, !chosen.contains("dirty_decay_ms:") { returnAtOnce() }
     }
 
     /// The first name is for future arenas. jemalloc refuses the names of those that do not exist yet.

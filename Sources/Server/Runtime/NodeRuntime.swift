@@ -65,7 +65,7 @@ package final class NodeRuntime: Sendable {
     private let logger: Logger
     private let metrics: NodeMetrics
 
-    package init(logger: Logger, metrics: NodeMetrics, fileSystem: any FileSystem, memory: MemoryPlan = .unlimited) {
+    package init(logger: Logger, metrics: NodeMetrics, fileSystem: any FileSystem, memory: MemoryBudget = .unlimited) {
         let (runner, writes) = (HostRunner(), ShortWriteWait())
         let inbox = HostInbox(
             diagnostics: DiagnosticsLog(logger: logger).diagnostics, timer: metrics.requests.stages, writes: writes,

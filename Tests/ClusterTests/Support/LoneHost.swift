@@ -65,7 +65,7 @@ final class LoneHost: HostEnvironment {
     var reaches: () -> Bool = { true }
     private(set) var sent: [(lane: PeerLane, peer: NodeID, messages: [PeerMessage])] = []
 
-    init(size: Int = 1, timer: (any WriteTimer)? = nil, memory: MemoryPlan = .unlimited) throws {
+    init(size: Int = 1, timer: (any WriteTimer)? = nil, memory: MemoryBudget = .unlimited) throws {
         members = (1...size).map { Member(name: "node\($0)", incarnation: "\($0)", address: "host:\($0)") }
         inbox = HostInbox(diagnostics: Diagnostics(), timer: timer, memory: memory, wake: {}, takeTurn: {})
         try fileSystem.createDirectory("data")

@@ -42,7 +42,7 @@ private final class LargeValues: PlainKeysOnly {
     }
 
     @Test func aLargeMessageIsRefusedWhileOthersFillTheBudget() throws {
-        let gate = ConnectionGate(memory: MemoryPlan(totalBytes: 800_000))
+        let gate = ConnectionGate(memory: MemoryBudget(totalBytes: 800_000))
         let wire = try GRPCWire(RequestLayer { .success(LargeValues()) }, window: 1 << 30, gate: gate)
         let part = ByteBuffer(bytes: [0, 0, 16, 0, 0] + [UInt8](repeating: 0, count: 60_000))
         for stream in [1, 3] { try wire.call("KeyValue/Put", on: stream, part, isLast: false) }
@@ -54,7 +54,7 @@ private final class LargeValues: PlainKeysOnly {
     }
 
     @Test func aLargeReadWaitsUntilAnUnreadAnswerIsDropped() throws {
-        let gate = ConnectionGate(memory: MemoryPlan(totalBytes: 800_000))
+        let gate = ConnectionGate(memory: MemoryBudget(totalBytes: 800_000))
         let layer = RequestLayer(output: gate.output) { .success(LargeValues()) }
         let (deaf, reader) = try (GRPCWire(layer, window: 0, gate: gate), GRPCWire(layer, window: 1 << 30, gate: gate))
         for wire in [deaf, reader] { try wire.call("KeyValue/Get", on: 1) }

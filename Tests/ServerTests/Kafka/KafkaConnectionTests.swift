@@ -213,7 +213,7 @@ private struct Client {
 
     /// Clients that have each sent 60,000 bytes of a request, to a node whose budget has 100,000.
     private func crowd(_ count: Int) throws -> (clients: [Client], server: KafkaServer, budget: InputBudget) {
-        let gate = ConnectionGate(memory: MemoryPlan(totalBytes: 800_000))
+        let gate = ConnectionGate(memory: MemoryBudget(totalBytes: 800_000))
         let server = stage.server(Authenticator(AccessSettings(), connections: gate))
         let clients = try (0..<count).map { _ in
             let client = try Client(server)

@@ -289,7 +289,7 @@ final class Group {
         log.evict(applied: applier.applied, replicated: ask { $0.replicatedIndex }, keeping: context.schedule.tailBytes)
         // A leader slows its writers down for its own store, but not for a follower's. So a follower that is far
         // behind with applying reads its entries from disk, as after a restart.
-        let bytesMax = min(LogTail.nodeBytesMax, context.inbox.memory.tailBytes)
+        let bytesMax = min(LogTail.nodeBytesMax, context.inbox.memory.shareBytes(of: .log))
         guard log.memoryBytes > bytesMax, core.role != .leader, machine.replay == .everyEntry else { return }
         log.evict(applied: applier.committed, replicated: 0, keeping: bytesMax)
     }

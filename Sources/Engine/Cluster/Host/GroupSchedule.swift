@@ -44,7 +44,7 @@ final class GroupSchedule {
     /// Bytes of log that each group may cache in memory. Depends on the number of groups.
     private(set) var tailBytes = LogTail.keptBytesMax
 
-    func setGroupCount(_ count: Int, within memory: MemoryPlan) {
+    func setGroupCount(_ count: Int, within memory: MemoryBudget) {
         tailBytes = LogTail.keptBytes(ofGroups: count, within: memory)
     }
 

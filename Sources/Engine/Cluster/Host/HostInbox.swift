@@ -156,7 +156,7 @@ public final class HostInbox: Sendable {
     public let diagnostics: Diagnostics
     /// Nil if the stages of writes are not timed.
     package let timer: (any WriteTimer)?
-    package let memory: MemoryPlan
+    package let memory: MemoryBudget
     private let content = Mutex(Content())
     private let writes: (any WriteWait)?
     private let wake: @Sendable () -> Void
@@ -173,7 +173,8 @@ public final class HostInbox: Sendable {
     /// - Parameter takeTurn: called in place of `wake` on a thread that may run the host's turn.
     package init(
         diagnostics: Diagnostics, timer: (any WriteTimer)? = nil, writes: (any WriteWait)? = nil,
-        memory: MemoryPlan = .unlimited, wake: @escaping @Sendable () -> Void, takeTurn: @escaping @Sendable () -> Void
+        memory: MemoryBudget = .unlimited, wake: @escaping @Sendable () -> Void,
+        takeTurn: @escaping @Sendable () -> Void
     ) {
         self.memory = memory
         self.writes = writes

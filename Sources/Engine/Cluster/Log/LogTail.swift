@@ -15,8 +15,8 @@ struct LogTail {
     static let spareBytes: Int = 16 * 1024
 
     /// The share of each of `count` groups.
-    static func keptBytes(ofGroups count: Int, within memory: MemoryPlan = .unlimited) -> Int {
-        min(max(min(nodeBytesMax, memory.tailBytes) / max(count, 1), keptBytesMin), keptBytesMax)
+    static func keptBytes(ofGroups count: Int, within memory: MemoryBudget = .unlimited) -> Int {
+        min(max(min(nodeBytesMax, memory.shareBytes(of: .log)) / max(count, 1), keptBytesMin), keptBytesMax)
     }
 
     private var batches: [FrameBatch] = []

@@ -92,9 +92,10 @@ public struct Proposal: Sendable {
 
     /// Charges the proposal to the node's budget for unanswered proposals; nil if the budget is exhausted.
     /// One proposal is always admitted, however small the node's memory is.
-    func admitted(by counters: HostCounters, within memory: MemoryPlan) -> Proposal? {
+    func admitted(by counters: HostCounters, within memory: MemoryBudget) -> Proposal? {
         let bytes = counters.clientBytes.add(countedBytes, ordering: .relaxed).newValue
-        guard bytes <= HostInbox.clientBytesMax, bytes <= memory.proposalBytes || bytes == countedBytes else {
+        guard bytes <= HostInbox.clientBytesMax, bytes <= memory.ceilingBytes(of: .writes) || bytes == countedBytes
+        else {
             counters.clientBytes.subtract(countedBytes, ordering: .relaxed)
             return nil
         }

@@ -4,6 +4,7 @@ import ProcessLimits
 
 extension ResourceLimits {
     /// The least memory for the key-value store, and its default without a limit.
+    static let memoryBytesMin: Int = 64 << 20
     static let storeBytesMin = 16 << 20
     private static let storeBytesUnlimited: UInt64 = 512 << 20
 

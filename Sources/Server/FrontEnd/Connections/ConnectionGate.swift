@@ -17,10 +17,10 @@ package final class ConnectionGate: Sendable {
     package let certificates: NodeCertificates?
     /// Whether a connection is an unauthenticated connection until it is marked as authenticated.
     package let isSecured: Bool
+    package let memory: MemoryBudget
     package let output: OutputBudget
     package let input: InputBudget
 
-    private let memory: MemoryPlan
     private let unauthenticatedStreams = SharedBudget(totalMax: ConnectionLimits.unauthenticatedStreamsMax)
     private let unfinishedBytes = SharedBudget(totalMax: ConnectionLimits.unfinishedBytesMax)
     private let newest = Atomic<UInt64>(0)
@@ -33,11 +33,11 @@ package final class ConnectionGate: Sendable {
 
     package init(
         certificates: NodeCertificates? = nil, isSecured: Bool = false, limits: ConnectionLimits = ConnectionLimits(),
-        memory: MemoryPlan = .unlimited
+        memory: MemoryBudget = .unlimited
     ) {
         self.memory = memory
         output = OutputBudget(memory: memory)
-        input = InputBudget(bytesMax: memory.inputBytes)
+        input = InputBudget(bytesMax: memory.ceilingBytes(of: .requests))
         self.certificates = certificates
         self.isSecured = isSecured && certificates?.mode == .require
         table = Mutex(ConnectionTable(limits: limits))

@@ -3,7 +3,6 @@
 // large values wait only when the node is short of memory.
 package import Cluster
 import ServerConfig
-import Synchronization
 
 /// The unsent bytes of all connections. Any thread may use it.
 package final class OutputBudget: Sendable {
@@ -12,36 +11,32 @@ package final class OutputBudget: Sendable {
     /// How long a client that holds a share may not read while the budget is spent.
     package static let holdSecondsMax: Int = 5
 
-    package let bytesMax: Int
-    /// From here on, reads of large values wait.
-    let exhaustedBytes: Int
-    private let used: Atomic<Int> = Atomic(0)
-    private let reserved: Atomic<Int> = Atomic(0)
+    package let memory: MemoryBudget
+    private let ownBytesMax: Int
 
-    package init(bytesMax: Int = OutputBudget.defaultBytesMax, memory: MemoryPlan = .unlimited) {
-        self.bytesMax = min(bytesMax, memory.outputBytes)
-        exhaustedBytes = memory.outputBytes
+    package init(bytesMax: Int = OutputBudget.defaultBytesMax, memory: MemoryBudget = .unlimited) {
+        (ownBytesMax, self.memory) = (bytesMax, memory)
     }
 
-    package var usedBytes: Int { used.load(ordering: .relaxed) }
+    package var bytesMax: Int { min(ownBytesMax, exhaustedBytes) }
+    /// From here on, reads of large values wait.
+    var exhaustedBytes: Int { memory.limitBytes(of: .answers) }
+    package var usedBytes: Int { memory.usedBytes(of: .answers) }
     package var availableBytes: Int { max(0, bytesMax - usedBytes) }
     package var isSpent: Bool { usedBytes >= bytesMax }
     /// What can wait without holding memory waits from here on.
     package var isHalfSpent: Bool { usedBytes >= bytesMax / 2 }
 
-    package func change(by bytes: Int) {
-        let total = used.add(bytes, ordering: .relaxed).newValue
-        assert(total >= 0, "bytes return to the budget once")
-    }
+    package func change(by bytes: Int) { memory.change(.answers, by: bytes) }
 
     /// Sets memory aside for an answer that is being read. Returns false if answers have exhausted their share.
     package func reserve(_ bytes: Int) -> Bool {
-        if reserved.add(bytes, ordering: .relaxed).oldValue + usedBytes < exhaustedBytes { return true }
-        endReservation(of: bytes)
-        return false
+        guard usedBytes < exhaustedBytes else { return false }
+        change(by: bytes)
+        return true
     }
 
-    package func endReservation(of bytes: Int) { reserved.subtract(bytes, ordering: .relaxed) }
+    package func endReservation(of bytes: Int) { change(by: -bytes) }
 }
 
 /// The unsent bytes of one connection, on its event loop. The node counts whole steps, so small answers share nothing.
