@@ -36,6 +36,9 @@ package final class MemoryBudget: Sendable {
         /// What a node without partitions and clients holds.
         case program
 
+        /// The uses that ask before they grow. The others are only counted.
+        package static let limited: [Use] = allCases.filter { $0.parts.share > 0 }
+
         /// The share and the ceiling, in 32nds of what the store leaves.
         fileprivate var parts: (share: Int, ceiling: Int) {
             switch self {

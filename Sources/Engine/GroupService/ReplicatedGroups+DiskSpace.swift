@@ -2,15 +2,17 @@
 // new records are refused. Only when half of the reserve is used, new groups and new offsets are refused too.
 import Cluster
 import ConsumerGroups
-import Storage
+package import Storage
 
 extension ReplicatedGroups {
     static let diskIsFull: RequestError = .unavailable(
         "the disk of the coordinator is nearly full; existing groups and deletions go on, and new groups and offsets "
             + "once there is room")
 
+    package var storeMemories: [StoreMemory] { all.map(\.store.memory) }
+
     /// What the coordinators' stores hold only in memory.
-    package var unwrittenBytes: Int { all.reduce(0) { $0 + $1.store.memory.unwrittenBytes } }
+    package var unwrittenBytes: Int { storeMemories.reduce(0) { $0 + $1.unwrittenBytes } }
 
     /// The refusal of a request that would add a group, an offset or metadata to a full disk.
     func refusal(ofAdding offsets: [OffsetToCommit], to group: String, in groups: GroupCoordinator) -> RequestError? {

@@ -11,8 +11,8 @@ import Storage
 extension GroupOpener {
     /// The size of each of a coordinator's up to three memtables. Untouched pages use no memory.
     private static let memtableBytes = 4 << 20
-    /// Bytes for memtables and cached blocks of one coordinator.
-    private static let memoryBudgetBytes = 16 << 20
+    /// The least size on a node with little memory. Smaller memtables would make many flushes.
+    private static let memtableBytesMin: Int = 128 << 10
     /// Bytes of log kept for lagging members. Small, because a coordinator's snapshot is quick to send.
     private static let logRetainedBytes: UInt64 = 16 << 20
 
@@ -29,8 +29,10 @@ extension GroupOpener {
         var stores = options.storage
         // All coordinators together must fit into the reserve of a small disk.
         let share = max(Int(options.reserveBytes / 64), LSMOptions.memtableBytesMin)
-        stores.lsm.memtableBytes = min(stores.lsm.memtableBytes, Self.memtableBytes, share)
-        stores.lsm.memoryBudgetBytes = Self.memoryBudgetBytes
+        // With their caches, 16 coordinators take at most a sixteenth of the node's memory.
+        let memtableBytes = min(max(memory.totalBytes / 1024, Self.memtableBytesMin), Self.memtableBytes)
+        stores.lsm.memtableBytes = min(stores.lsm.memtableBytes, memtableBytes, share)
+        stores.lsm.memoryBudgetBytes = 4 * memtableBytes
         stores.lsm.memtableHashIndex = false
         // Coordinators always use the LSM engine, whichever engine the key-value group uses.
         let place = StorePlace(

@@ -21,6 +21,7 @@ struct GroupOpener: Sendable {
     let clock: @Sendable () -> UInt64
     var journal: LogJournal?
     var cleaning: CleaningCounters = CleaningCounters()
+    var memory: MemoryBudget = .unlimited
 
     var raftFolder: String { options.directory + "/node/raft" }
 

@@ -98,6 +98,9 @@ public final class Node {
     public let statuses: StatusTable
     /// Makes small appends to many logs durable with one write.
     package let journal: LogJournal?
+    /// Its owner must take it now and then.
+    package private(set) lazy var census: MemoryCensus = MemoryCensus(
+        store: store, coordinators: consumerGroups, statuses: statuses, memory: host.inbox.memory)
     let controller: ControllerView
     let keeper: PartitionKeeper
 
@@ -127,7 +130,8 @@ public final class Node {
             on: options.journaling ?? opening)
         let opener = GroupOpener(
             clusterID: cluster.id, options: options, fileSystem: fileSystem, registry: registry, members: host.members,
-            diagnostics: inbox.diagnostics, budget: budget, clock: clock, journal: journal, cleaning: topics.cleaning)
+            diagnostics: inbox.diagnostics, budget: budget, clock: clock, journal: journal, cleaning: topics.cleaning,
+            memory: inbox.memory)
         let founding = ClusterMembership(founders: cluster.founders).initial
         try opener.finishRemovals()
         let routes = TransactionRoutes(

@@ -126,7 +126,7 @@ struct ServeCommand: AsyncParsableCommand {
     private static func summary(of configuration: ServerConfiguration, _ backend: IOBackend) -> Logger.Metadata {
         [
             "data": "\(configuration.data)", "io": "\(backend.reason)", "store_memory": "\(configuration.storeBytes)",
-            "threads": "\(configuration.threads)",
+            "memory": "\(configuration.memoryBytes)", "threads": "\(configuration.threads)",
         ]
     }
 

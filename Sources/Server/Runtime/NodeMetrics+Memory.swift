@@ -1,11 +1,40 @@
-// Memory metrics: by allocator and use, the store's usage and budget, and log entries in memory. Read on each scrape.
+// Memory metrics: the node's budget, the allocators, the store, and log entries in memory. Read on each scrape.
 import Cluster
+import FrontEndKit
 import Glibc
 import Memory
 import Storage
+import StrataNode
 import Telemetry
 
 extension NodeMetrics {
+    /// Counts the node's memory now. Nil without connections, which bring the budget.
+    package func memoryReport(of gate: ServiceGate) -> MemoryReport? {
+        connections.map { MemoryReport(of: $0.memory, memtableBytes: gate.current?.census.take() ?? 0) }
+    }
+
+    func writeBudget(of gate: ServiceGate, to text: inout PrometheusText) {
+        guard let budget = connections?.memory, let report = memoryReport(of: gate) else { return }
+        text.family("strata_memory_budget_bytes", .gauge, "The memory that the node may use.")
+        text.sample("strata_memory_budget_bytes", [], Double(report.totalBytes))
+        text.family("strata_memory_used_bytes", .gauge, "What each use of the budget holds, and what nobody counts.")
+        for (use, bytes) in report.uses { text.sample("strata_memory_used_bytes", [("use", "\(use)")], Double(bytes)) }
+        text.sample("strata_memory_used_bytes", [("use", "uncounted")], Double(report.uncountedBytes))
+        text.family("strata_memory_limit_bytes", .gauge, "What a use of the budget may hold now.")
+        for use in MemoryBudget.Use.limited {
+            text.sample("strata_memory_limit_bytes", [("use", "\(use)")], Double(budget.limitBytes(of: use)))
+        }
+        text.family("strata_memory_waiting", .gauge, "Requests and reads that wait for memory.")
+        for use in MemoryBudget.Use.limited {
+            text.sample("strata_memory_waiting", [("use", "\(use)")], Double(budget.waitingCount(for: use)))
+        }
+        text.family("strata_memory_allocated_bytes", .gauge, "What malloc and the store's allocator have handed out.")
+        text.sample("strata_memory_allocated_bytes", [], Double(report.allocatedBytes))
+        guard let resident = MemoryReport.residentBytes else { return }
+        text.family("strata_memory_resident_bytes", .gauge, "Memory in use, without pages of files.")
+        text.sample("strata_memory_resident_bytes", [], Double(resident))
+    }
+
     static func writeMemory(
         _ store: StoreMemory?, groups: [(group: GroupID, status: GroupStatus)], to text: inout PrometheusText
     ) {

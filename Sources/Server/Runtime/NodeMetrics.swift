@@ -19,7 +19,7 @@ package final class NodeMetrics: Sendable {
     private let logSyncs: Telemetry.Counter
     private let turns: Histogram
     private let runtimeOptions: RuntimeOptions
-    private let connections: ConnectionGate?
+    let connections: ConnectionGate?
     private let exposure: Exposure?
     /// The metrics of the front ends.
     package let requests: RequestMetrics
@@ -74,6 +74,7 @@ package final class NodeMetrics: Sendable {
         requests.write(to: &text)
         connections?.write(to: &text)
         exposure?.write(to: &text)
+        writeBudget(of: gate, to: &text)
         Self.writeMemory(gate.current?.store?.memory, groups: groups, to: &text)
         ProcessMetrics.write(to: &text)
         host.write(to: &text)

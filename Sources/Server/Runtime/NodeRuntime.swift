@@ -29,6 +29,9 @@ package final class NodeRuntime: Sendable {
     /// Nanoseconds for which changes are collected before they are matched with watches.
     static let watchLinger: UInt64 = 3_000_000
 
+    /// The interval at which the stores and groups are counted for the memory budget, in nanoseconds.
+    static let censusInterval: UInt64 = 1_000_000_000
+
     /// Other threads reach the host only by posting to its inbox.
     package let inbox: HostInbox
     /// Reads partitions for clients, and keys that are not in memory.
@@ -110,6 +113,7 @@ package final class NodeRuntime: Sendable {
                 options.watchMatching = WatchHub.Matching(on: watching) {
                     MonotonicClock.sleep(until: MonotonicClock.now() + Self.watchLinger)
                 }
+                inbox.memory.change(.program, by: max(0, MemoryReport(of: inbox.memory).uncountedBytes))
                 do throws(NodeError) {
                     let node = try Node(
                         cluster: cluster, member: member, options: options, fileSystem: fileSystem, inbox: inbox,
@@ -213,12 +217,20 @@ package final class NodeRuntime: Sendable {
         threads.withLock { $0.append(thread) }
     }
 
-    /// Starts the thread that ends keys and leases. It has a thread of its own because it reads the disk.
+    /// Starts the thread that ends keys and leases, and takes the census. It has a thread of its own because it reads
+    /// the disk.
     private func startMaintenance(of node: Node) {
-        guard let keeper = node.keyMaintenance else { return }
+        let (keeper, census) = (node.keyMaintenance, node.census)
         let thread = WorkerThread(name: "strata-expiry") { [self] in
             let pause = Wakeup()
-            while !stopping.load(ordering: .relaxed) { pause.sleep(nanoseconds: keeper.poll()) }
+            var nextCensus: UInt64 = 0
+            while !stopping.load(ordering: .relaxed) {
+                if case let now = MonotonicClock.now(), now >= nextCensus {
+                    nextCensus = now + Self.censusInterval
+                    census.take()
+                }
+                pause.sleep(nanoseconds: keeper?.poll() ?? Self.censusInterval)
+            }
         }
         threads.withLock { $0.append(thread) }
     }

@@ -26,6 +26,7 @@ package final class NodeServices: Sendable {
     let topicTable: TopicTable
     let snapshots: SnapshotCounters
     let journal: LogJournal?
+    let census: MemoryCensus
 
     /// Call it on the host's thread.
     init(of node: Node, status: NodeStatusReader, stateHash: any StateHashService, backups: any CutBackupService) {
@@ -33,7 +34,7 @@ package final class NodeServices: Sendable {
         (keyValue, broker, consumerGroups) = (node.keyValue, node.broker, node.consumerGroups)
         (administration, access, store) = (node.administration, node.access, node.store)
         (statuses, topicTable, journal) = (node.statuses, node.topics, node.journal)
-        snapshots = node.host.snapshotCounters
+        (snapshots, census) = (node.host.snapshotCounters, node.census)
         brokerStatistics = { [topicTable, statuses, members = node.host.members] in
             BrokerStatistics(topics: topicTable, statuses: statuses, members: members)
         }

@@ -65,6 +65,9 @@ public final class StatusTable: Sendable {
     /// Removes the announced leader of a deleted group.
     public func forgetLeader(of group: GroupID) { leaderTable.withLock { $0[group] = nil } }
 
+    /// The number of groups that run on this node.
+    package var count: Int { table.withLock { $0.count } }
+
     /// The groups that run on this node, sorted.
     public var all: [(group: GroupID, status: GroupStatus)] {
         table.withLock { table in

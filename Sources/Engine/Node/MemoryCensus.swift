@@ -1,0 +1,31 @@
+// Enters into the node's budget what never asks for memory: the stores, which keep their own bounds, and the state of
+// the groups. The other uses then have less to borrow. It may wait for a store's lock, so it never runs in a turn.
+import Cluster
+import GroupService
+import Storage
+
+/// Counts the stores and groups of one node. Any thread may use it.
+package final class MemoryCensus: Sendable {
+    /// What an open group takes without its entries: Raft's state, its log's files, and its rows in the node's tables.
+    static let groupBytes: Int = 24 << 10
+
+    private let store: (any KeyValueStore)?
+    private let coordinators: ReplicatedGroups
+    private let statuses: StatusTable
+    private let stores: MemoryGrant
+    private let groups: MemoryGrant
+
+    init(store: (any KeyValueStore)?, coordinators: ReplicatedGroups, statuses: StatusTable, memory: MemoryBudget) {
+        (self.store, self.coordinators, self.statuses) = (store, coordinators, statuses)
+        (stores, groups) = (MemoryGrant(for: .store, in: memory), MemoryGrant(for: .partitions, in: memory))
+    }
+
+    /// Counts again. Returns the bytes of the stores' entries that are only in memory.
+    @discardableResult
+    package func take() -> Int {
+        let all = coordinators.storeMemories + (store.map { [$0.memory] } ?? [])
+        stores.resize(to: all.reduce(0) { $0 + $1.usedBytes })
+        groups.resize(to: statuses.count * Self.groupBytes)
+        return all.reduce(0) { $0 + $1.unwrittenBytes }
+    }
+}
