@@ -238,12 +238,12 @@ extension HTTP2Session {
         }
     }
 
-    /// Queues one message, which is `head` followed by `body`.
+    /// Queues one message or a part of one, which is `head` followed by `body`.
     /// - Returns: the bytes that were queued.
-    func send(_ head: [UInt8], _ body: [UInt8], on stream: HTTP2Stream) -> Int {
+    func send(_ head: [UInt8], _ body: [UInt8], as part: Outbox.Part = .whole, on stream: HTTP2Stream) -> Int {
         assert(stream.trailers == nil, "no message follows the status")
         respond(on: stream)
-        let bytes = stream.outbox.append(head, body)
+        let bytes = stream.outbox.append(head, body, as: part)
         unsentBytes += bytes
         if exchange(&stream.isDeferred, with: false) { check(nghttp2_session_resume_data(session, stream.id)) }
         return bytes

@@ -4,11 +4,21 @@ import NIOCore
 
 /// A queue of gRPC messages that is read as bytes, with each message's prefix.
 struct Outbox {
+    /// Which part of a message some bytes are. A long message may be queued in several parts.
+    enum Part {
+        case whole
+        case first(messageBytes: UInt32)
+        case further
+    }
+
     private struct Message {
         let head: [UInt8]
         let body: [UInt8]
+        /// The length in the prefix; nil for bytes without a prefix.
+        let announcedBytes: UInt32?
 
-        var byteCount: Int { MessageReader.prefixBytes + head.count + body.count }
+        var prefixBytes: Int { announcedBytes == nil ? 0 : MessageReader.prefixBytes }
+        var byteCount: Int { prefixBytes + head.count + body.count }
     }
 
     /// It stands outside the arrays, so that a call with one answer allocates nothing here.
@@ -20,8 +30,14 @@ struct Outbox {
     private(set) var byteCount: Int = 0
 
     /// - Returns: the bytes that were added.
-    mutating func append(_ head: [UInt8], _ body: [UInt8]) -> Int {
-        let message = Message(head: head, body: body)
+    mutating func append(_ head: [UInt8], _ body: [UInt8], as part: Part = .whole) -> Int {
+        let announcedBytes: UInt32? =
+            switch part {
+            case .whole: UInt32(head.count + body.count)
+            case .first(let messageBytes): messageBytes
+            case .further: nil
+            }
+        let message = Message(head: head, body: body, announcedBytes: announcedBytes)
         if first == nil { first = message } else { newer.append(message) }
         byteCount += message.byteCount
         return message.byteCount
@@ -30,8 +46,7 @@ struct Outbox {
     /// Holds bytes that are no message, and so have no prefix.
     static func plain(_ bytes: [UInt8]) -> Outbox {
         var outbox = Outbox()
-        outbox.first = Message(head: bytes, body: [])
-        (outbox.writtenOfFirst, outbox.byteCount) = (MessageReader.prefixBytes, bytes.count)
+        _ = outbox.append(bytes, [], as: .further)
         return outbox
     }
 
@@ -42,9 +57,9 @@ struct Outbox {
         byteCount -= count
         while left > 0, let message = first {
             let part = writtenOfFirst..<min(message.byteCount, writtenOfFirst + left)
-            let prefixBytes = MessageReader.prefixBytes
+            let prefixBytes = message.prefixBytes
             // The bytes are copied before each closure ends.
-            withUnsafeBytes(of: (UInt64(message.byteCount - prefixBytes) << 24).bigEndian) {
+            withUnsafeBytes(of: (UInt64(message.announcedBytes ?? 0) << 24).bigEndian) {
                 Self.copy(part, of: UnsafeRawBufferPointer(rebasing: $0[..<prefixBytes]), at: 0, to: &output)
             }
             message.head.withUnsafeBytes { Self.copy(part, of: $0, at: prefixBytes, to: &output) }
@@ -59,7 +74,7 @@ struct Outbox {
         }
     }
 
-    /// Drops the messages of which the client has seen nothing.
+    /// Drops the messages of which the client has seen nothing. A message in several parts may be cut short.
     /// - Returns: their bytes.
     mutating func dropWholeMessages() -> Int {
         if writtenOfFirst == 0 { first = nil }

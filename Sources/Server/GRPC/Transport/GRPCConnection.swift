@@ -365,11 +365,11 @@ extension GRPCConnection {
 // MARK: - Its answer
 
 extension GRPCConnection {
-    /// Queues one message, which is `head` followed by `body`, and returns the bytes that it takes.
+    /// Queues one message or a part of one, which is `head` followed by `body`, and returns the bytes that it takes.
     @discardableResult
-    func send(_ head: [UInt8], _ body: [UInt8] = [], on stream: HTTP2Stream) -> Int {
+    func send(_ head: [UInt8], _ body: [UInt8] = [], as part: Outbox.Part = .whole, on stream: HTTP2Stream) -> Int {
         assert(stream.call.stage != .ended, "an ended call sends nothing")
-        let bytes = session.send(head, body, on: stream)
+        let bytes = session.send(head, body, as: part, on: stream)
         if !stream.call.route.isPeer { unsent.change(by: bytes) }
         return bytes
     }
