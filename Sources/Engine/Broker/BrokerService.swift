@@ -110,6 +110,8 @@ public struct FetchedBatches: Sendable {
     package var stableOffset: UInt64 { min(firstOpenOffset ?? .max, highWatermark) }
     /// The aborted transactions among the batches, by first offset. Only ``LeaderService`` returns their records.
     package internal(set) var aborted: [AbortedTransaction] = []
+    /// Counts ``bytes`` against the node's memory; nil if they are few. Keep it for as long as the bytes.
+    package var grant: MemoryGrant?
     /// Whether the batches may have gaps between them, and may end before ``nextOffset``.
     package var mayHaveHoles: Bool { recordCount != nil }
 

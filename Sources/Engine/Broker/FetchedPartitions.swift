@@ -14,6 +14,9 @@ package struct FetchPosition: Hashable, Sendable {
     /// Whether the reader is known to hide a transaction's marker from its application.
     package var skipsMarkers: Bool = true
     package var replica: ReadReplica = .leader
+    /// The ``FetchedBatches/partitionID`` of an earlier read that has returned these batches. They are committed, so
+    /// this node's replica returns them again whatever its role.
+    package var repeatsReadOf: UInt64?
 
     package init(topic: String, partition: UInt32, offset: UInt64, maxBytes: Int) {
         (self.topic, self.partition, self.offset, self.maxBytes) = (topic, partition, offset, maxBytes)
@@ -36,6 +39,10 @@ package struct FetchedPartitions: Sendable {
     package private(set) var parts: [Part] = []
     /// The bytes of all batches.
     package private(set) var byteCount: Int = 0
+    /// The memory that the batches take.
+    private(set) var heldBytes: Int = 0
+    /// Counts the batches against the node's memory; nil if they are few. Keep it for as long as the batches.
+    package internal(set) var grant: MemoryGrant?
     /// Whether committed records were left out. The consumer should then ask again, and not wait.
     package private(set) var isCut: Bool = false
     /// Each partition with its readable bytes before it was read.
@@ -114,6 +121,7 @@ package struct FetchedPartitions: Sendable {
                 skipsMarkers: position.skipsMarkers)
             found = try local.read(from: offset, manner, window: window) { damaged(local.group, $0) }
             byteCount += found.bytes.count
+            heldBytes += found.bytes.capacity
             traffic.append((local.counters, found.recordCount ?? found.nextOffset - offset, found.bytes.count))
             if found.bytes.isEmpty { missCount += 1 }
         }
@@ -127,7 +135,7 @@ package struct FetchedPartitions: Sendable {
     }
 
     /// Frees the ``parts`` before a wait.
-    package mutating func dropParts() { (parts, traffic) = ([], []) }
+    package mutating func dropParts() { (parts, traffic, grant) = ([], [], nil) }
 
     /// Calls `ready` once, on any thread, when the partitions have together committed `bytes` since they were read, or
     /// one of them has left this node. The caller must cancel the wait, at the latest when its own time is over.

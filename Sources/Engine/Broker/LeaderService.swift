@@ -29,6 +29,7 @@ package protocol LeaderService: Sendable {
     /// Reads committed batches of many partitions, in their order, until `maxBytes` are used. Waits for no records.
     ///
     /// The first batch that is found is returned whatever its size, so that a consumer always advances.
+    /// While memory is short, the read returns less; if it has waited too long for memory, it returns no batch.
     /// Markers and aborted records are among the batches, as Kafka's clients expect.
     func fetch(
         _ positions: [FetchPosition], maxBytes: Int, isolation: Isolation,
@@ -59,13 +60,13 @@ extension ReplicatedBroker: LeaderService {
         let sources = positions.map { source(of: $0) }
         var doubted: Set<GroupID> = []
         for (position, source) in zip(positions, sources) {
-            if let group = doubt(source, at: position.offset) { doubted.insert(group) }
+            if let group = doubt(source, at: position) { doubted.insert(group) }
         }
         guard !doubted.isEmpty else { return read(sources, positions, maxBytes, isolation, confirmed: [], completion) }
         inbox.confirm(doubted.sorted(), timeout: Self.confirmationTimeout) { [self] confirmed in
             let settled = positions.map { position in
                 let found = source(of: position)
-                guard let group = doubt(found, at: position.offset), !confirmed.contains(group) else {
+                guard let group = doubt(found, at: position), !confirmed.contains(group) else {
                     return found
                 }
                 return .failure(.unavailable("no majority has confirmed this node's view of the partition; try again"))
@@ -76,6 +77,10 @@ extension ReplicatedBroker: LeaderService {
 
     private func source(of position: FetchPosition) -> Result<Partition, RequestError> {
         let (topic, number): (String, UInt32) = (position.topic, position.partition)
+        if let id = position.repeatsReadOf {
+            return topics.partition(GroupID(rawValue: id)).map { .success($0) }
+                ?? .failure(.unavailable("\(topic)-\(number) has left this node"))
+        }
         if let error = BrokerLimits.check(lengthOf: topic) ?? BrokerLimits.check(access: topic) {
             return .failure(error)
         }
@@ -94,9 +99,10 @@ extension ReplicatedBroker: LeaderService {
     }
 
     /// The group that must be confirmed before a read from this source is answered.
-    private func doubt(_ source: Result<Partition, RequestError>, at offset: UInt64) -> GroupID? {
+    private func doubt(_ source: Result<Partition, RequestError>, at position: FetchPosition) -> GroupID? {
         switch source {
-        case .success(let local): local.isBeyondLog(offset) || followsCompacted(local) ? local.group : nil
+        case .success where position.repeatsReadOf != nil: nil
+        case .success(let local): local.isBeyondLog(position.offset) || followsCompacted(local) ? local.group : nil
         case .failure(.invalid(.unknownTopic, _)): GroupID.controller
         case .failure: nil
         }
@@ -115,14 +121,29 @@ extension ReplicatedBroker: LeaderService {
                 inbox.post(.run { $0.noteDamage(of: group, "\(damage)") }, lane: .control)
             }
         }
-        let needsDisk = zip(sources, positions).contains { source, position in
-            guard case .success(let local) = source else { return false }
-            guard let offsets = local.knownOffsets else { return true }
-            return position.offset < (isolation == .committed ? offsets.stableOffset : offsets.highWatermark)
+        var (needsDisk, size) = (false, ReadSize())
+        for case (.success(let local), let position) in zip(sources, positions) {
+            let end = local.knownOffsets.map { isolation == .committed ? $0.stableOffset : $0.highWatermark }
+            if let end, position.offset >= end { continue }
+            needsDisk = true
+            // Any partition's first batch may be read, if only to find that it does not fit.
+            let part = local.sizeOfRead(from: position.offset, isolation: .uncommitted)
+            size = ReadSize(
+                firstBytes: max(size.firstBytes, part.firstBytes),
+                allBytes: size.allBytes + min(part.allBytes, max(position.maxBytes, 0)))
         }
         guard needsDisk else { return completion(collect(nil)) }
-        let isTaken = blocking.offer { completion(collect(min(maxBytes, BrokerLimits.fetchBytesMax))) }
-        if !isTaken { completion(FetchedPartitions(failing: positions.count, with: .tooManyReads)) }
+        reads.submit(size, maxBytes: min(maxBytes, BrokerLimits.fetchBytesMax)) { turn in
+            switch turn {
+            case .success(let allowance):
+                var fetched = collect(allowance.maxBytes)
+                fetched.grant = allowance.keep(bytes: fetched.heldBytes)
+                completion(fetched)
+            // An answer without records slows the consumer down. An error would make it look for another leader.
+            case .failure(let error) where error == .noMemoryForReads: completion(collect(nil))
+            case .failure(let error): completion(FetchedPartitions(failing: positions.count, with: error))
+            }
+        }
     }
 
     package func end(

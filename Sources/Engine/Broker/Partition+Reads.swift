@@ -1,5 +1,5 @@
 // Reads a partition's batches from its base and its log. A read never passes the high watermark, and a read of
-// committed records never passes the first open transaction. All methods block.
+// committed records never passes the first open transaction. Reads block.
 public import Cluster
 import Records
 public import SegmentedLog
@@ -25,6 +25,15 @@ extension Partition {
         counters.countConsumed(records: found.recordCount ?? found.nextOffset - offset, bytes: found.bytes.count)
         found.highWatermark = max(found.end(for: isolation), offset)
         return found
+    }
+
+    /// About what a read without a limit would find now. It does not block.
+    func sizeOfRead(from offset: UInt64, isolation: Isolation) -> ReadSize {
+        guard offset < end(for: isolation) else { return ReadSize() }
+        guard offset < baseEnd, let file = base?.view.manifest.file(from: offset) else {
+            return log.sizeOfRead(from: max(offset, baseEnd))
+        }
+        return file.sizeOfRead(from: offset)
     }
 
     /// What a reader takes.

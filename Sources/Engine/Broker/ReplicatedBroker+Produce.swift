@@ -148,8 +148,11 @@ extension ReplicatedBroker {
         if acks == .none { completion(.success(ProduceReceipt(baseOffset: 0, recordCount: records))) }
     }
 
-    /// Refuses batches that have waited for their turn for too long. Call it several times a second.
-    public func expireWaiting(now: UInt64) { budget.expire(now: now) }
+    /// Refuses batches and reads that have waited for their turn for too long. Call it several times a second.
+    public func expireWaiting(now: UInt64) {
+        budget.expire(now: now)
+        reads.expire(now: now)
+    }
 
     /// Returns a reason to refuse a batch before it reaches the host. Nil also if a leader may still be found in time.
     private func refusal(

@@ -3,6 +3,7 @@
 import Base
 public import Cluster
 import Raft
+import SegmentedLog
 import Synchronization
 
 /// The broker service of one node, with a Raft group for each partition.
@@ -18,6 +19,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     /// Nanoseconds on the clock that `expire` is called with.
     private let clock: @Sendable () -> UInt64
     let budget: ProduceBudget
+    let reads: ReadQueue
     let retention: Retention
     let cleaner: LogCleaner
     let intervalFlush: IntervalFlush
@@ -71,6 +73,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
         retention = Retention(topics: topics, statuses: statuses, inbox: inbox, blocking: blocking)
         intervalFlush = IntervalFlush(topics: topics, blocking: blocking)
         budget = ProduceBudget(memory: inbox.memory, clock: clock)
+        reads = ReadQueue(memory: inbox.memory, blocking: blocking, clock: clock)
         producerIDs = ProducerIDs(inbox: inbox)
         transactionGate = TransactionGate(coordinators: coordinators, inbox: inbox)
         transactionWatch = TransactionWatch(
@@ -131,19 +134,21 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
         _ completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
     ) {
         let (offset, bytes) = (position.offset, min(max(position.maxBytes, 1), BrokerLimits.fetchBytesMax))
-        let (blocking, inbox) = (blocking, inbox)
+        let (reads, inbox) = (reads, inbox)
         let read: @Sendable () -> Void = {
-            let isTaken = blocking.offer {
+            reads.submit(local.sizeOfRead(from: offset, isolation: isolation), maxBytes: bytes) { turn in
                 do throws(RequestError) {
-                    let batches = try local.read(from: offset, maxBytes: bytes, isolation: isolation) { damage in
+                    let allowance = try turn.get()
+                    var batches = try local.read(from: offset, maxBytes: allowance.maxBytes, isolation: isolation) {
+                        damage in
                         inbox.post(.run { $0.noteDamage(of: local.group, "\(damage)") }, lane: .control)
                     }
+                    batches.grant = allowance.keep(bytes: batches.bytes.capacity)
                     completion(.success(batches))
                 } catch {
                     completion(.failure(error))
                 }
             }
-            if !isTaken { completion(.failure(.tooManyReads)) }
         }
         let mayWait = waitMilliseconds > 0 && offset >= local.end(for: isolation) && offset <= local.highWatermark
         if mayWait, statuses.leader(of: local.group) == nil {

@@ -80,6 +80,14 @@ struct BaseFile: Hashable, Sendable {
         return opened
     }
 
+    /// About the size of the batches that end after `offset`. It does not block.
+    func sizeOfRead(from offset: UInt64) -> ReadSize {
+        let first = blocks.partitioningIndex { $0.endOffset > offset }
+        guard first < blocks.count else { return ReadSize() }
+        let start = (first > 0 ? Int(blocks[first - 1].endPosition) : 0) + Self.blockBytes
+        return ReadSize(firstBytes: Int(blocks[first].endPosition) - start, allBytes: Int(byteCount) - start)
+    }
+
     /// Reads the batches that end after `offset`, in whole blocks of about `bytes` together; at least one.
     func batches(
         from offset: UInt64, bytes: Int, in folder: String, _ fileSystem: any FileSystem

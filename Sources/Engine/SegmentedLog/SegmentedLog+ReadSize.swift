@@ -1,0 +1,33 @@
+// Tells how large a read by offset would be, so that memory can be set aside first. It never touches the disk.
+import Base
+import Synchronization
+
+/// About the bytes that a read would find. An index is sparse, so both may be too low by one of its intervals.
+package struct ReadSize: Hashable, Sendable {
+    /// The first batch, which a read returns whatever its limit. A small one may count as the large one behind it.
+    package var firstBytes: Int
+    /// All batches, with the first.
+    package var allBytes: Int
+
+    package init(firstBytes: Int = 0, allBytes: Int = 0) {
+        self.firstBytes = max(firstBytes, 0)
+        self.allBytes = max(allBytes, self.firstBytes)
+    }
+}
+
+extension SegmentedLog {
+    /// The size of a read without a limit. It is zero for an offset that the log does not hold.
+    package func sizeOfRead(from offset: UInt64) -> ReadSize {
+        state.withLock { state in
+            guard offset >= state.segments[0].head.nextOffset, offset < state.end.nextOffset else { return ReadSize() }
+            let segment = state.segments[state.segmentPosition(offset: offset)]
+            let (entries, origin) = (segment.index.entries, segment.index.head.nextOffset)
+            let next = entries.partitioningIndex { origin + UInt64($0.offset) > offset }
+            // Each frame begins less than an interval after an entry.
+            let start = (next > 0 ? Int(entries[next - 1].position) : 0) + options.indexIntervalBytes
+            let end = Int(segment.byteCount)
+            let firstEnd = next < entries.count ? Int(entries[next].position) : end
+            return ReadSize(firstBytes: firstEnd - start, allBytes: end - start)
+        }
+    }
+}
