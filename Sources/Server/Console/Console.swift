@@ -4,7 +4,7 @@ import Broker
 import Cluster
 import FileIO
 import Foundation
-package import FrontEndKit
+import FrontEndKit
 import NIOCore
 import Raft
 package import ServerConfig
@@ -29,17 +29,17 @@ package final class Console: Service {
     let reports: ReportFolder?
     let page = ConsolePage()
     let streams = ConsoleStreams()
-    private let requests: RequestMetrics
+    private let metrics: NodeMetrics
     private let options: [String: String]
     private let isExposed: Bool
     private let diskReads = Atomic<Int>(0)
     private let recordListings = Atomic<Int>(0)
     private let disk = DispatchQueue(label: "strata-console", qos: .utility)
 
-    package init(_ configuration: ServerConfiguration, gate: ServiceGate, requests: RequestMetrics) {
+    package init(_ configuration: ServerConfiguration, gate: ServiceGate, metrics: NodeMetrics) {
         self.gate = gate
         admission = ServiceAdmission(to: gate) { gate.topicName($0) }
-        self.requests = requests
+        self.metrics = metrics
         let exposure = configuration.exposure
         let security: [(name: String, value: String)] = [
             ("tls", exposure.tls?.rawValue ?? "off"), ("auth", "\(exposure.auth)"),
@@ -87,7 +87,7 @@ package final class Console: Service {
     private func event(_ overview: ClusterOverview?, _ members: [NodeID: MemberReport]) -> ConsoleEvent {
         let (status, space) = (gate.status(), gate.current?.broker.disk.space)
         let cluster = overview.map { ClusterDocument($0, reports: members, applicants: gate.applicants) }
-        let own = requests.traffic
+        let own = metrics.requests.traffic
         var nodes = [status.nodeID: own]
         for member in overview?.membership.members.map(\.member) ?? [] {
             if let traffic = members[member.id]?.traffic { nodes[member.name] = traffic }
@@ -96,7 +96,8 @@ package final class Console: Service {
             node: status.nodeID, options: options, cluster: cluster,
             removed: overview?.membership.removed.map(\.name) ?? [],
             alerts: ConsoleAlert.all(status, cluster, isExposed: isExposed), freeBytes: space?.freeBytes,
-            diskBytes: space?.totalBytes, traffic: own.frontEnds, nodes: nodes, slow: requests.slow.newestFirst)
+            diskBytes: space?.totalBytes, memory: metrics.memoryReport(of: gate).map { ConsoleMemory($0) },
+            traffic: own.frontEnds, nodes: nodes, slow: metrics.requests.slow.newestFirst)
     }
 
     /// Reads the partitions at the same time, each from a node that has it.

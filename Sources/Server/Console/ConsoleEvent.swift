@@ -3,6 +3,7 @@
 import Cluster
 import Foundation
 import FrontEndKit
+import ServerRuntime
 import StrataNode
 import Telemetry
 
@@ -17,6 +18,7 @@ struct ConsoleEvent: Encodable {
     let removed: [String]
     let alerts: [ConsoleAlert]
     let freeBytes, diskBytes: UInt64?
+    let memory: ConsoleMemory?
     /// This node's.
     let traffic: [FrontEndTotals]
     /// The traffic of this node, and of each other member that has just told it.
@@ -24,6 +26,24 @@ struct ConsoleEvent: Encodable {
     let boundsMilliseconds = Histogram.bounds.map { Double($0) / 1e6 }
     let slow: [SlowOperations.Entry]
     let slowMilliseconds = SlowOperations.thresholdNanoseconds / 1_000_000
+}
+
+/// This node's memory budget. The uses and the uncounted bytes add up to the allocated bytes.
+struct ConsoleMemory: Encodable {
+    struct Use: Encodable {
+        let name: String
+        let bytes: Int
+    }
+
+    let budgetBytes, allocatedBytes, uncountedBytes: Int
+    let uses: [Use]
+
+    init(_ report: MemoryReport) {
+        budgetBytes = report.totalBytes
+        allocatedBytes = report.allocatedBytes
+        uncountedBytes = report.uncountedBytes
+        uses = report.uses.map { Use(name: "\($0.use)", bytes: $0.bytes) }
+    }
 }
 
 /// A condition that needs an operator now. Trends are left to the rules in Deploy/prometheus.

@@ -119,7 +119,7 @@ struct NodeStack {
         _ inbox: HostInbox, _ metrics: NodeMetrics, _ authenticator: Authenticator, _ logger: Logger
     ) -> [any Service] {
         guard let address = configuration.http else { return [] }
-        let console = Console(configuration, gate: gate, requests: metrics.requests)
+        let console = Console(configuration, gate: gate, metrics: metrics)
         let token =
             authenticator.mode == .off
             ? nil : BootstrapToken(data: configuration.data, authenticator: authenticator, logger: logger)

@@ -40,6 +40,7 @@ const duration = ms => ms == null ? '–' : ms >= 1000 ? `${+(ms / 1000).toFixed
 const sum = (items, read) => items.reduce((total, item) => total + read(item), 0);
 function size(bytes) {
   if (bytes == null) return '–';
+  if (bytes < 0) return `−${size(-bytes)}`;
   const power = Math.min(4, Math.floor(Math.log2(Math.max(bytes, 1)) / 10));
   return `${(bytes / 1024 ** power).toFixed(power ? 1 : 0)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
 }
@@ -249,9 +250,15 @@ function keysView() {
       list?.next && button('Next page', 'page', list.next))];
 }
 
+const memoryCard = ({budgetBytes, allocatedBytes, uncountedBytes, uses}) =>
+  table('Memory', `${size(allocatedBytes)} are allocated, of a budget of ${size(budgetBytes)}`,
+    ['Use', '#Size', '#Share of the budget'], [...uses, {name: 'uncounted', bytes: uncountedBytes}].map(
+      ({name, bytes}) => [name, size(bytes), `${(100 * bytes / budgetBytes).toFixed(1)} %`]));
+
 const nodeView = () => [
   card('Options in force', `${state.live.node} of cluster ${state.cluster?.cluster ?? '–'}`,
     facts(Object.entries(state.live.options).map(([name, value]) => [name === 'backend' ? 'I/O' : name, value]))),
+  state.live.memory && memoryCard(state.live.memory),
   table('Slow operations', `The latest requests that took ${state.live.slowMilliseconds} ms or more`,
     ['Time', 'Operation', 'Front end', 'Outcome', '#Duration'], state.live.slow.map(slow =>
       [clock(slow.time), slow.api, FRONT_ENDS[slow.frontEnd] ?? slow.frontEnd, slow.outcome,
