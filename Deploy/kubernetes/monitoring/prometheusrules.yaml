@@ -128,6 +128,21 @@ spec:
           annotations:
             summary: "{{ $labels.instance }} keeps failing to clean a compacted topic"
             runbook_url: Docs/Alerts.md#stratacleaningfails
+        - alert: StrataMemoryRunsOut
+          expr: strata_memory_resident_bytes / strata_memory_budget_bytes > 0.9
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory budget"
+            runbook_url: Docs/Alerts.md#stratamemoryrunsout
+        # The budget leaves a quarter for all that it does not count, which includes stacks and freed pages.
+        - alert: StrataMemoryUncounted
+          expr: strata_memory_used_bytes{use="uncounted"} / ignoring (use) strata_memory_budget_bytes > 0.2
+          for: 15m
+          labels: {severity: warning}
+          annotations:
+            summary: "Uncounted memory takes {{ $value | humanizePercentage }} of the budget of {{ $labels.instance }}"
+            runbook_url: Docs/Alerts.md#stratamemoryuncounted
         - alert: StrataFilesRunOut
           expr: process_open_fds{job="strata"} / process_max_fds{job="strata"} > 0.8
           for: 5m

@@ -22,6 +22,10 @@ tests:
       - {series: 'process_start_time_seconds{job="strata",instance="node2"}', values: '0+60x90'}
       - {series: 'process_open_fds{job="strata",instance="node2"}', values: '900x90'}
       - {series: 'process_max_fds{job="strata",instance="node2"}', values: '1024x90'}
+      - {series: 'strata_memory_budget_bytes{job="strata",instance="node2"}', values: '1000x90'}
+      - {series: 'strata_memory_resident_bytes{job="strata",instance="node2"}', values: '950x90'}
+      - {series: 'strata_memory_used_bytes{job="strata",instance="node2",use="uncounted"}', values: '300x90'}
+      - {series: 'strata_memory_used_bytes{job="strata",instance="node2",use="store"}', values: '250x90'}
       - {series: 'strata_disk_size_bytes{job="strata",instance="node2"}', values: '1000000000000x90'}
       - {series: 'strata_disk_free_bytes{job="strata",instance="node2"}', values: '200000000x90'}
       - {series: 'strata_log_write_seconds_bucket{job="strata",instance="node2",le="0.5"}', values: '0x90'}
@@ -60,6 +64,8 @@ tests:
           - {labels: '{alertname="StrataDiskSlow"}', value: 1}
           - {labels: '{alertname="StrataWritesHeldBack"}', value: 1}
           - {labels: '{alertname="StrataCleaningFails"}', value: 1}
+          - {labels: '{alertname="StrataMemoryRunsOut"}', value: 1}
+          - {labels: '{alertname="StrataMemoryUncounted"}', value: 1}
           - {labels: '{alertname="StrataFilesRunOut"}', value: 1}
           - {labels: '{alertname="StrataRequestsSlow"}', value: 1}
           - {labels: '{alertname="StrataConsumersFallBehind"}', value: 1}
@@ -77,6 +83,20 @@ tests:
             exp_annotations:
               summary: "node2 has a transaction that is open for 18m 0s"
               runbook_url: Docs/Alerts.md#stratatransactionstaysopen
+      - alertname: StrataMemoryRunsOut
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: strata, instance: node2}
+            exp_annotations:
+              summary: "node2 uses 95% of its memory budget"
+              runbook_url: Docs/Alerts.md#stratamemoryrunsout
+      - alertname: StrataMemoryUncounted
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: strata, instance: node2}
+            exp_annotations:
+              summary: "Uncounted memory takes 30% of the budget of node2"
+              runbook_url: Docs/Alerts.md#stratamemoryuncounted
       - alertname: StrataCertificateExpires
         eval_time: 40m
         exp_alerts:
@@ -117,6 +137,11 @@ tests:
       - {series: 'process_start_time_seconds{job="strata",instance="node1"}', values: '0x20 1200x69'}
       - {series: 'process_open_fds{job="strata",instance="node1"}', values: '90x90'}
       - {series: 'process_max_fds{job="strata",instance="node1"}', values: '1024x90'}
+      # Memory has a short peak, which ends before an alert may begin.
+      - {series: 'strata_memory_budget_bytes{job="strata",instance="node1"}', values: '1000x90'}
+      - {series: 'strata_memory_resident_bytes{job="strata",instance="node1"}', values: '700x50 950x3 700x35'}
+      - {series: 'strata_memory_used_bytes{job="strata",instance="node1",use="uncounted"}', values: '-20x50 300x3 50x35'}
+      - {series: 'strata_memory_used_bytes{job="strata",instance="node1",use="store"}', values: '250x90'}
       - {series: 'strata_disk_size_bytes{job="strata",instance="node1"}', values: '1000000000000x90'}
       - {series: 'strata_disk_free_bytes{job="strata",instance="node1"}', values: '500000000000-1000000x90'}
       - {series: 'strata_requests_total{job="strata",instance="node1",api="Put",outcome="ok"}', values: '0+90x90'}
@@ -132,3 +157,6 @@ tests:
       - {series: 'strata_access_refused_total{job="strata",instance="node1",reason="unavailable"}', values: '0+60x90'}
     promql_expr_test:
       - {expr: 'count(ALERTS) or vector(0)', eval_time: 60m, exp_samples: [{labels: '{}', value: 0}]}
+    alert_rule_test:
+      - {alertname: StrataMemoryRunsOut, eval_time: 54m, exp_alerts: []}
+      - {alertname: StrataMemoryUncounted, eval_time: 54m, exp_alerts: []}
