@@ -68,6 +68,8 @@ class Node:
         self.ports = {listener: free_port() for listener in LISTENERS}
         self.data, self.log = cluster.folder / name, cluster.folder / f"{name}.log"
         self.peers: list[Node] = []
+        # A command in front of the node's own, which must replace itself with that.
+        self.entry: list[str] = []
         self._process: subprocess.Popen[bytes] | None = None
 
     @functools.cached_property
@@ -104,8 +106,8 @@ class Node:
         """Starts the process and does not wait for it."""
         with self.log.open("a") as log:
             self._process = subprocess.Popen(
-                self.arguments(), stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.cluster.folder,
-                env=_environment())
+                self.entry + self.arguments(), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                cwd=self.cluster.folder, env=_environment())
 
     def is_running(self) -> bool:
         return self._process is not None and self._process.poll() is None

@@ -33,6 +33,8 @@ def parts(programs: str) -> dict[str, list[Job]]:
                 promtool check metrics <.build/test-results/latest.prom"""),
             check("etcd", programs, "--timed only", lane=Lane.ALONE)],
         "growth": [Job("growth", Lane.ALONE, f"Scripts/growth {folder}")],
+        # It compares the latencies of two runs.
+        "memory": [check("memory", programs, "", lane=Lane.ALONE)],
         "kafka": checks("kafka"),
         "applications": checks("applications", places=2),
         "transactions": checks("exactly-once"),
