@@ -30,6 +30,15 @@ extension ProcessTests {
             try expect(cluster.nodes[0], storeBytes: Double(32 << 20), threads: 3)
         }
 
+        @Test func theBudgetFollowsItsSetting() throws {
+            let cluster = try TestCluster(size: 1)
+            cluster.nodes[0].extraArguments = ["--memory", "256MiB", "--threads", "1"]
+            try cluster.start()
+            let node = cluster.nodes[0]
+            try expect(node, storeBytes: Double(64 << 20), threads: 1)
+            #expect(try node.metric("strata_memory_budget_bytes") == Double(256 << 20))
+        }
+
         @Test(.enabled(if: OwnMounts.allow(falseLimits), "needs root and control groups of version 2"))
         func theDefaultsFollowTheControlGroup() throws {
             let cluster = try TestCluster(size: 1)

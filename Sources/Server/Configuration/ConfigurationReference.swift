@@ -136,9 +136,11 @@ package enum ConfigurationReference {
 
         ## Memory and threads
 
-        The defaults of `store.memory` and `threads` follow the process's control group (version 1 or 2) and the groups
-        above it: a container's limits, or `MemoryMax` and `CPUQuota` of a systemd unit. A request in Kubernetes is no
-        limit, so set both in a pod that has only requests. The log's `starting` line and `Server doctor` show the
-        values. `store.memory` bounds the `lsm` engine only: `hashlog` keeps an index of all keys in memory.
+        The default of `memory`, and so of `store.memory`, and that of `threads` follow the process's control group
+        (version 1 or 2) and the groups above it: a container's limits, or `MemoryMax` and `CPUQuota` of a systemd unit.
+        A request in Kubernetes is no limit, so set `memory` and `threads` in a pod that has only requests, and for
+        nodes that share a machine. The log's `starting` line and `Server doctor` show the values.
+        [Size a node](Operations.md#size-a-node) says how much memory to give. `store.memory` bounds the `lsm` engine
+        only: `hashlog` keeps an index of all keys in memory.
         """
 }

@@ -59,6 +59,9 @@ package struct NodeOptions: ParsableArguments {
     @Option(help: Setting.allocator.flagHelp)
     package var allocator: String?
 
+    @Option(help: Setting.memory.flagHelp)
+    var memory: String?
+
     @Option(name: .customLong("store-memory"), help: Setting.storeMemory.flagHelp)
     var storeMemory: String?
 
@@ -132,7 +135,8 @@ package struct NodeOptions: ParsableArguments {
             (.id, id), (.address, address), (.advertise, advertise), (.port, port.map(String.init)), (.http, http),
             (.resp, resp), (.peers, peers), (.peerPort, peerPort), (.join, join ? "true" : nil),
             (.rack, rack), (.transport, transport), (.engine, engine), (.compression, compression), (.io, io),
-            (.allocator, allocator), (.storeMemory, storeMemory), (.threads, threads), (.leases, leases),
+            (.allocator, allocator), (.memory, memory), (.storeMemory, storeMemory), (.threads, threads),
+            (.leases, leases),
             (.history, history), (.stallLimit, stallLimit),
             (.heartbeatInterval, heartbeatInterval), (.electionTimeout, electionTimeout),
             (.logRetained, logRetained), (.snapshotRate, snapshotRate), (.scrubRate, scrubRate),

@@ -135,6 +135,16 @@ package struct ServerConfiguration: Sendable {
         try readReplication(text)
         try readRuntimeOptions(text)
         try readHistory(text)
+        try readMemory(text)
+    }
+
+    private mutating func readMemory(_ text: (Setting) throws -> String?) throws {
+        let given = try text(.memory).flatMap { Int($0) }
+        if let given { (memoryBytes, storeBytes) = (given, max(ResourceLimits.storeBytesMin, given / 4)) }
+        if let bytes = try text(.storeMemory).flatMap({ Int($0) }) { storeBytes = bytes }
+        if let given, storeBytes >= given {
+            throw ServerError.configuration("--store-memory is a part of --memory; lower it, or raise --memory")
+        }
     }
 
     private mutating func readHistory(_ text: (Setting) throws -> String?) throws {
@@ -180,10 +190,6 @@ package struct ServerConfiguration: Sendable {
         if let word = try text(.allocator) {
             runtimeOptions.allocator = .init(rawValue: word) ?? runtimeOptions.allocator
         }
-        if let bytes = try text(.memory).flatMap({ Int($0) }) {
-            (memoryBytes, storeBytes) = (bytes, max(ResourceLimits.storeBytesMin, bytes / 4))
-        }
-        if let bytes = try text(.storeMemory).flatMap({ Int($0) }) { storeBytes = bytes }
         let hasGRPCPeers = !peers.isEmpty && runtimeOptions.transport != .tcp
         threads = ResourceLimits.own.eventLoops(takesAll: hasGRPCPeers)
         if let count = try text(.threads).flatMap({ Int($0) }) { (threads, httpThreads) = (count, count) }
@@ -194,6 +200,11 @@ package struct ServerConfiguration: Sendable {
 // MARK: - Limits of a running node
 
 extension ServerConfiguration {
+    /// Whether `--memory` is more than the kernel would let the node take.
+    package var exceedsMemoryLimit: Bool {
+        memoryBytes > ResourceLimits.own.memoryLimitBytes ?? ResourceLimits.own.machineBytes
+    }
+
     /// Fits the options of the lsm engine into ``storeBytes``. Its three memtables leave over half to the cache.
     package func limitMemory(of options: inout LSMOptions) {
         options.memoryBudgetBytes = storeBytes

@@ -114,6 +114,9 @@ struct ServeCommand: AsyncParsableCommand {
         if configuration.exposure.isInsecureListen {
             logger.warning("--insecure-listen: anybody who reaches this node's ports can read and change everything")
         }
+        if configuration.exceedsMemoryLimit {
+            logger.warning("--memory is more than this process may use, so the kernel may kill the node; lower it")
+        }
         for variable in ["STRATA_TLS", "STRATA_CERT_FILE", "STRATA_KEY_FILE"]
         where configuration.tls == nil && ProcessInfo.processInfo.environment[variable] != nil {
             logger.warning("\(variable) is for client commands; this node speaks plain text without --tls-certificate")

@@ -75,11 +75,24 @@ import Testing
         #expect(counts == [max(1, processors - 1), max(1, processors - 1), processors])
     }
 
+    @Test func theStoreIsAPartOfTheNodesMemory() throws {
+        func sizes(_ environment: [String: String]) throws -> [Int] {
+            let configuration = try EffectiveSettings([SettingValues(environment: environment)]).configuration()
+            return [configuration.memoryBytes >> 20, configuration.storeBytes >> 20]
+        }
+        #expect(try sizes(["STRATA_MEMORY": "1GiB"]) == [1024, 256])
+        #expect(try sizes(["STRATA_MEMORY": "1GiB", "STRATA_STORE_MEMORY": "600MiB"]) == [1024, 600])
+        #expect(throws: (any Error).self) { try sizes(["STRATA_MEMORY": "1GiB", "STRATA_STORE_MEMORY": "1GiB"]) }
+        #expect(throws: (any Error).self) { try sizes(["STRATA_MEMORY": "1MiB"]) }
+    }
+
     @Test func theDoctorComparesTheSettingsWithTheLimits() {
         let found = limits(groups: "0::/a\n", ["/cg/a/memory.max": "134217728\n", "/cg/a/cpu.max": "200000 100000\n"])
         let memory = MachineChecks.memory(storeBytes: 512 << 20, limits: found)
         #expect(memory.found == "128 MiB available, 512 MiB for the store")
         #expect(memory.verdict == .bad && memory.remedy?.contains("--store-memory") == true)
+        let tooMuch = MachineChecks.memory(totalBytes: 256 << 20, storeBytes: 64 << 20, limits: found)
+        #expect(tooMuch.verdict == .bad && tooMuch.remedy?.contains("lower --memory") == true)
         #expect([2, 3].map { MachineChecks.processors(threads: $0, limits: found).verdict } == [.good, .poor])
     }
 

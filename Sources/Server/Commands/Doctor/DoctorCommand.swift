@@ -22,7 +22,8 @@ package struct DoctorCommand: AsyncParsableCommand {
         let configuration = try node.sources().effective().configuration()
         let options = try security.clientOptions()
         var findings = [
-            MachineChecks.openFiles(), MachineChecks.memory(storeBytes: configuration.storeBytes),
+            MachineChecks.openFiles(),
+            MachineChecks.memory(totalBytes: configuration.memoryBytes, storeBytes: configuration.storeBytes),
             MachineChecks.processors(threads: configuration.threads), MachineChecks.ioUring(),
             MachineChecks.space(in: configuration.data), MachineChecks.syncLatency(in: configuration.data),
         ]

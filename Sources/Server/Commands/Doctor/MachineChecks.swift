@@ -22,15 +22,20 @@ enum MachineChecks {
             remedy: isGood ? nil : "raise the hard limit to 65536 or more (ulimit -Hn, LimitNOFILE)")
     }
 
-    static func memory(storeBytes: Int, limits: ResourceLimits = .own) -> DoctorFinding {
+    static func memory(totalBytes: Int? = nil, storeBytes: Int, limits: ResourceLimits = .own) -> DoctorFinding {
         let text = (try? String(contentsOfFile: "/proc/meminfo", encoding: .utf8)) ?? ""
         let line = text.split(separator: "\n").first { $0.hasPrefix("MemAvailable:") }
         let machine = line?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }.map { $0 << 10 }
-        guard let available = [machine, limits.memoryLimitBytes].compactMap({ $0 }).min() else {
+        guard let available = [machine, limits.memoryLimitBytes, totalBytes.map(UInt64.init)].compactMap({ $0 }).min()
+        else {
             return DoctorFinding(check: "memory", found: "unknown", verdict: .poor, remedy: "mount /proc")
         }
         let megabytes = available / mebibyte
         let found = "\(megabytes) MiB available, \(UInt64(storeBytes) / mebibyte) MiB for the store"
+        if let totalBytes, totalBytes > limits.memoryLimitBytes ?? limits.machineBytes {
+            return DoctorFinding(
+                check: "memory", found: found, verdict: .bad, remedy: "lower --memory, or raise the memory limit")
+        }
         if let limit = limits.memoryLimitBytes, storeBytes >= limit {
             return DoctorFinding(
                 check: "memory", found: found, verdict: .bad, remedy: "lower --store-memory, or raise the memory limit")

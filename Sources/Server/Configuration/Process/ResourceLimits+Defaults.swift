@@ -3,8 +3,9 @@ import Foundation
 import ProcessLimits
 
 extension ResourceLimits {
-    /// The least memory for the key-value store, and its default without a limit.
+    /// The least `memory`. The program alone takes a good part of it.
     static let memoryBytesMin: Int = 64 << 20
+    /// The least memory for the key-value store, and its default without a limit.
     static let storeBytesMin = 16 << 20
     private static let storeBytesUnlimited: UInt64 = 512 << 20
 
