@@ -23,7 +23,7 @@ package final class EtcdCalls {
     /// Nil once the connection is closed.
     private var transport: (any EtcdTransport)?
     private var calls: [EtcdCallID: EtcdCall] = [:]
-    /// Those of `calls` that are open streams, or have steps.
+    /// Those of `calls` that are open streams, have steps, or send a ``LongRange``.
     private var streams: [EtcdCallID: EtcdCall] = [:]
     private var serial: UInt32 = 0
     /// The large requests of `calls`, and those of cancelled calls, which the request layer may still hold.
@@ -77,7 +77,7 @@ package final class EtcdCalls {
             case .reading: try perform(call, message)
             case .renewing(let renewals): try renewals.receive(message)
             case .watching(let watches): watches.receive(message)
-            case .opening, .answering, .submitted, .stepping: break
+            case .opening, .answering, .submitted, .sending, .stepping: break
             }
         } catch {
             refuse(call, error)
@@ -91,13 +91,14 @@ package final class EtcdCalls {
         switch call.stage {
         case .reading: refuse(call, EtcdError.noMessage)
         case .renewing(let renewals): renewals.endInput()
-        case .opening, .answering, .submitted, .stepping, .watching: break
+        case .opening, .answering, .submitted, .sending, .stepping, .watching: break
         }
     }
 
     /// Forgets a call that is gone.
     package func cancel(_ id: EtcdCallID) {
         guard let call = calls.removeValue(forKey: id) else { return }
+        if call.range != nil { streams[id] = nil }
         if case .stepping(let steps) = call.stage {
             streams[id] = nil
             steps.close()
@@ -115,6 +116,10 @@ package final class EtcdCalls {
             if case .renewing(let renewals) = call.stage { renewals.resume() }
             if case .watching(let watches) = call.stage { watches.resume() }
             if case .stepping(let steps) = call.stage { steps.resume() }
+            if case .sending(let range) = call.stage {
+                proceed(with: range, of: call)
+                transport?.flush()
+            }
         }
     }
 
@@ -208,8 +213,11 @@ extension EtcdCalls {
 extension EtcdCalls: KeyClient {
     private func perform(_ call: EtcdCall, _ message: [UInt8]) throws(RPCError) {
         call.noteRequest(bytes: message.count)
-        let session = call.headers.session
-        if let operation = try call.method.operation(for: message, session: session, settings: service.settings) {
+        // Without history, the first page is the only one.
+        let pageBytesMax = call.method == .range && node.history == .on ? service.pageBytesMax : .max
+        let operation = try call.method.operation(
+            for: message, session: call.headers.session, settings: service.settings, pageBytesMax: pageBytesMax)
+        if let operation {
             try admit(operation, of: call)
             return submit(operation, of: call, attemptBegun: call.begun)
         }
@@ -254,10 +262,11 @@ extension EtcdCalls: KeyClient {
 
     private func admit(bytes: Int, canWrite: @autoclosure () -> Bool, of call: EtcdCall) throws(RPCError) {
         guard bytes > EtcdLimits.smallRequestBytesMax else { return }
-        let limit = canWrite() ? EtcdLimits.submittedBytesMax : EtcdLimits.submittedBytesMaxForReads
-        guard submittedBytes + bytes <= limit else { throw EtcdMethod.tooManyRequests }
+        guard submittedBytes == 0 || submittedBytes + bytes <= service.submittedBytesMax(canWrite: canWrite()) else {
+            throw EtcdMethod.tooManyRequests
+        }
         submittedBytes += bytes
-        call.noteSubmitted(bytes: bytes)
+        call.noteSubmitted(MemoryGrant(bytes, for: .requests, in: service.output.memory))
     }
 
     /// A read waits for room also after its call has gone. Resuming the reads drops it.
@@ -278,11 +287,11 @@ extension EtcdCalls: KeyClient {
         call.enter(.submitted(operation))
         let request = KeyTicket(
             from: self, tag: call.tag, caller: call.caller,
-            counting: call.joined == nil ? .request(service.operations.of(operation)) : .paid,
+            counting: call.range == nil ? .request(service.operations.of(operation)) : .paid,
             receivedBytes: call.receivedBytes, begun: begun)
         (request.sender.id, request.sender.trace) = (call.headers.requestID, call.trace)
-        // A client may allow a long read more than the default.
-        let isLong = call.method == .range && call.headers.timeout != nil
+        // A client may allow a long read more than the default. A later page may have to wait for memory.
+        let isLong = call.method == .range && (call.headers.timeout != nil || call.range != nil)
         let limit = isLong ? EtcdLimits.rangeNanosecondsMax : request.sender.timeout
         let (timeout, spent) = (call.headers.timeout ?? .max, begun - call.begun)
         request.sender.timeout = min(timeout - min(timeout, spent), limit + max(call.arrivalNanoseconds, spent) - spent)
@@ -319,32 +328,54 @@ extension EtcdCalls: KeyClient {
     private func respond(
         to request: KeyspaceRequest, _ result: KeyspaceAnswer, _ call: EtcdCall
     ) throws(RPCError) -> Int {
+        if let range = call.range {
+            if case .refused(let refusal) = result.outcome {
+                try range.noteRefusal(refusal)
+            } else {
+                try range.add(result.page(ofStep: 0))
+            }
+            proceed(with: range, of: call)
+            return 0
+        }
         // Our own client watches from the revision after this one, so it must learn of 0.
         let header = node.header(
             revision: call.headers.acceptsNoHistory ? result.revision : max(result.revision, 1))
         guard call.method == .range, case .transaction(_, let results) = result.outcome,
-            case .range(let page)? = results.first, page.next != nil || call.joined != nil,
+            case .range(let page)? = results.first, page.next != nil,
             case .transaction(let whole) = request, case .range(let query)? = whole.success.first,
-            query.isCutShort(page) || call.joined != nil
+            query.isCutShort(page)
         else { return answer(call, try call.method.response(to: request, result.outcome, header: header)) }
         guard node.history == .on else {
             // The next page can't be read at the same revision. A client that reads in pages asks for it by itself.
             guard query.limit > 0, !page.records.isEmpty else { throw EtcdError.historyIsOff }
             return answer(call, try call.method.response(to: request, result.outcome, header: header))
         }
-        let range = try call.join(page, of: query, header: header, service: service)
-        guard let next = range.next else {
-            let response = range.drainResponse()
-            transport?.keep(range, untilSent: call.id)
-            // The layer has counted the request, but not these bytes.
-            call.caller.count(bytes: response.count)
-            service.operations.range.count(received: 0, sent: response.count)
-            return answer(call, response)
-        }
-        // This node has applied the first page's revision, so no leader is asked.
-        let operation: KeyOperation = .keyspace(.only(.range(next)), session: nil, consistency: .stale)
-        later(call, in: 0) { $0.submit(operation, of: call, attemptBegun: MonotonicClock.now()) }
+        let range = try LongRange(query, header: header, output: service.output)
+        try range.add(page)
+        call.keep(range)
+        streams[call.id] = call
+        proceed(with: range, of: call)
         return 0
+    }
+
+    /// Sends parts of a long range until the transport is full, or a page must be read.
+    private func proceed(with range: LongRange, of call: EtcdCall) {
+        call.enter(.sending(range))
+        while range.isMeasuring || transport?.capacity(forCall: call.id) == .free, let step = range.nextStep() {
+            switch step {
+            case .read(let query):
+                call.enter(.answering)
+                // This node has applied the first page's revision, so no leader is asked.
+                let operation: KeyOperation = .keyspace(.only(.range(query)), session: nil, consistency: .stale)
+                return later(call, in: 0) { $0.submit(operation, of: call, attemptBegun: MonotonicClock.now()) }
+            case .send(let bytes, let part):
+                // The layer has counted the request, but not these bytes.
+                call.caller.count(bytes: bytes.count)
+                service.operations.range.count(received: 0, sent: bytes.count)
+                transport?.send(bytes, as: part, on: call.id)
+                if case .last = part { return finish(call, nil) }
+            }
+        }
     }
 
     /// Submits an operation again after a pause, or throws its failure.

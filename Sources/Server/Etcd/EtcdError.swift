@@ -69,6 +69,11 @@ enum EtcdError {
     static let answerTooLarge: RPCError = RPCError(
         code: .resourceExhausted,
         message: "the answer would have more than \(EtcdLimits.answerBytesMax) bytes; read it in pages, with a limit")
+    static let keysTooLong: RPCError = RPCError(
+        code: .resourceExhausted,
+        message: "the range has too many long keys for this node's memory; read it in pages, with a limit")
+    static let rangeOutlived: RPCError = RPCError(
+        code: .unavailable, message: "the revision was compacted while the range was read; try again")
     static let rangeTooLarge: RPCError = RPCError(
         code: .resourceExhausted,
         message: "a range in a transaction, or in another order than that of keys, can have at most "

@@ -14,10 +14,14 @@ enum EtcdLimits {
     static let signInBytesMax: Int = 4096
     /// The keys and values of the answer to a Range.
     static let answerBytesMax: Int = 256 * 1024 * 1024
-    /// The keys and values that a node holds for Ranges of several pages, until their answers are sent.
-    static let joinedBytesMax: Int = 2 * answerBytesMax
+    /// A Range of several pages keeps them while answers hold less than their budget divided by this. That stays below
+    /// the half from which others wait.
+    static let keptPagesDivisor: Int = 4
+    /// A page is about this part of the share of answers, so that many clients can each leave one unread.
+    static let pagesPerShare: Int = 32
+    static let pageBytesMin: Int = 64 * 1024
     /// The unanswered requests of one connection, beyond which a further one is refused: one that can write, and one
-    /// that only reads. A small one is neither counted nor refused.
+    /// that only reads. A small one is neither counted nor refused. A node with little memory has lower bounds.
     static let submittedBytesMax: Int = 256 * 1024 * 1024
     static let submittedBytesMaxForReads: Int = 64 * 1024 * 1024
     static let smallRequestBytesMax: Int = 16 * 1024

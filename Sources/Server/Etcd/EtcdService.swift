@@ -1,9 +1,9 @@
 // etcd's v3 API on Strata's keys. This file has what a node's connections share; ``EtcdCalls`` serves one connection.
 // Docs/Etcd.md says what works.
+import Cluster
 package import FrontEndKit
 import GRPCCore
 package import ServerConfig
-import Synchronization
 
 /// The etcd front end of one node.
 package final class EtcdService: Sendable {
@@ -15,8 +15,6 @@ package final class EtcdService: Sendable {
     let watches: LoopLocal<EtcdWatches>
     let operations: KeyMetrics
     let tracer: TraceFile?
-    /// What the node's ``JoinedRange``s hold.
-    let joinedBytes: Atomic<Int> = Atomic(0)
     /// The node's metrics as Prometheus reads them.
     let exposition: @Sendable () -> String
     private let status: OperationMetrics
@@ -37,7 +35,7 @@ package final class EtcdService: Sendable {
         signIn = metrics.operation("Authenticate", of: .etcd)
         tracer = metrics.tracer
         watches = LoopLocal { loop in
-            EtcdWatches(on: loop, keys: layer.requests(on: loop)) {
+            EtcdWatches(on: loop, keys: layer.requests(on: loop), output: authenticator.connections.output) {
                 let state = node.etcdState()
                 return WatchedNode(
                     clusterID: state.clusterID, memberID: state.memberID, term: state.term,
@@ -45,6 +43,21 @@ package final class EtcdService: Sendable {
                     historyFailure: state.historyFailure)
             }
         }
+    }
+
+    package var output: OutputBudget { authenticator.connections.output }
+
+    /// The size of the pages in which long ranges are read. The store has its own bound.
+    var pageBytesMax: Int {
+        max(output.memory.shareBytes(of: .answers) / EtcdLimits.pagesPerShare, EtcdLimits.pageBytesMin)
+    }
+
+    /// The bound of a connection's large unanswered requests. Reads wait for a client that does not read, so one
+    /// connection's must leave room for the requests of others.
+    func submittedBytesMax(canWrite: Bool) -> Int {
+        canWrite
+            ? min(EtcdLimits.submittedBytesMax / 2, output.memory.ceilingBytes(of: .requests)) * 2
+            : min(EtcdLimits.submittedBytesMaxForReads, output.memory.shareBytes(of: .requests) / 2)
     }
 
     /// The size of the largest request. Unauthenticated callers may call `Authenticate`, so its request is small.

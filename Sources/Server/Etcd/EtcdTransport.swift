@@ -1,10 +1,20 @@
-// What carries the calls of etcd's API: a gRPC connection, or a request of the JSON gateway. Both exchange whole
+// What carries the calls of etcd's API: a gRPC connection, or a request of the JSON gateway. Both exchange
 // protobuf messages with ``EtcdCalls``, on the connection's event loop.
 package import FrontEndKit
 package import GRPCCore
 
 /// Names a call among those of one transport.
 package typealias EtcdCallID = Int32
+
+/// A part of a `RangeResponse` that is made while it is sent. Each part has whole fields.
+package enum AnswerPart {
+    /// The header.
+    case first(messageBytes: Int)
+    /// At least one record.
+    case records
+    /// The fields after the records, which may be none.
+    case last
+}
 
 /// The way out for a connection's calls. No method may call back into ``EtcdCalls``; each ignores an ended call.
 package protocol EtcdTransport: AnyObject {
@@ -15,8 +25,9 @@ package protocol EtcdTransport: AnyObject {
     /// Queues one message, which is `head` followed by `body`. Many watches can share one `body`.
     func send(_ head: [UInt8], _ body: [UInt8], on call: EtcdCallID)
 
-    /// Keeps an object until the call's messages are sent or dropped. It stands for their share of a node's budget.
-    func keep(_ share: AnyObject, untilSent call: EtcdCallID)
+    /// Queues a part of a call's only message. From the first part on, the call has room of its own, as a stream has.
+    /// A failure before the last part leaves the message unfinished.
+    func send(_ bytes: [UInt8], as part: AnswerPart, on call: EtcdCallID)
 
     /// Ends a call after its queued messages; nil means success. A failure may drop what a full stream still holds.
     func finish(_ call: EtcdCallID, with failure: RPCError?)

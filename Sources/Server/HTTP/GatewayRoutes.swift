@@ -16,7 +16,6 @@ final class GatewayRoutes {
     /// It is made at the first request, because most connections never use the gateway.
     private var calls: GatewayCalls?
     private var expectsContinue: Bool = false
-    private var answerShare: AnyObject?
     private var needsFlush: Bool = false
 
     init(_ service: EtcdService, connection: AcceptedConnection) {
@@ -29,7 +28,7 @@ final class GatewayRoutes {
     func open(in dispatcher: RouteDispatcher) { self.dispatcher = dispatcher }
 
     func close() {
-        (dispatcher, answerShare) = (nil, nil)
+        dispatcher = nil
         calls.take()?.close()
     }
 
@@ -89,7 +88,6 @@ final class GatewayRoutes {
 
     /// The connection is no longer full.
     func resume(on loop: any EventLoop) {
-        answerShare = nil
         loop.assumeIsolated().execute { self.calls?.resume() }
     }
 }
@@ -102,9 +100,7 @@ extension GatewayRoutes: GatewayConnection {
         dispatcher?.send(part)
     }
 
-    func keep(_ share: AnyObject) {
-        if isFull { answerShare = share }
-    }
+    func cut() { dispatcher?.flow.cut() }
 
     func flush() {
         if exchange(&needsFlush, with: false) { dispatcher?.flush() }

@@ -64,7 +64,7 @@ import Testing
         for key in keys { try etcd.put(key, String(repeating: "x", count: 1_100_000)) }
         let id = etcd.begin(.range)
         try etcd.send(Etcdserverpb_RangeRequest("k", "l"), on: id)
-        while etcd.service.joinedBytes.load(ordering: .relaxed) == 0, !etcd.hasEnded(id) { etcd.run(milliseconds: 1) }
+        while etcd.service.output.usedBytes == 0, !etcd.hasEnded(id) { etcd.run(milliseconds: 1) }
         etcd.node.holdsScans = true
         try etcd.put("k99")
         try #require(!etcd.hasEnded(id))
@@ -76,16 +76,12 @@ import Testing
         let last = try etcd.range("k", "k5") { ($0.limit, $0.sortOrder) = (7, .descend) }
         #expect(last.keyTexts == Array(keys.reversed().prefix(7)) && last.more && last.count == 10)
         etcd.run(milliseconds: 1)
-        #expect(etcd.service.joinedBytes.load(ordering: .relaxed) > 17 * 1_100_000, "unsent answers count")
-        etcd.transport.shares = []
-        #expect(etcd.service.joinedBytes.load(ordering: .relaxed) == 0)
+        #expect(etcd.service.output.usedBytes == 0, "the transport counts what it is given")
 
         #expect(throws: EtcdError.rangeTooLarge) { try etcd.range("k", "l") { $0.sortTarget = .mod } }
         #expect(try etcd.failure(.txn, Txn(then: [.reading("k", "l")])) == EtcdError.rangeTooLarge)
         let written: Etcdserverpb_TxnResponse = try etcd.ask(.txn, Txn(then: [.reading("k", "l"), .putting("z")]))
         #expect(written.responses[0].responseRange.more && written.responses[0].responseRange.count == 11)
-        etcd.service.joinedBytes.store(EtcdLimits.joinedBytesMax, ordering: .relaxed)
-        #expect(throws: EtcdError.tooManyRequests) { try etcd.range("k", "l") }
     }
 
     @Test func largeRequestsThatWaitAreBoundedAndSmallOnesPass() throws {

@@ -253,25 +253,6 @@ import Testing
         #expect(wire.service.output.usedBytes == OutputBudget.defaultBytesMax)
     }
 
-    @Test func aShareIsKeptUntilItsAnswerIsWritten() throws {
-        final class Share {}
-        let wire = try Wire()
-        defer { wire.finish() }
-        wire.send(post("/v3/watch", Self.watch))
-        wire.socket.isRead = false
-        wire.store.write(["a"], valueBytes: RouteDispatcher.unsentBytesMax)
-        wire.send()
-        weak var share: Share?
-        do {
-            let made = Share()
-            share = made
-            try wire.channel.pipeline.syncOperations.handler(type: RouteDispatcher.self).gateway?.keep(made)
-        }
-        #expect(share != nil)
-        wire.socket.isRead = true
-        #expect(share == nil)
-    }
-
     @Test(arguments: [(["P", "OST"], 0x50), (["G"], 0x47), (["P", "RI"], nil)] as [([String], UInt8?)])
     func theSecondByteTellsPOSTFromHTTP2(chunks: [String], byte: UInt8?) throws {
         var told: [UInt8?] = []

@@ -15,7 +15,8 @@ final class RecordingTransport: EtcdTransport {
     var rooms: [EtcdCallID: AnswerCapacity] = [:]
     /// The number of messages that a call with an entry takes before it is full.
     var credits: [EtcdCallID: Int] = [:]
-    var shares: [AnyObject] = []
+    /// The messages whose last part has not come.
+    private var unfinished: [EtcdCallID: (length: Int, bytes: [UInt8])] = [:]
     var resumed: [EtcdCallID] = []
     /// The flushes that had something to write.
     private(set) var flushes = 0
@@ -39,7 +40,17 @@ final class RecordingTransport: EtcdTransport {
         isFlushed = false
     }
 
-    func keep(_ share: AnyObject, untilSent call: EtcdCallID) { shares.append(share) }
+    func send(_ bytes: [UInt8], as part: AnswerPart, on call: EtcdCallID) {
+        if case .first(let length) = part { unfinished[call] = (length, []) }
+        unfinished[call]?.bytes += bytes
+        guard case .last = part, let message = unfinished.removeValue(forKey: call) else {
+            credits[call]? -= 1
+            isFlushed = false
+            return
+        }
+        #expect(message.bytes.count == message.length)
+        send(message.bytes, [], on: call)
+    }
 
     func resumeInput(of call: EtcdCallID) { resumed.append(call) }
 

@@ -5,7 +5,6 @@ import GRPCCore
 import KeyValue
 import NIOCore
 import NIOEmbedded
-import ServerConfig
 import SteppedNodes
 import StrataProtocol
 import SwiftProtobuf
@@ -14,6 +13,7 @@ import Testing
 
 @testable import EtcdFrontEnd
 @testable import FrontEndKit
+@testable import ServerConfig
 
 final class SteppedEtcd {
     /// While it holds an error, the store has not started.
@@ -29,16 +29,18 @@ final class SteppedEtcd {
     let metrics = RequestMetrics()
     let service: EtcdService
     let calls: EtcdCalls
-    private let loop = EmbeddedEventLoop()
+    let loop = EmbeddedEventLoop()
     private var lastID: EtcdCallID = 0
 
-    init(history: Bool = true, settings: EtcdSettings = EtcdSettings()) throws {
+    init(history: Bool = true, settings: EtcdSettings = EtcdSettings(), memory: MemoryBudget = .unlimited) throws {
         node = try SteppedNode(history: history)
         source.change { $0.history = history ? .on : .off }
         let store = ForgetfulStore(node.keys)
         self.store = store
         let layer = RequestLayer { [outage] in outage.error.withLock { $0 }.map { .failure($0) } ?? .success(store) }
-        service = EtcdService(node: source, layer: layer, authenticator: .off, metrics: metrics, settings: settings)
+        let authenticator = Authenticator(AccessSettings(), connections: ConnectionGate(memory: memory))
+        service = EtcdService(
+            node: source, layer: layer, authenticator: authenticator, metrics: metrics, settings: settings)
         let connection = AcceptedConnection(
             EmbeddedChannel(loop: loop), id: 1, listener: .grpc, awaitsAuthentication: false)
         calls = EtcdCalls(service, connection: connection, transport: transport, on: loop)

@@ -12,10 +12,6 @@ import Testing
 @testable import GRPCFrontEnd
 @testable import ServerConfig
 
-extension EtcdService {
-    var output: OutputBudget { authenticator.connections.output }
-}
-
 @Suite(.shared) struct EtcdStreamsTests {
     private struct Node: EtcdNodeSource {
         func etcdState() -> EtcdNodeState {
@@ -28,14 +24,13 @@ extension EtcdService {
         func moveLeader(to name: String, completion: @escaping @Sendable (Result<Int, RequestError>) -> Void) {}
     }
 
-    private final class Share {}
-
     private let service = EtcdService(
         node: Node(), layer: RequestLayer { .success(FakeStore()) }, authenticator: Authenticator(AccessSettings()),
         metrics: RequestMetrics())
 
     /// Opens the calls 1, 3, 5 and so on, whose windows are empty.
-    private func open(_ methods: [EtcdMethod]) throws -> (GRPCWire, EtcdStreams) {
+    private func open(_ methods: [EtcdMethod], of other: EtcdService? = nil) throws -> (GRPCWire, EtcdStreams) {
+        let service = other ?? service
         let wire = try GRPCWire(service.layer, etcd: service, window: 0, gate: service.authenticator.connections)
         for (place, method) in methods.enumerated() {
             try wire.call(method.path, on: 1 + 2 * place, ByteBuffer(), isLast: false)
@@ -53,41 +48,60 @@ extension EtcdService {
         return count
     }
 
-    @Test func answersThatAreNotReadAreDroppedWithTheirShares() throws {
+    @Test func answersThatAreNotReadAreDropped() throws {
         let (wire, streams) = try open([.range, .range, .range, .leaseKeepAlive, .leaseKeepAlive])
         let body = [UInt8](repeating: 2, count: 1 << 20)
-        weak var share: Share?
         for call: EtcdCallID in [5, 3, 1] {
-            let made = Share()
-            share = made
-            streams.keep(made, untilSent: call)
             streams.send([], body, on: call)
             streams.finish(call, with: nil)
         }
         #expect(fill(7, of: streams, with: body) == 1)
-        #expect(try wire.resets(in: EtcdWatchLimits.stallSecondsMax + 5) == [] && share != nil)
+        #expect(try wire.resets(in: EtcdWatchLimits.stallSecondsMax + 5) == [] && service.output.usedBytes >= 4 << 20)
         // One client reads slowly, and one only pretends to.
         try wire.grant(100_000, to: 3)
         try wire.grant(10, to: 5)
         #expect(try wire.resets(in: 10) == ["1 reset 2", "5 reset 2", "7 reset 2"])
-        #expect(share == nil && streams.capacity(forCall: 9) == .free)
+        #expect(service.output.usedBytes < 1 << 20 && streams.capacity(forCall: 9) == .free)
         try wire.finish()
         #expect(service.output.usedBytes == 0)
     }
 
-    @Test func aShareEndsWithItsAnswerThoughTheStreamStaysOpen() throws {
-        let (wire, streams) = try open([.range])
-        weak var share: Share?
-        do {
-            let made = Share()
-            share = made
-            streams.keep(made, untilSent: 1)
+    @Test func anAnswerInPartsIsOneMessageWithRoomOfItsOwn() throws {
+        let (wire, streams) = try open([.range, .range, .range, .range])
+        let records = [UInt8](repeating: 2, count: EtcdStreams.unaryBytesMax)
+        for call: EtcdCallID in [1, 3, 5] {
+            streams.send([1], as: .first(messageBytes: records.count + 2), on: call)
+            streams.send(records, as: .records, on: call)
+            #expect(streams.capacity(forCall: call) == .full && streams.capacity(forCall: 7) == .free)
         }
-        streams.send([], [1], on: 1)
+        #expect(service.output.usedBytes == 3 * records.count)
+        streams.finish(3, with: RPCError(code: .unavailable, message: "compacted"))
+        for stream in [0, 1] { try wire.grant(2 * records.count, to: stream) }
+        #expect(try wire.sent().filter { !$0.hasSuffix("200") } == ["3 status 14"])
+        #expect(streams.capacity(forCall: 1) == .free)
+        streams.send([3], as: .last, on: 1)
         streams.finish(1, with: nil)
-        #expect(share != nil)
-        try wire.grant(100, to: 1)
-        #expect(share == nil && wire.connection.session.streams.count == 1)
+        streams.flush()
+        #expect(try wire.sent() == ["1 data", "1 status 0"])
+        let isWhole = wire.messages[1] == [[1] + records + [3]]
+        #expect(isWhole)
+        try wire.finish()
+        #expect(service.output.usedBytes == 0)
+    }
+
+    @Test func unreadAnswersOfWritesFollowTheBudget() throws {
+        let memory = MemoryBudget(totalBytes: 32 << 20)
+        let small = EtcdService(
+            node: Node(), layer: service.layer,
+            authenticator: Authenticator(AccessSettings(), connections: ConnectionGate(memory: memory)),
+            metrics: RequestMetrics())
+        let (wire, streams) = try open([.txn, .txn, .txn], of: small)
+        for call: EtcdCallID in [1, 3] {
+            streams.send([], [UInt8](repeating: 2, count: memory.ceilingBytes(of: .answers)), on: call)
+            streams.finish(call, with: nil)
+        }
+        try wire.write(ByteBuffer(message: []), on: 5, isLast: true)
+        #expect(try wire.sent().filter { $0.contains("status") } == ["3 status 13", "5 status 8"])
         try wire.finish()
     }
 

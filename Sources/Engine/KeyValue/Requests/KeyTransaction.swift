@@ -141,6 +141,8 @@ package struct RangeQuery: Hashable, Sendable {
     /// The caller uses only the names of the keys that match this ``KeyPattern``. It is not encoded, and changes no
     /// answer: a ``KeyDraft`` learns from it what was read.
     package var usedNames: [UInt8]?
+    /// Asks for a smaller page than ``KeyspaceLimits`` allows. It is not encoded, so a command of the log ignores it.
+    package var pageBytesMax: Int = .max
 
     package init(_ range: KeyRange, limit: Int = 0, content: Content = .records) {
         self.range = range

@@ -118,6 +118,7 @@ private struct PageBuilder {
 
     init(_ query: RangeQuery, capacity: Int) {
         self.query = query
+        let capacity = min(capacity, query.pageBytesMax)
         bytesLeft = query.content == .keys && query.limit == 0 ? capacity : min(capacity, KeyspaceLimits.pageBytesMax)
     }
 

@@ -1,5 +1,6 @@
 // One call of etcd's API, from its headers to its end.
 import Base
+import Cluster
 import FrontEndKit
 import GRPCCore
 import KeyValue
@@ -16,6 +17,8 @@ final class EtcdCall {
         case answering
         /// With the request layer, or waiting to be submitted again.
         case submitted(KeyOperation)
+        /// The next part of its ``LongRange`` waits for room in the transport.
+        case sending(LongRange)
         /// Its requests go to the request layer one after another.
         case stepping(CallSteps)
         case renewing(LeaseRenewals)
@@ -36,9 +39,10 @@ final class EtcdCall {
     private(set) var arrivalNanoseconds: UInt64 = 0
     private(set) var isInputOver: Bool = false
     /// Set for a Range that needs more than one page.
-    private(set) var joined: JoinedRange?
+    private(set) var range: LongRange?
     private var leaderlessNanoseconds: Int64 = 0
-    private var submittedBytes: Int = 0
+    /// Counts a large request for as long as the call holds it.
+    private var submitted: MemoryGrant?
 
     init(_ id: EtcdCallID, serial: UInt32, _ method: EtcdMethod, _ headers: EtcdHeaders, tracer: TraceFile?) {
         self.id = id
@@ -58,23 +62,14 @@ final class EtcdCall {
 
     func noteRequest(bytes: Int) { (receivedBytes, arrivalNanoseconds) = (bytes, MonotonicClock.now() - begun) }
 
-    /// Notes what the request counts against ``EtcdLimits/submittedBytesMax``.
-    func noteSubmitted(bytes: Int) { submittedBytes = bytes }
+    /// Notes what the request counts against the budget, and against ``EtcdLimits/submittedBytesMax``.
+    func noteSubmitted(_ grant: MemoryGrant) { submitted = grant }
 
-    func drainSubmittedBytes() -> Int { exchange(&submittedBytes, with: 0) }
+    func drainSubmittedBytes() -> Int { submitted.take()?.bytes ?? 0 }
 
     func endInput() { isInputOver = true }
 
-    /// Adds a page to the call's range, which the first page begins.
-    func join(
-        _ page: RangePage, of query: RangeQuery, header: EtcdResponseHeader, service: EtcdService
-    ) throws(RPCError) -> JoinedRange {
-        let range: JoinedRange =
-            if let joined { joined } else { try JoinedRange(query, header: header, service: service) }
-        joined = range
-        try range.add(page)
-        return range
-    }
+    func keep(_ long: LongRange) { range = long }
 
     /// Whether there is time for a pause and another attempt.
     var mayWait: Bool {

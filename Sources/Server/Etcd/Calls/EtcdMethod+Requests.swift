@@ -15,20 +15,24 @@ extension EtcdMethod {
     }
 
     /// Decodes and checks a request; nil for a method that is not one operation of the store.
-    /// - Parameter session: the header `strata-session`.
+    /// - Parameters:
+    ///   - session: the header `strata-session`.
+    ///   - pageBytesMax: for a Range in ascending order of keys. A page in any other order reads the whole range.
     func operation(
-        for message: [UInt8], session: String? = nil, settings: EtcdSettings
+        for message: [UInt8], session: String? = nil, settings: EtcdSettings, pageBytesMax: Int = .max
     ) throws(RPCError) -> KeyOperation? {
         var sequence: WriteSequence?
         if let session { sequence = try Self.sequence(session) }
-        guard let operation = try operation(RequestFields(message), sequence, settings) else { return nil }
+        guard let operation = try operation(RequestFields(message), sequence, settings, pageBytesMax) else {
+            return nil
+        }
         guard message.count > settings.writeBytesMax else { return operation }
         guard operation.canWrite else { return operation }
         throw EtcdError.requestTooLarge
     }
 
     private func operation(
-        _ message: RequestFields, _ session: WriteSequence?, _ settings: EtcdSettings
+        _ message: RequestFields, _ session: WriteSequence?, _ settings: EtcdSettings, _ pageBytesMax: Int
     ) throws(RPCError) -> KeyOperation? {
         let request: KeyspaceRequest
         var isSerializable = false
@@ -37,6 +41,7 @@ extension EtcdMethod {
             var range = try RangeMessage(message)
             // An answer that holds all keys of its range needs no second walk to count them.
             range.query.countsAll = !range.query.returnsAllKeys
+            if range.query.sortTarget == .key, !range.query.isDescending { range.query.pageBytesMax = pageBytesMax }
             (request, isSerializable) = (.only(.range(range.query)), range.isSerializable)
         case .put:
             let put = try KeyPut(message)

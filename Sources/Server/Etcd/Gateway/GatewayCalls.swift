@@ -7,13 +7,13 @@ package import NIOCore
 package import NIOHTTPTypes
 import ServerConfig
 
-/// The HTTP connection below a gateway. No method may call back into ``GatewayCalls``.
+/// The HTTP connection below a gateway. No method but ``cut()`` may call back into ``GatewayCalls``.
 package protocol GatewayConnection: AnyObject {
     /// Whether too much is unsent. The connection calls ``GatewayCalls/resume()`` when that has ended.
     var isFull: Bool { get }
     func write(_ part: HTTPResponsePart)
-    /// Keeps the share of a budget that stands for the answer just written, while the connection is full.
-    func keep(_ share: AnyObject)
+    /// Closes the connection, which tells the client that an answer is unfinished. It calls ``GatewayCalls/close()``.
+    func cut()
     func flush()
     /// Asks for more input, which the connection delivers in a later turn of the loop.
     func resumeInput()
@@ -28,13 +28,16 @@ package final class GatewayCalls {
         var request: [UInt8]?
         /// The response of a unary call until the call has succeeded.
         var response: ByteBuffer?
-        var share: AnyObject?
         var isAnswering: Bool = false
+        /// A range that is sent in parts has begun its list of records.
+        var hasRecords: Bool = false
+        /// It has failed after its first part, and its connection is about to close.
+        var isCut: Bool = false
         var deadline: Scheduled<Void>?
     }
 
-    /// The longest answer to a Range. It is turned into JSON on the event loop, in one go.
-    static let rangeBytesMax: Int = 32 * 1024 * 1024
+    private static let noJSON: RPCError = RPCError(
+        code: .internalError, message: "the answer has no form in JSON; use gRPC")
     private static let prefixes: [String] = ["/v3/", "/v3beta/"]
     private static let metadataPrefix: String = "grpc-metadata-"
 
@@ -278,18 +281,14 @@ package final class GatewayCalls {
 
 extension GatewayCalls: EtcdTransport {
     package func capacity(forCall call: EtcdCallID) -> AnswerCapacity {
-        guard call == id, self.call != nil, let connection else { return .gone }
+        guard call == id, self.call?.isCut == false, let connection else { return .gone }
         return connection.isFull ? .full : .free
     }
 
     package func send(_ head: [UInt8], _ body: [UInt8], on call: EtcdCallID) {
         guard call == id, let route = self.call?.route else { return }
-        guard route.method != .range || head.count + body.count <= Self.rangeBytesMax else {
-            let reason = "the answer is longer than \(Self.rangeBytesMax) bytes; read the range with a limit"
-            return abandon(call, RPCError(code: .resourceExhausted, message: reason))
-        }
-        guard let json = try? route.json(of: head + body) else {
-            return abandon(call, RPCError(code: .internalError, message: "the answer has no form in JSON; use gRPC"))
+        guard let json = try? route.json(of: body.isEmpty ? head : head + body) else {
+            return abandon(call, Self.noJSON)
         }
         guard route.method.answersWithStream else {
             self.call?.response = ByteBuffer(bytes: json)
@@ -303,8 +302,24 @@ extension GatewayCalls: EtcdTransport {
         writeLine(line)
     }
 
-    package func keep(_ share: AnyObject, untilSent call: EtcdCallID) {
-        if call == id { self.call?.share = share }
+    /// Each part is a message by itself. Their objects are joined into one.
+    package func send(_ bytes: [UInt8], as part: AnswerPart, on call: EtcdCallID) {
+        guard call == id, let running = self.call else { return }
+        guard let json = try? running.route.json(of: bytes) else { return abandon(call, Self.noJSON) }
+        var text = ByteBuffer()
+        text.reserveCapacity(json.count + 2)
+        switch part {
+        case .first: text.writeBytes(json.dropLast())
+        case .records:
+            text.writeStaticString(",")
+            text.writeBytes(json.dropFirst(running.hasRecords ? #"{"kvs":["#.utf8.count : 1).dropLast("]}".utf8.count))
+            self.call?.hasRecords = true
+        case .last:
+            if running.hasRecords { text.writeStaticString("]") }
+            if !bytes.isEmpty { text.writeStaticString(",") }
+            text.writeBytes(json.dropFirst())
+        }
+        writeLine(text)
     }
 
     package func finish(_ call: EtcdCallID, with failure: RPCError?) {
@@ -312,11 +327,17 @@ extension GatewayCalls: EtcdTransport {
         if ended.route.method.answersWithStream {
             writeLine(failure?.gatewayLine, status: failure?.httpStatus ?? .ok)
             connection?.write(.end(nil))
+        } else if ended.isAnswering {
+            // The status has left. The call stays, so that no other answer follows the unfinished one.
+            guard failure == nil, !ended.isCut else {
+                self.call?.isCut = true
+                return loop.assumeIsolated().execute { self.connection?.cut() }
+            }
+            connection?.write(.end(nil))
         } else if let failure {
             refuse(failure)
         } else {
             answer(.ok, ended.response ?? ByteBuffer(staticString: "{}"))
-            if let share = ended.share { connection?.keep(share) }
         }
         forgetCall()
         connection?.resumeInput()

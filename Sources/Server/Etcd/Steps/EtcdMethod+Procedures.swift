@@ -31,7 +31,7 @@ extension EtcdMethod {
         case .resign: return try TermRequest(fields).resign
         case .hashKV:
             let revision = UInt64(max(try Self.numbers(in: fields).first, 0))
-            return { KeysHash(steps: $0, node: service.node).start(at: revision) }
+            return { KeysHash(steps: $0, node: service.node, pageBytesMax: service.pageBytesMax).start(at: revision) }
         default: return nil
         }
     }

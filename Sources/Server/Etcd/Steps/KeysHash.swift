@@ -10,6 +10,7 @@ import KeyValue
 struct KeysHash {
     let steps: CallSteps
     let node: any EtcdNodeSource
+    let pageBytesMax: Int
 
     /// - Parameter revision: 0 for the member's newest.
     func start(at revision: UInt64) {
@@ -25,10 +26,10 @@ struct KeysHash {
 
     private func add(from key: [UInt8], at revision: UInt64, to earlier: UInt64, newest: UInt64) {
         var query = RangeQuery(.span(from: key, to: nil), limit: EtcdLimits.hashPageRecords)
-        query.revision = revision
+        (query.revision, query.pageBytesMax) = (revision, pageBytesMax)
         steps.perform(.only(.range(query)), .stale) { answer in
             let page = answer.page(ofStep: 0)
-            var records = ProtobufWriter()
+            var records = ProtobufWriter(capacity: StepResult.range(page).responseBytes)
             for record in page.records { records.write(1, record: record) }
             let hash = fnv1a(records.bytes, seed: earlier)
             if let next = page.next { return add(from: next, at: revision, to: hash, newest: newest) }

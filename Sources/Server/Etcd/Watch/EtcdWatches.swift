@@ -20,7 +20,8 @@ enum EtcdWatchLimits {
     static let watchesMax: Int = 32_768
     /// The requests of a stream that have no answer yet. Further ones wait in the stream's window.
     static let requestsMax: Int = 128
-    /// The events that an event loop keeps for full streams. Beyond it, watches give their events back.
+    /// The events that an event loop keeps for full streams. Beyond it, and while half of the node's budget is
+    /// spent, watches give their events back.
     static let heldBytesMax: Int = 32 * 1024 * 1024
     /// The encoded events that an event loop remembers during one pass, to share them.
     static let sharedBytesMax: Int = 4 * 1024 * 1024
@@ -54,12 +55,12 @@ final class EtcdWatches {
     private var encodedBytes: Int = 0
 
     init(
-        on loop: any EventLoop, keys: KeyDispatcher, heldBytesMax: Int = EtcdWatchLimits.heldBytesMax,
-        node: @escaping () -> WatchedNode
+        on loop: any EventLoop, keys: KeyDispatcher, output: OutputBudget = OutputBudget(),
+        heldBytesMax: Int = EtcdWatchLimits.heldBytesMax, node: @escaping () -> WatchedNode
     ) {
         (self.loop, self.keys, findNode) = (loop, keys, node)
         pump = WatchPump(
-            .multiplexed(heldBytesMax: heldBytesMax), progressSeconds: EtcdWatchLimits.noticeSeconds,
+            .multiplexed(heldBytesMax: heldBytesMax, output), progressSeconds: EtcdWatchLimits.noticeSeconds,
             stallSecondsMax: EtcdWatchLimits.stallSecondsMax, keys: keys, hasLeader: { node().hasLeader })
         pump.whenIdle { [weak self] in
             self?.knownNode = nil

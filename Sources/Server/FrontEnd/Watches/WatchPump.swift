@@ -15,8 +15,8 @@ package final class WatchPump {
     /// How streams reach their clients, which decides what has to be rationed.
     package enum Transport {
         /// A stream carries many watches, and its connection has flow control. Batches that arrive for full streams
-        /// are held, up to this size for the whole pump.
-        case multiplexed(heldBytesMax: Int)
+        /// are held, up to this size for the whole pump, and until half of the node's budget is spent.
+        case multiplexed(heldBytesMax: Int, OutputBudget)
         /// Each watch has a socket, so each batch costs a system call, and the streams write in ``WatchTurn``s. Large
         /// batches also wait while half of the node's budget is spent.
         case sockets(OutputBudget)
@@ -69,7 +69,8 @@ package final class WatchPump {
     /// that none is shut out.
     var canHold: Bool {
         switch transport {
-        case .multiplexed(let heldBytesMax): heldBytes < heldBytesMax
+        case .multiplexed(let heldBytesMax, let budget):
+            heldBytes < heldBytesMax && (heldBytes == 0 || !budget.isHalfSpent)
         case .sockets(let budget): heldBytes == 0 || !budget.isHalfSpent
         }
     }
@@ -77,7 +78,9 @@ package final class WatchPump {
     package func changeHeldBytes(by bytes: Int) {
         heldBytes += bytes
         assert(heldBytes >= 0, "only bytes that are held are released")
-        if case .sockets(let budget) = transport { budget.change(by: bytes) }
+        switch transport {
+        case .multiplexed(_, let budget), .sockets(let budget): budget.change(by: bytes)
+        }
     }
 
     // MARK: Passes

@@ -3,6 +3,7 @@
 // A client may stop reading one stream and go on with the others. So each stream has room of its own, streams and
 // unary calls are counted apart, and no single call can use up the connection's room. What a client does not
 // read for long is dropped, with its stream.
+import Cluster
 import EtcdFrontEnd
 import FrontEndKit
 import GRPCCore
@@ -16,7 +17,7 @@ final class EtcdStreams {
     static let allStreamsBytesMax: Int = 32 * 1024 * 1024
     static let unaryBytesMax: Int = 4 * 1024 * 1024
     /// Writes don't wait for room. With this much of their answers unsent, further ones are refused; with twice as
-    /// much, those under way lose their answers, unless these are small.
+    /// much, those under way lose their answers, unless these are small. The node's budget may lower both.
     static let writeBytesMax: Int = 64 * 1024 * 1024
     static let smallAnswerBytesMax: Int = 4096
     /// How long a client may not read a call. A watch ends earlier, and its client may still take the status.
@@ -40,6 +41,8 @@ final class EtcdStreams {
     private var unaryBytes: Int = 0
     /// The unary call that is left out of `unaryBytes`.
     private var longAnswer: EtcdCallID?
+    /// The unary calls whose answers come in parts. They count as streams, so that no other read waits for them.
+    private var answersInParts: Set<EtcdCallID> = []
     /// The streams that were told `.full` for their own bytes, and whether any call was for the connection's.
     private var fullStreams: Set<EtcdCallID> = []
     private var streamsAreFull: Bool = false
@@ -83,7 +86,7 @@ extension EtcdStreams {
     func advance(_ stream: HTTP2Stream) throws(RPCError) {
         guard let calls else { return }
         while stream.call.hasMessage, calls.wantsMessage(on: stream.id), let message = stream.call.nextMessage() {
-            if writeBytes >= Self.writeBytesMax, stream.carriesWrite { throw EtcdMethod.tooManyRequests }
+            if stream.carriesWrite, refusesWrites { throw EtcdMethod.tooManyRequests }
             calls.receive(message, on: stream.id)
         }
         guard stream.call.stage == .reading else { return }
@@ -122,10 +125,23 @@ extension EtcdStreams {
             || (allStreamsBytes < Self.allStreamsBytesMax && !connection.unsent.isOverBudget)
     }
 
+    private var refusesWrites: Bool {
+        writeBytes >= Self.writeBytesMax
+            || writeBytes >= Self.unaryBytesMax && service.output.memory.availableBytes(for: .answers) <= 0
+    }
+
+    private var dropsAnswersOfWrites: Bool {
+        writeBytes >= min(2 * Self.writeBytesMax, service.output.memory.ceilingBytes(of: .answers))
+    }
+
+    private func countsAsStream(_ stream: HTTP2Stream) -> Bool {
+        stream.carriesEtcdStream || !answersInParts.isEmpty && answersInParts.contains(stream.id)
+    }
+
     /// Counts a change that has been made to a stream's unsent bytes.
     private func count(_ change: Int, of stream: HTTP2Stream) {
         if stream.carriesWrite { writeBytes += change }
-        guard stream.carriesEtcdStream else { return }
+        guard countsAsStream(stream) else { return }
         let left = stream.unsentBytes
         wholeStreamsBytes += change
         allStreamsBytes += min(left, Self.streamBytesMax) - min(left - change, Self.streamBytesMax)
@@ -134,7 +150,8 @@ extension EtcdStreams {
     /// A full stream resumes at half of its limit, so that a slow client does not wake it for each frame.
     func release(_ bytes: Int, of stream: HTTP2Stream) {
         count(-bytes, of: stream)
-        if stream.carriesEtcdStream {
+        if countsAsStream(stream) {
+            if stream.unsentBytes == 0, stream.call.stage == .ended { answersInParts.remove(stream.id) }
             if stream.unsentBytes <= Self.streamBytesMax / 2, fullStreams.remove(stream.id) != nil { resumeLater() }
             resumeStreamsIfPossible()
         } else if longAnswer == stream.id {
@@ -159,7 +176,7 @@ extension EtcdStreams {
 extension EtcdStreams: EtcdTransport {
     func capacity(forCall call: EtcdCallID) -> AnswerCapacity {
         guard let stream = openStream(call) else { return .gone }
-        if !stream.carriesEtcdStream {
+        if !countsAsStream(stream) {
             guard unaryBytes >= Self.unaryBytesMax else { return .free }
             unaryIsFull = true
         } else if stream.unsentBytes >= Self.streamBytesMax {
@@ -173,8 +190,7 @@ extension EtcdStreams: EtcdTransport {
 
     func send(_ head: [UInt8], _ body: [UInt8], on call: EtcdCallID) {
         guard let stream = openStream(call) else { return }
-        if writeBytes >= 2 * Self.writeBytesMax, stream.carriesWrite, head.count + body.count > Self.smallAnswerBytesMax
-        {
+        if head.count + body.count > Self.smallAnswerBytesMax, stream.carriesWrite, dropsAnswersOfWrites {
             return finish(call, with: Self.answerDropped)
         }
         let bytes = connection.send(head, body, on: stream)
@@ -187,7 +203,15 @@ extension EtcdStreams: EtcdTransport {
         }
     }
 
-    func keep(_ share: AnyObject, untilSent call: EtcdCallID) { openStream(call)?.call.keep(share) }
+    func send(_ bytes: [UInt8], as part: AnswerPart, on call: EtcdCallID) {
+        guard let stream = openStream(call), !bytes.isEmpty else { return }
+        var framing = Outbox.Part.further
+        if case .first(let messageBytes) = part {
+            framing = .first(messageBytes: UInt32(messageBytes))
+            answersInParts.insert(call)
+        }
+        count(connection.send(bytes, as: framing, on: stream), of: stream)
+    }
 
     func finish(_ call: EtcdCallID, with failure: RPCError?) {
         guard let stream = openStream(call) else { return }

@@ -1,0 +1,156 @@
+// The store reads a range in pages of bounded size, and etcd's clients expect one message, whose length comes first. So
+// all pages are read at the revision of the first. They are kept while the node has memory to spare. The others are
+// only measured, and are read again when the client has taken those before them.
+//
+// Nothing may be left out without an error, and a page that is read again must be the one that was measured.
+import Base
+import Cluster
+import FrontEndKit
+import GRPCCore
+import KeyValue
+import NIOCore
+
+/// The answer to a Range of several pages, from its first page until its last part is with the transport.
+final class LongRange {
+    /// What the call has to do next.
+    enum Step {
+        case read(RangeQuery)
+        case send([UInt8], as: AnswerPart)
+    }
+
+    private enum Piece {
+        case encoded([UInt8], AnswerPart)
+        /// The keys of a page, and the size of its records.
+        case measured(KeyRange, bytes: Int)
+
+        /// Adjacent pages share the key between them.
+        var memoryBytes: Int {
+            switch self {
+            case .encoded(let bytes, _): bytes.count
+            case .measured(.span(let from, let to), _): max(from.count, to?.count ?? 0)
+            case .measured(.key(let key), _): key.count
+            }
+        }
+    }
+
+    private let output: OutputBudget
+    private let header: EtcdResponseHeader
+    /// The client's query. Without a revision of its own, it has that of the first page.
+    private let whole: RangeQuery
+    private let asksForNewest: Bool
+    /// The next page to measure; nil once the length is known.
+    private var next: RangeQuery?
+    private var pieces: CircularBuffer<Piece> = CircularBuffer()
+    /// Counts `pieces`. The transport counts what it has been given.
+    private let grant: MemoryGrant
+    /// The keys of the whole range, if the first page has counted them.
+    private var total: Int?
+    private var records: Int = 0
+    private var recordBytes: Int = 0
+    /// The revision was compacted after the pages were measured.
+    private var isCompacted: Bool = false
+
+    /// - Parameter header: that of the first page.
+    init(_ query: RangeQuery, header: EtcdResponseHeader, output: OutputBudget) throws(RPCError) {
+        // Only the order of keys tells where the next page begins.
+        guard query.sortTarget == .key else { throw EtcdError.rangeTooLarge }
+        var pinned = query
+        if query.revision == 0 { pinned.revision = header.revision }
+        (self.output, self.header, whole, asksForNewest) = (output, header, pinned, query.revision == 0)
+        grant = MemoryGrant(for: .answers, in: output.memory)
+        next = pinned
+    }
+
+    /// Whether nothing can be sent yet.
+    var isMeasuring: Bool { next != nil }
+
+    /// Returns nil when all is sent. After a `read`, call ``add(_:)`` or ``noteRefusal(_:)`` first.
+    func nextStep() -> Step? {
+        if let next { return .read(next) }
+        switch pieces.first {
+        case nil: return nil
+        case .measured(let keys, _)?: return .read(query(for: keys))
+        case .encoded(let bytes, let part)?:
+            removeFirstPiece()
+            return .send(bytes, as: part)
+        }
+    }
+
+    /// Takes the page that was asked for.
+    func add(_ page: RangePage) throws(RPCError) {
+        let bytes = page.records.reduce(0) { $0 + $1.responseBytes }
+        if let query = next.take() { return try measure(page, bytes: bytes, of: query) }
+        guard case .measured(_, bytes)? = pieces.first else { throw EtcdError.rangeOutlived }
+        removeFirstPiece()
+        prepend(Self.encode(page, bytes: bytes))
+    }
+
+    /// Takes the store's refusal of a page. If it returns, the page is asked for in another way.
+    func noteRefusal(_ refusal: KeyspaceRefusal) throws(RPCError) {
+        guard case .compacted = refusal else { throw EtcdError.status(of: refusal) }
+        guard !isMeasuring else { throw asksForNewest ? EtcdError.rangeOutlived : EtcdError.compacted }
+        isCompacted = true
+    }
+
+    private func measure(_ page: RangePage, bytes: Int, of asked: RangeQuery) throws(RPCError) {
+        guard case .span(let from, let to) = asked.range else { throw EtcdError.rangeTooLarge }
+        records += page.records.count
+        recordBytes += bytes
+        guard recordBytes <= EtcdLimits.answerBytesMax else { throw EtcdError.answerTooLarge }
+        if asked.countsAll { total = page.count }
+        var (keys, rest) = (asked.range, asked)
+        if let key = page.next {
+            let border = asked.isDescending ? key + [0] : key
+            let (lower, upper): (KeyRange, KeyRange) = (.span(from: from, to: border), .span(from: border, to: to))
+            (keys, rest.range) = asked.isDescending ? (upper, lower) : (lower, upper)
+        }
+        if bytes > 0 {
+            let isKept = output.usedBytes + bytes <= output.bytesMax / EtcdLimits.keptPagesDivisor
+            append(isKept ? Self.encode(page, bytes: bytes) : .measured(keys, bytes: bytes))
+        }
+        guard grant.bytes <= output.memory.ceilingBytes(of: .answers) / 2 else { throw EtcdError.keysTooLong }
+        guard asked.isCutShort(page) else { return frame(hasMore: page.next != nil) }
+        if rest.limit > 0 { rest.limit -= page.records.count }
+        rest.countsAll = false
+        next = rest
+    }
+
+    /// Puts the other fields of the `RangeResponse` around the records.
+    private func frame(hasMore: Bool) {
+        var (start, end) = (ProtobufWriter(), ProtobufWriter())
+        start.write(header)
+        end.endRange(hasMore: hasMore, count: total ?? records)
+        prepend(.encoded(start.bytes, .first(messageBytes: start.bytes.count + recordBytes + end.bytes.count)))
+        append(.encoded(end.bytes, .last))
+    }
+
+    /// After a compaction, the newest records that are not younger than the revision stand in. Each of them is a record
+    /// of the measured page, so they are that page if they have its size.
+    private func query(for keys: KeyRange) -> RangeQuery {
+        var query = whole
+        (query.range, query.limit, query.countsAll, query.pageBytesMax) = (keys, 0, false, .max)
+        if isCompacted {
+            query.revision = 0
+            query.modRevisions = whole.modRevisions.clamped(to: 0...whole.revision)
+        }
+        return query
+    }
+
+    private static func encode(_ page: RangePage, bytes: Int) -> Piece {
+        var writer = ProtobufWriter(capacity: bytes)
+        for record in page.records { writer.write(2, record: record) }
+        return .encoded(writer.bytes, .records)
+    }
+
+    private func append(_ piece: Piece) {
+        pieces.append(piece)
+        grant.resize(to: grant.bytes + piece.memoryBytes)
+    }
+
+    private func prepend(_ piece: Piece) {
+        pieces.prepend(piece)
+        grant.resize(to: grant.bytes + piece.memoryBytes)
+    }
+
+    private func removeFirstPiece() { grant.resize(to: grant.bytes - pieces.removeFirst().memoryBytes) }
+}
