@@ -60,6 +60,17 @@ import Testing
         return try etcd.responses(of: id)
     }
 
+    private func post(_ range: String, to etcd: SteppedEtcd, on socket: Socket) -> GatewayCalls {
+        let accepted = AcceptedConnection(
+            EmbeddedChannel(loop: etcd.loop), id: 2, listener: .grpc, awaitsAuthentication: false)
+        let gateway = GatewayCalls(etcd.service, connection: socket, accepted: accepted, on: etcd.loop)
+        gateway.begin(HTTPRequest(method: .post, scheme: "http", authority: "localhost", path: "/v3/kv/range"))
+        var body = ByteBuffer(string: range)
+        gateway.receive(&body)
+        gateway.endBody()
+        return gateway
+    }
+
     private func compact(_ etcd: SteppedEtcd) throws {
         let revision = try etcd.put("z").header.revision
         try #require(try etcd.failure(.compact, Etcdserverpb_CompactionRequest.with { $0.revision = revision }) == nil)
@@ -129,15 +140,9 @@ import Testing
     @Test(arguments: [false, true]) func theGatewayJoinsThePartsOrCutsItsConnection(fails: Bool) throws {
         let (etcd, socket) = (try filled(memory), Socket())
         let expected = try GatewayRoute.named("kv/range")?.json(of: etcd.range("k", "l").serializedBytes())
-        let accepted = AcceptedConnection(
-            EmbeddedChannel(loop: etcd.loop), id: 2, listener: .grpc, awaitsAuthentication: false)
-        let gateway = GatewayCalls(etcd.service, connection: socket, accepted: accepted, on: etcd.loop)
-        defer { gateway.close() }
         socket.fillsAtOnce = true
-        gateway.begin(HTTPRequest(method: .post, scheme: "http", authority: "localhost", path: "/v3/kv/range"))
-        var body = ByteBuffer(string: #"{"key":"aw==","range_end":"bA=="}"#)
-        gateway.receive(&body)
-        gateway.endBody()
+        let gateway = post(#"{"key":"aw==","range_end":"bA=="}"#, to: etcd, on: socket)
+        defer { gateway.close() }
         etcd.run(milliseconds: 100)
         #expect((1..<1000).contains(socket.body.count))
         try etcd.put("k60")
@@ -147,6 +152,14 @@ import Testing
         etcd.run(milliseconds: 100)
         let isWhole = socket.body == expected
         #expect(isWhole == !fails && socket.hasEnded == !fails && socket.isCut == fails)
+    }
+
+    @Test func theGatewayRefusesAnAnswerThatCanNeverFit() throws {
+        let (etcd, socket) = (try filled(memory), Socket())
+        let gateway = post(#"{"key":"aw==","range_end":"bA==","sort_target":"MOD"}"#, to: etcd, on: socket)
+        defer { gateway.close() }
+        etcd.run(milliseconds: 100)
+        #expect(socket.hasEnded && String(decoding: socket.body.prefix(500), as: UTF8.self).contains("little memory"))
     }
 
     @Test func waitingRequestsCountAndFollowTheBudget() throws {

@@ -1,5 +1,6 @@
 // etcd's JSON gateway on one HTTP/1.1 connection: turns each request into a call, and the call's messages into the
 // answer. A unary call has one JSON object each way. A stream takes any number of objects and answers with lines.
+import Cluster
 package import FrontEndKit
 package import GRPCCore
 package import HTTPTypes
@@ -36,6 +37,8 @@ package final class GatewayCalls {
         var deadline: Scheduled<Void>?
     }
 
+    /// A message takes this many times its size while it is turned into JSON.
+    private static let jsonCopies: Int = 5
     private static let noJSON: RPCError = RPCError(
         code: .internalError, message: "the answer has no form in JSON; use gRPC")
     private static let prefixes: [String] = ["/v3/", "/v3beta/"]
@@ -287,6 +290,15 @@ extension GatewayCalls: EtcdTransport {
 
     package func send(_ head: [UInt8], _ body: [UInt8], on call: EtcdCallID) {
         guard call == id, let route = self.call?.route else { return }
+        let (memory, bytes) = (service.output.memory, Self.jsonCopies * (head.count + body.count))
+        guard route.method.answersWithStream || bytes <= memory.ceilingBytes(of: .answers) else {
+            // RESOURCE_EXHAUSTED would tell a writer that nothing was stored.
+            let reason = "the request was carried out, but this node has too little memory for its answer in JSON"
+            let code: RPCError.Code = route.method == .range ? .resourceExhausted : .internalError
+            return abandon(call, RPCError(code: code, message: reason + "; ask for fewer keys, or use gRPC"))
+        }
+        let copies = bytes > MemoryBudget.smallBytesMax ? MemoryGrant(bytes, for: .answers, in: memory) : nil
+        defer { copies?.resize(to: 0) }
         guard let json = try? route.json(of: body.isEmpty ? head : head + body) else {
             return abandon(call, Self.noJSON)
         }
