@@ -3,6 +3,7 @@ import Base
 import Raft
 import SegmentedLog
 import SuiteTraits
+import Synchronization
 import Testing
 
 @testable import Cluster
@@ -44,8 +45,31 @@ import Testing
             node.host.groups[.keyValue]?.log.memoryBytes ?? .max <= memory.shareBytes(of: .log)
                 && machine.applied.isEmpty)
         node.releaseApply()
-        node.run()
+        // So little memory allows one entry in each read.
+        node.run(turns: payloads.count + 10)
         #expect(machine.applied == payloads)
+    }
+
+    @Test(arguments: [false, true])
+    func aFollowerWaitsForItsStoreUnlessItsDiskIsLow(isDiskLow: Bool) throws {
+        let (node, machine) = (try LoneHost(size: 3), ScriptedMachine())
+        try node.add(.keyValue, machine)
+        machine.needsBackpressure = true
+        node.inbox.isDiskLow.store(isDiskLow, ordering: .relaxed)
+        var (frames, writer) = (FrameBatch(), ByteWriter())
+        frames.append(kind: .command, index: 1, term: 1, baseOffset: 0, recordCount: 0, payload: [7])
+        var append = Message(.append, from: node.members[1].id, to: node.members[0].id, term: 1)
+        var sleep = Message(.heartbeat, from: append.from, to: append.to, term: 1)
+        (append.commit, sleep.commit, sleep.index, sleep.force) = (1, 1, 1, true)
+        PeerCodec.encode(append, group: .keyValue, frames: frames, into: &writer)
+        PeerCodec.encode(sleep, group: .keyValue, frames: FrameBatch(), into: &writer)
+        node.inbox.post(.received(from: append.from, messages: writer.bytes))
+        node.run(turns: 5)
+        #expect(machine.applied.isEmpty != isDiskLow)
+        #expect(node.poll() > node.now, "the host does not spin")
+        machine.needsBackpressure = false
+        node.run(turns: 2)
+        #expect(machine.applied == [[7]])
     }
 
     @Test func aSmallNodeTakesOneLargeProposalAtATime() throws {

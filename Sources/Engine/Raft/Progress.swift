@@ -70,8 +70,10 @@ package struct Progress: Hashable, Sendable {
     var mayResend = true
     /// Rises when `next` is set back or a probe is lost, from 1 in each leadership; its lower bits travel in appends.
     private var attempt: UInt64 = 1
-    /// The log reader is fetching the entries that this member needs.
+    /// The log reader is fetching the entries that this member needs, or the host holds them back.
     var awaitsEntries = false
+    /// The host's bound on the bytes in flight; see `RaftCore.allow(_:toFollower:)`.
+    var allowedBytes: Int = .max
     /// Heard from since the last quorum check.
     package var recentActive = false
     /// The commit index that the member will know once everything sent has arrived.
@@ -222,6 +224,9 @@ package struct Progress: Hashable, Sendable {
     func isWindowFull(_ settings: RaftCore.Settings) -> Bool {
         window.isFull(messagesMax: settings.inflightMessagesMax, bytesMax: settings.inflightBytesMax)
     }
+
+    /// What the host still allows. It is not positive while the host holds entries back.
+    var openBytes: Int { allowedBytes - window.bytes }
 
     /// An empty append would let the member commit more.
     func canBumpCommit(_ commit: LogIndex) -> Bool {

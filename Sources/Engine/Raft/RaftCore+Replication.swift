@@ -50,7 +50,8 @@ extension RaftCore {
         var bytes = 0
         let isProbe = progress[slot].state == .probe
         if previous < lastIndex && (isProbe || !progress[slot].isWindowFull(settings)) {
-            let bytesMax = isProbe ? min(Self.probeBytesMax, settings.appendBytesMax) : settings.appendBytesMax
+            let open = progress[slot].openBytes
+            let bytesMax = min(isProbe ? Self.probeBytesMax : max(open, Self.unheldBytesMax), settings.appendBytesMax)
             switch readEntries(from: previous + 1, bytesMax: bytesMax, reader, ready) {
             case .entries(let found):
                 precondition(found.first?.index == previous + 1, "the log reader answered with other entries")
@@ -59,13 +60,18 @@ extension RaftCore {
                 // A probe works just as well without entries.
                 if isProbe { break }
                 progress[slot].awaitsEntries = true
-                return false
+                if open > 0 { return false }
             case .compacted:
                 requireSnapshot(slot, &ready)
                 return false
             }
             for entry in entries { bytes += Int(entry.byteCount) }
             if isProbe && bytes > Self.probeBytesMax { (entries, bytes) = ([], 0) }
+            if !isProbe, open <= 0, progress[slot].window.bytes + bytes > Self.unheldBytesMax {
+                (entries, bytes, progress[slot].awaitsEntries) = ([], 0, true)
+            }
+            // While entries are held back, an empty append is only needed to reveal the loss of earlier ones.
+            if progress[slot].awaitsEntries, progress[slot].window.sent.isEmpty { return false }
         }
         if entries.isEmpty && !evenIfEmpty && !(isProbe && previous < lastIndex) { return false }
         let last = previous + UInt64(entries.count)
@@ -95,6 +101,7 @@ extension RaftCore {
             ready.messages[place].index + UInt64(count) + 1 == next
         else { return false }
         var capacity = settings.appendBytesMax - progress[slot].window.newestBytes(endingAt: next - 1)
+        capacity = min(capacity, progress[slot].openBytes)
         var added = 0
         var bytes = 0
         for position in Int(next - undrained)..<ready.entries.count {

@@ -23,6 +23,10 @@ public struct FrameBatch: Sendable {
 
     /// The size of the encoded frames, headers included.
     public var byteCount: Int { bytes.count }
+    /// The memory of its three arrays. It is computed from their counts, so that it is the same with every allocator.
+    package var memoryBytes: Int {
+        isEmpty ? 0 : bytes.count + headers.count * (MemoryLayout<FrameHeader>.stride + 8) + 3 * 48
+    }
     /// Whether the batch has no frames.
     public var isEmpty: Bool { headers.isEmpty }
     /// The index of the first frame; 0 if the batch is empty.

@@ -64,13 +64,17 @@ final class LoneHost: HostEnvironment {
     /// Whether the peer is reachable. Called for each proposal to be forwarded.
     var reaches: () -> Bool = { true }
     private(set) var sent: [(lane: PeerLane, peer: NodeID, messages: [PeerMessage])] = []
+    /// If set, it gets the batches for peers, and `sent` does not.
+    var network: ((PeerBatch, PeerLane, NodeID) -> Void)?
+    private(set) var fetches: [LogFetch.Purpose] = []
 
-    init(size: Int = 1, timer: (any WriteTimer)? = nil, memory: MemoryBudget = .unlimited) throws {
+    /// - Parameter place: which of the members this host is.
+    init(size: Int = 1, place: Int = 0, timer: (any WriteTimer)? = nil, memory: MemoryBudget = .unlimited) throws {
         members = (1...size).map { Member(name: "node\($0)", incarnation: "\($0)", address: "host:\($0)") }
         inbox = HostInbox(diagnostics: Diagnostics(), timer: timer, memory: memory, wake: {}, takeTurn: {})
         try fileSystem.createDirectory("data")
         host = ClusterHost(
-            member: members[0], members: MembershipTable(ClusterMembership(founders: members)), founders: members,
+            member: members[place], members: MembershipTable(ClusterMembership(founders: members)), founders: members,
             settings: ClusterHost.Settings(), seed: 1, inbox: inbox, environment: self
         ) { _, _ in }
     }
@@ -133,9 +137,13 @@ final class LoneHost: HostEnvironment {
     }
 
     func submit(_ task: SnapshotTask) { snapshotTasks.append(task) }
-    func fetch(_ fetch: LogFetch) { inbox.post(.fetched(fetch.perform())) }
+    func fetch(_ fetch: LogFetch) {
+        fetches.append(fetch.purpose)
+        inbox.post(.fetched(fetch.perform()))
+    }
 
     func send(_ messages: PeerBatch, lane: PeerLane, to peer: NodeID) {
+        if let network { return network(messages, lane, peer) }
         sent.append((lane, peer, PeerCodec.decode(messages.joined) ?? []))
     }
 }

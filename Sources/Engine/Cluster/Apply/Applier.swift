@@ -16,10 +16,13 @@ final class Applier {
     private(set) var committed: LogIndex
     /// Whether a worker has the state machine. The host must not apply anything meanwhile; see ``ApplyTask``.
     private(set) var isWorking: Bool = false
+    /// Whether committed entries wait until the store has caught up with its background work. Each tick looks again.
+    private(set) var waitsForStore: Bool = false
     private var isFetching: Bool = false
     private var waiters: ApplyWaiters = ApplyWaiters()
     /// Entries read back from disk, after a restart or on a follower that is far behind.
     private var fetched: FrameBatch = FrameBatch()
+    private var fetchedGrant: MemoryGrant?
     private let log: LogPipeline
     private let machine: any StateMachine
     private let context: HostContext
@@ -40,12 +43,18 @@ final class Applier {
         // not end before that index.
         let target = min(committed, group.core.durableIndex)
         let before = applied
+        waitsForStore = false
         guard before < target, !isWorking, group.snapshots?.expectsInstall != true else { return false }
+        let isStoreBehind = isStoreBehind(in: group)
         var bytes = 0
         var rest: CommittedEntry?
         while applied < target, bytes < Self.bytesPerTurn {
             guard let entry = committedEntry(at: applied + 1) else {
                 fetchCommitted(from: applied + 1, through: target, in: group)
+                break
+            }
+            if isStoreBehind, entry.header.kind == machine.frameKind {
+                waitsForStore = true
                 break
             }
             guard entry.header.kind != machine.frameKind || machine.appliesInMemory(entry, after: bytes) else {
@@ -63,7 +72,16 @@ final class Applier {
             submitEntries(from: rest, through: target, in: group)
             return false
         }
-        return before < applied && applied < target && !isFetching
+        return before < applied && applied < target && !isFetching && !waitsForStore
+    }
+
+    /// Whether commands must stay in the log, because the store would keep them all in memory.
+    ///
+    /// A leader's own entries never wait, because it stops proposing instead. Nor do any while the disk is nearly full:
+    /// the store may then be unable to flush until a deletion is applied.
+    private func isStoreBehind(in group: Group) -> Bool {
+        guard machine.needsBackpressure, !context.isDiskLow else { return false }
+        return group.core.role != .leader || group.core.term(at: applied + 1) != group.core.term
     }
 
     private func committedEntry(at index: LogIndex) -> CommittedEntry? {
@@ -97,6 +115,7 @@ final class Applier {
     private func report(to group: Group, writeDelay: UInt64) {
         assert(applied <= group.core.durableIndex, "the state is never ahead of the durable log")
         if writeDelay > 0, group.core.role == .leader { group.proposer.throttle(by: writeDelay) }
+        if fetchedGrant != nil, applied >= fetched.lastIndex { discardFetched() }
         group.step(.applied(applied))
         group.evict()
     }
@@ -143,24 +162,26 @@ final class Applier {
     /// Reads entries back from disk. A machine whose log is its data needs the last committed frame only.
     private func fetchCommitted(from index: LogIndex, through target: LogIndex, in group: Group) {
         guard !isFetching else { return }
-        (isFetching, fetched) = (true, FrameBatch())
+        isFetching = true
+        discardFetched()
         // Entries in memory are applied from there, so that their proposers get answers.
         var end = log.firstInMemory.map { min(target, $0 - 1) } ?? target
         // Changes of the members have to be visited one by one.
         if machine.replay == .lastEntry, let change = group.core.configurationEntries.first { end = min(end, change) }
         let start = machine.replay == .lastEntry ? end : index
-        context.environment.fetch(
+        context.replayReads.submit(
             LogFetch(
-                group: group.id, purpose: .apply, log: log.file, from: start, through: end, maxBytes: Self.bytesPerTurn)
-        )
+                group: group.id, purpose: .apply, log: log.file, from: start, through: end,
+                maxBytes: context.replayReads.bytesMax, grant: MemoryGrant(for: .log, in: context.inbox.memory)))
     }
 
     func finish(_ result: LogFetchResult, in group: Group) throws(StateMachineFailure) {
         // A snapshot may have come in between, and taken the entries away.
         let isVoid = group.snapshots.map { $0.isInstalling || result.fetch.from <= applied } ?? false
         let isWhole = machine.replay == .everyEntry
-        (isFetching, fetched) = (false, isVoid || !isWhole ? FrameBatch() : result.frames)
+        isFetching = false
         if isVoid { return }
+        if isWhole { (fetched, fetchedGrant) = (result.frames, result.fetch.grant) }
         if let failure = result.failure { throw StateMachineFailure(failure, scope: result.scope) }
         if !isWhole { try skip(to: result.frames, in: group) }
     }
@@ -178,8 +199,8 @@ final class Applier {
         wakeWaiters()
     }
 
-    /// Drops the entries read from the old log when a snapshot replaces the state.
-    func discardFetched() { fetched = FrameBatch() }
+    /// Drops the entries that were read back, as when a snapshot replaces the state.
+    func discardFetched() { (fetched, fetchedGrant) = (FrameBatch(), nil) }
 
     /// Skips the entries that an installed snapshot covers.
     func adoptSnapshot(through index: LogIndex) {

@@ -150,7 +150,8 @@ public protocol StateMachine: AnyObject {
     /// The machine's files were replaced by those of a received snapshot, which covers everything up to `index`.
     func didInstallSnapshot(through index: LogIndex)
 
-    /// True when the machine wants no more proposals for the moment (its background work is behind).
+    /// True when the machine wants no more proposals for the moment (its background work is behind). Entries of other
+    /// leaders then wait in the log.
     var needsBackpressure: Bool { get }
 
     /// Returns how long to throttle writers, in nanoseconds, for the entries applied since the last call.

@@ -17,6 +17,7 @@ final class Group {
     let snapshots: GroupSnapshots?
     let proposer: Proposer
     let log: LogPipeline
+    let followers: FollowerLinks
     let applier: Applier
     let reads: GroupReads
     let members: GroupMembers
@@ -33,6 +34,8 @@ final class Group {
     private(set) var damage: String?
     /// When the leader last said that it can spare this replica; 0 if it has said otherwise since.
     private(set) var sparedAt: UInt64 = 0
+    /// Whether the log was written since the last ``sweep()``; nil if there is nothing to give back.
+    private(set) var isWrittenSinceSweep: Bool?
     /// The status last sent to the host's observer.
     private var publishedStatus: GroupStatus?
     /// Whether the role or the leader has changed since the last ``publish(_:)``.
@@ -59,6 +62,7 @@ final class Group {
             id: context.member.id, configuration: history.membership(asOf: applied).configuration, restored: restored,
             settings: settings, seed: seed ^ id.rawValue)
         members = GroupMembers(history: history)
+        followers = FollowerLinks(context: context)
         proposer = Proposer(log: log, machine: machine, context: context)
         // The log may prove a commit index above the applied one. The node must apply up to it before it can lead.
         applier = Applier(committed: core.commitIndex, log: log, machine: machine, context: context)
@@ -72,26 +76,33 @@ final class Group {
     /// Feeds one input to the core and carries out its output.
     /// - Parameter frames: the frames of a received append's entries.
     func step(_ input: Input, frames: FrameBatch? = nil) {
-        catchUpTicks()
-        core.step(input, log: log, into: &ready)
+        feed(input)
         context.schedule.touch(self)
         absorb(frames: frames)
     }
 
     /// Feeds the core an input that mostly has no output, such as a tick. An idle partition then needs no turn.
     func stepRoutinely(_ input: Input) {
-        catchUpTicks()
-        core.step(input, log: log, into: &ready)
+        feed(input)
         if slot.isAwake, isIdlePartition, Self.isEmpty(&ready) { return planTicks() }
         context.schedule.touch(self)
         absorb(frames: nil)
     }
 
+    private func feed(_ input: Input) {
+        followers.limit(&core)
+        catchUpTicks()
+        core.step(input, log: log, into: &ready)
+        followers.count(&core, of: self)
+    }
+
     /// Appends entries as the leader.
     /// - Parameter frame: makes their frames, once the core has chosen the first index.
     func propose(_ entries: [ProposedEntry], frame: (LogIndex) -> FrameBatch) throws(ProposalDropped) {
+        followers.limit(&core)
         catchUpTicks()
         let first = try core.propose(entries, log: log, into: &ready)
+        followers.count(&core, of: self)
         context.schedule.touch(self)
         absorb(frames: frame(first))
     }
@@ -100,8 +111,10 @@ final class Group {
     func propose(_ change: ConfigurationChange, version: UInt64) {
         let payload = ConfigurationCodec.encode(VersionedChange(change, version: version))
         let byteCount = UInt32(FrameHeader.byteCount + payload.count)
+        followers.limit(&core)
         catchUpTicks()
         guard let index = try? core.propose(change, byteCount: byteCount, log: log, into: &ready) else { return }
+        followers.count(&core, of: self)
         var frames = FrameBatch()
         frames.append(
             kind: .membership, index: index, term: core.term, baseOffset: log.nextOffset, recordCount: 0,
@@ -117,7 +130,7 @@ final class Group {
     private static func isEmpty(_ ready: inout Ready) -> Bool { ready.isEmpty }
 
     /// Asks the core by address, for the same reason.
-    private func ask<Answer>(_ question: (inout RaftCore) -> Answer) -> Answer { question(&core) }
+    func ask<Answer>(_ question: (inout RaftCore) -> Answer) -> Answer { question(&core) }
 
     // MARK: time
 
@@ -126,7 +139,7 @@ final class Group {
         let now = context.now
         stepRoutinely(.tick)
         if core.leader != nil { reads.retryDropped() }
-        if log.resumesReading(now: now) { step(.entriesAvailable) }
+        if followers.resumesReading(now: now) { step(.entriesAvailable) }
         proposer.expire(now: now, isLeader: core.role == .leader)
         reads.expire(now: now)
         applier.expireWaiters(now: now)
@@ -135,16 +148,18 @@ final class Group {
     private var hasNoQueuedRequests: Bool { proposer.queue.isEmpty && reads.isEmpty && !applier.hasWaiters }
 
     /// Whether the group sleeps, needs no turn, and has no request that could time out.
-    var needsNoTicks: Bool { core.isAsleep && !slot.isDirty && hasNoQueuedRequests && proposer.writes.isEmpty }
+    var needsNoTicks: Bool {
+        core.isAsleep && !slot.isDirty && hasNoQueuedRequests && proposer.writes.isEmpty && !applier.waitsForStore
+    }
 
     private var isIdlePartition: Bool {
-        id >= .firstPartition && hasNoQueuedRequests && applier.applied >= applier.committed && !log.hasPendingRead
+        id >= .firstPartition && hasNoQueuedRequests && applier.applied >= applier.committed
     }
 
     /// Lets the next ticks skip a partition if they would only advance its timers. With hundreds of partitions, each
     /// visit misses the processor's caches.
     func planTicks() {
-        let isQuiet = isIdlePartition && proposer.writes.isEmpty && !log.isReadingPaused
+        let isQuiet = isIdlePartition && proposer.writes.isEmpty && !followers.isReadingPaused
         slot.noteQuiet(ticks: isQuiet ? ask { $0.quietTicks } : 0)
     }
 
@@ -208,7 +223,8 @@ final class Group {
         if let frames, !frames.isEmpty {
             log.append(
                 frames.firstIndex == first.index && frames.lastIndex == last.index
-                    ? frames : frames.slice(from: first.index, through: last.index))
+                    ? frames : frames.slice(from: first.index, through: last.index),
+                isReceived: core.role != .leader)
         } else {
             log.append(framesOfCore())
         }
@@ -286,17 +302,24 @@ final class Group {
     /// Frees the memory of entries that neither the state machine nor a follower is likely to need.
     func evict() {
         guard log.memoryBytes > LogTail.spareBytes else { return }
-        log.evict(applied: applier.applied, replicated: ask { $0.replicatedIndex }, keeping: context.schedule.tailBytes)
+        let kept = context.logMemory.hasSpace ? context.schedule.tailBytes : 0
+        log.evict(applied: applier.applied, replicated: ask { $0.replicatedIndex }, keeping: kept)
         // A leader slows its writers down for its own store, but not for a follower's. So a follower that is far
         // behind with applying reads its entries from disk, as after a restart.
-        let bytesMax = min(LogTail.nodeBytesMax, context.inbox.memory.shareBytes(of: .log))
-        guard log.memoryBytes > bytesMax, core.role != .leader, machine.replay == .everyEntry else { return }
-        log.evict(applied: applier.committed, replicated: 0, keeping: bytesMax)
+        guard core.role != .leader, machine.replay == .everyEntry else { return }
+        let bytesMax = context.logMemory.unappliedBytesMax
+        if log.memoryBytes > bytesMax { log.evict(applied: applier.committed, replicated: 0, keeping: bytesMax) }
     }
 
-    /// Asks for old entries that some follower needs.
-    func fetchForFollowers() {
-        if let fetch = log.nextRead(through: core.lastIndex) { context.environment.fetch(fetch) }
+    func noteUnswept() { isWrittenSinceSweep = true }
+
+    /// Gives back the group's memory, if its log has been idle since the last sweep.
+    func sweep() {
+        guard exchange(&isWrittenSinceSweep, with: false) == false else { return }
+        log.evict(applied: applier.applied, replicated: 0, keeping: 0)
+        proposer.releaseCapacity()
+        if Self.isEmpty(&ready) { ready = Ready() }
+        if log.memoryBytes == 0 { isWrittenSinceSweep = nil }
     }
 
     /// Handles entries that were read back from disk, for a follower or for the state machine.
@@ -306,11 +329,7 @@ final class Group {
             context.diagnostics.report(.logReadFailed, "\(id): \(purpose) can't be read: \(failure)")
         }
         guard result.fetch.purpose == .replication else { return try applier.finish(result, in: self) }
-        guard result.failure == nil else { return log.pauseReading(now: context.now) }
-        // A truncation or a snapshot may have made these frames obsolete.
-        let isCurrent = result.frames.headers.last.map { core.term(at: $0.index) == $0.term } ?? false
-        log.finishRead(result.frames, isCurrent: isCurrent)
-        step(.entriesAvailable)
+        followers.finish(result, in: self)
     }
 
     func noteUnsealed() { seals.noteWrite(now: context.now) }
@@ -468,30 +487,5 @@ final class Group {
         case .append: return isAhead || ask { $0.isProbing(message.to) }
         default: return false
         }
-    }
-
-    /// See `RaftCore.contradictsCommit`.
-    func hasDiverged(from append: Message) -> Bool { append.kind == .append && ask { $0.contradictsCommit(append) } }
-
-    /// Checks the record offsets of an append. Returns the problem, or nil if they fit or the core will reject the
-    /// append anyway.
-    ///
-    /// The core checks only indexes and terms. The log would refuse wrong offsets on the writer's thread and treat that
-    /// as damage, which a peer's mistake must not cause. The check uses the first entry whose offset is known in
-    /// memory, provided that both logs match up to the entry before it.
-    func contradiction(in frames: FrameBatch, of append: Message) -> String? {
-        guard let first = frames.headers.first else { return nil }
-        // The core skips entries that are committed here, and the preceding entry may be trimmed.
-        let isBehind = append.index < core.commitIndex
-        guard isBehind || ask({ $0.term(at: append.index) }) == append.logTerm else { return nil }
-        // Entries before those in memory are committed, so every leader has the same.
-        var place = max(first.index, min(log.firstInMemory ?? .max, core.lastIndex + 1))
-        if isBehind { place = max(place, core.commitIndex + 1) }
-        guard place <= frames.lastIndex else { return nil }
-        let position = frames.firstPosition(atOrAbove: place)
-        if place > first.index, core.term(at: place - 1) != frames.headers[position - 1].term { return nil }
-        let (expected, offset) = (log.offset(at: place), frames.headers[position].baseOffset)
-        guard offset != expected else { return nil }
-        return "entry \(place) comes with offset \(offset) instead of \(expected)"
     }
 }

@@ -20,6 +20,7 @@ extension ClusterHost {
         if !needsNoTicks { ticks.resume(now: now) }
         if failure == nil { ticks.runDue(now: now, tick) }
         handle(bulk)
+        if failure == nil { context.windows.serve() }
         schedule.releaseDelayed(now: now)
 
         let turn = schedule.beginTurn()
@@ -42,7 +43,7 @@ extension ClusterHost {
         for group in unfinished where groups.isRunning(group) { schedule.touch(group) }
         publish(running)
         if needsNoTicks { ticks.skipToHeartbeat(now: now) }
-        return schedule.hasDirty || !isAll ? now : min(ticks.next, schedule.nextRelease)
+        return schedule.hasDirty || !isAll || context.windows.hasTurns ? now : min(ticks.next, schedule.nextRelease)
     }
 
     /// Passes the groups' queued proposals and reads on, except proposals that must still wait.
@@ -80,7 +81,6 @@ extension ClusterHost {
                 continue
             }
             group.reads.serve(in: group)
-            group.fetchForFollowers()
         }
         return unfinished
     }
@@ -118,6 +118,7 @@ extension ClusterHost {
         case .received(let peer, let received): receive(received, from: peer)
         case .receivedChunk(let peer, let received):
             liveness.noteContact(with: peer)
+            sweeper.noteUse(of: received.pool)
             var message = received.head.message
             message.content = .chunk(received.chunk)
             receive(.snapshot(message), from: peer)
@@ -133,6 +134,7 @@ extension ClusterHost {
         case .read(let id, let request): accept(request.accepted(at: now, timeout: settings.requestTimeout), for: id)
         case .stored(let receipt): stored(receipt)
         case .fetched(let result):
+            context.replayReads.noteFinished(result.fetch)
             with(result.fetch.group) { (group) throws(StateMachineFailure) in try group.fetched(result) }
             if result.fetch.purpose == .replication, result.scope == .damagedLog, let failure = result.failure {
                 noteDamage(of: result.fetch.group, failure)
@@ -184,7 +186,10 @@ extension ClusterHost {
         for (peer, count) in receipt.bytesSent { outbox.noteSent(count, to: peer) }
         if let group = groups[receipt.group] {
             guard let failure = receipt.failure else {
-                if group.stored(receipt) { groups.noteUnsealed(group) }
+                if group.stored(receipt) {
+                    groups.noteUnsealed(group)
+                    groups.noteUnswept(group)
+                }
                 return schedule.touch(group)
             }
             fail(receipt.group, failure, receipt.scope)
@@ -286,6 +291,8 @@ extension ClusterHost {
         for group in groups.withSnapshots { group.snapshots?.tick(in: group) }
         for (id, reason) in repairs.tick() { rebuild(id, because: reason) }
         scrubber.tick()
+        // The turn publishes the others.
+        for group in sweeper.tick() where !group.slot.isDirty { _ = group.publish(observer) }
         router.expireForwarded()
         router.parked.retry()
         if reconciler.tick(mayYield: !handover.isUnderWay) { depart(by: now + MembershipReconciler.lastAnswersTime) }

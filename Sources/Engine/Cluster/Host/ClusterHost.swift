@@ -66,6 +66,7 @@ public final class ClusterHost: HostPart {
     let handover: Handover
     let reconciler: MembershipReconciler
     let gauges: HostGauges
+    let sweeper: MemorySweeper
     let scrubber: Scrubber
     let repairs: Repairs
 
@@ -108,14 +109,16 @@ public final class ClusterHost: HostPart {
         reconciler = MembershipReconciler(
             context: context, groups: groups, liveness: liveness, leaderships: leaderships, router: router)
         gauges = HostGauges(context: context, groups: groups, liveness: liveness, router: router)
+        sweeper = MemorySweeper(context: context, groups: groups)
         scrubber = Scrubber(context: context, groups: groups)
         repairs = Repairs(
             context: context, groups: groups, leaderships: leaderships, liveness: liveness, scrubber: scrubber)
     }
 
     deinit {
-        // Break the reference cycle: group, context, schedule, group.
+        // Break the reference cycle: group, context, schedule or window, group.
         schedule.removeAll()
+        context.windows.removeAll()
     }
 
     /// Installs the callbacks of the component that opens the groups' files. All run on the host's thread.
@@ -171,7 +174,9 @@ public final class ClusterHost: HostPart {
         guard groups[id] == nil else { return }
         seed = seed &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
         let group = Group(
-            log: LogPipeline(group: id, file: log, hardStateFile: hardStateFile, durability: durability),
+            log: LogPipeline(
+                group: id, file: log, hardStateFile: hardStateFile, durability: durability, memory: inbox.memory,
+                received: inbox.received),
             hardState: hardState, history: history, machine: machine, context: context, seed: seed)
         group.setPace(liveness.roundTrips.pace)
         groups.add(group, isSealed: hardStateFile.isSettled && log.isEndMarked)

@@ -20,6 +20,8 @@ final class GroupTable: HostPart {
     private var byID: [GroupID: Group] = [:]
     /// Groups whose logs lack a final sync marker.
     private var unsealed: [Group] = []
+    /// Groups that may hold entries in memory.
+    private var unswept: [Group] = []
     /// Counts removals, so that a turn can tell cheaply that all its groups still run.
     private(set) var removals: Int = 0
     private(set) var outages: OutageTable = OutageTable()
@@ -54,9 +56,12 @@ final class GroupTable: HostPart {
         all.removeAll { $0 === group }
         withSnapshots.removeAll { $0 === group }
         unsealed.removeAll { $0 === group }
+        unswept.removeAll { $0 === group }
         byID[group.id] = nil
         schedule.setGroupCount(all.count, within: inbox.memory)
         schedule.remove(group)
+        group.followers.close(group)
+        context.replayReads.cancel(of: group.id)
         group.failRequests(refusal, unknown: unknown)
         if group.isInUse { leaving.append(group) }
     }
@@ -91,6 +96,22 @@ final class GroupTable: HostPart {
     }
 
     private func isInUse(_ id: GroupID) -> Bool { leaving.contains { $0.id == id } }
+
+    // MARK: memory
+
+    /// Notes that a log was written.
+    func noteUnswept(_ group: Group) {
+        if group.isWrittenSinceSweep == nil { unswept.append(group) }
+        group.noteUnswept()
+    }
+
+    /// Lets the idle groups give their memory back, and returns all that may have done so.
+    func sweep() -> [Group] {
+        let swept = unswept
+        for group in swept { group.sweep() }
+        unswept.removeAll { $0.isWrittenSinceSweep == nil }
+        return swept
+    }
 
     // MARK: seals
 

@@ -11,6 +11,9 @@ final class HostContext {
     let settings: ClusterHost.Settings
     let environment: any HostEnvironment
     let outbox: Outbox
+    let windows: SendWindows
+    let logMemory: LogMemory
+    let replayReads: ReplayReads
     let schedule = GroupSchedule()
     let counters: HostCounters
     let snapshotCounters = SnapshotCounters()
@@ -31,7 +34,10 @@ final class HostContext {
         (self.member, self.members, desired) = (member, members, DesiredMembership(founders: founders))
         self.settings = settings
         self.environment = environment
-        outbox = Outbox(environment: environment)
+        outbox = Outbox(environment: environment, memory: inbox.memory)
+        windows = SendWindows(outbox: outbox, memory: inbox.memory, peerCount: members.current.members.count - 1)
+        logMemory = LogMemory(inbox.memory)
+        replayReads = ReplayReads(environment: environment, memory: inbox.memory)
         self.inbox = inbox
         counters = inbox.counters
         diagnostics = inbox.diagnostics

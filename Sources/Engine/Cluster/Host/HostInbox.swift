@@ -1,5 +1,6 @@
 // The way into a host from other threads. Events queue here until the host's next turn; control traffic is kept apart
-// so that a turn can look at it first. Only proposals are bounded here: those beyond the bound are refused at once.
+// so that a turn can look at it first. Proposals beyond their bound are refused at once. Messages of peers are never
+// refused: the transports stop reading them instead.
 public import Raft
 import SegmentedLog
 public import Synchronization
@@ -68,6 +69,11 @@ extension HostEvent {
         }
     }
 
+    /// The size of the messages that the event holds.
+    fileprivate var receivedBytes: Int {
+        if case .received(_, let messages) = self { messages.byteCount } else { 0 }
+    }
+
     /// The event's size in bytes, which counts against the turn's limit.
     var byteCount: Int {
         switch self {
@@ -96,6 +102,15 @@ public struct ReceivedMessages: Sendable {
     }
 }
 
+/// The bytes from peers that wait for a turn or for the disk. Any thread may use it.
+final class ReceivedBytes: Sendable {
+    private let count: Atomic<Int> = Atomic(0)
+
+    var value: Int { count.load(ordering: .relaxed) }
+
+    func change(by bytes: Int) { count.add(bytes, ordering: .relaxed) }
+}
+
 /// How a thread outside the host waits for the log writers.
 package protocol WriteWait: Sendable {
     /// Whether a write is under way, and recent writes were fast.
@@ -117,6 +132,8 @@ public final class HostInbox: Sendable {
     struct Content {
         var control: [HostEvent] = []
         var bulk: [HostEvent] = []
+        /// The bytes of the peers' messages in `bulk`.
+        var receivedBytes: Int = 0
         var closed = false
         /// True while the host is known to be awake, which saves a wake-up call.
         var awake = false
@@ -157,6 +174,11 @@ public final class HostInbox: Sendable {
     /// Nil if the stages of writes are not timed.
     package let timer: (any WriteTimer)?
     package let memory: MemoryBudget
+    let writeAccount: WriteAccount
+    let received: ReceivedBytes = ReceivedBytes()
+    /// Whether the transports must stop reading the bulk lanes for the moment. Leaders with as much memory as this node
+    /// stay below this bound by themselves, unless the disk stalls.
+    package var isBacklogged: Bool { received.value > 2 * memory.shareBytes(of: .peers) }
     private let content = Mutex(Content())
     private let writes: (any WriteWait)?
     private let wake: @Sendable () -> Void
@@ -177,6 +199,7 @@ public final class HostInbox: Sendable {
         takeTurn: @escaping @Sendable () -> Void
     ) {
         self.memory = memory
+        writeAccount = WriteAccount(counters: counters, memory: memory)
         self.writes = writes
         self.timer = timer
         self.diagnostics = diagnostics
@@ -226,7 +249,7 @@ public final class HostInbox: Sendable {
     /// Charges a proposal to the budget, or refuses it.
     private func admit(_ event: HostEvent) -> HostEvent? {
         guard case .propose(let group, let proposal) = event else { return event }
-        if let admitted = proposal.admitted(by: counters, within: memory) { return .propose(group, admitted) }
+        if let admitted = proposal.admitted(by: writeAccount) { return .propose(group, admitted) }
         event.refuse(Self.tooManyWrites)
         return nil
     }
@@ -234,12 +257,15 @@ public final class HostInbox: Sendable {
     private static let tooManyWrites = RequestError.unavailable("too many writes are waiting on this node; slow down")
 
     private func enqueue(_ events: [HostEvent], lane: PeerLane, rouse: () -> Void) {
+        let bytes = lane == .control ? 0 : events.indices.reduce(0) { $0 + events[$1].receivedBytes }
+        countReceived(bytes)
         let mustWake: Bool? = content.withLock { content in
             if content.closed { return nil }
             if lane == .control {
                 if content.control.isEmpty { content.control = events } else { content.control += events }
             } else {
                 if content.bulk.isEmpty { content.bulk = events } else { content.bulk += events }
+                content.receivedBytes += bytes
             }
             // Decide under the lock: a host going to sleep either sees the event or has already said whether to wake
             // it.
@@ -250,13 +276,24 @@ public final class HostInbox: Sendable {
         switch mustWake {
         case true?: rouse()
         case false?: break
-        case nil: for event in events { event.refuse(.unavailable("the node is shutting down")) }
+        case nil:
+            countReceived(-bytes)
+            for event in events { event.refuse(.unavailable("the node is shutting down")) }
         }
+    }
+
+    /// Call it outside the lock, because bytes that return may be granted to a waiter, which may post an event.
+    private func countReceived(_ bytes: Int) {
+        guard bytes != 0 else { return }
+        received.change(by: bytes)
+        memory.change(.peers, by: bytes)
     }
 
     /// Removes and returns all control events, and bulk events in order up to the turn's limit.
     func drain() -> (control: [HostEvent], bulk: [HostEvent], isAll: Bool) {
-        content.withLock { content in
+        var drainedBytes = 0
+        defer { countReceived(-drainedBytes) }
+        return content.withLock { content in
             let control = content.control
             content.control = []
             var (bytes, count) = (0, 0)
@@ -267,10 +304,13 @@ public final class HostInbox: Sendable {
             guard count < content.bulk.count else {
                 let bulk = content.bulk
                 content.bulk = []
+                drainedBytes = exchange(&content.receivedBytes, with: 0)
                 return (control, bulk, true)
             }
             let bulk = Array(content.bulk[..<count])
             content.bulk.removeFirst(count)
+            drainedBytes = bulk.reduce(0) { $0 + $1.receivedBytes }
+            content.receivedBytes -= drainedBytes
             return (control, bulk, false)
         }
     }
@@ -286,13 +326,14 @@ public final class HostInbox: Sendable {
 
     /// Fails all queued and future proposals, reads and requests, and drops other events.
     func close() {
-        let left = content.withLock { content in
+        let (left, bytes) = content.withLock { content in
             content.closed = true
             let left = content.control + content.bulk
             content.control = []
             content.bulk = []
-            return left
+            return (left, exchange(&content.receivedBytes, with: 0))
         }
+        countReceived(-bytes)
         for event in left { event.refuse(.unavailable("the node is shutting down")) }
     }
 }

@@ -18,11 +18,16 @@ public struct LogFetch: Sendable {
     public var through: LogIndex
     /// The size limit of the read, in bytes.
     public var maxBytes: Int
+    /// The member that the entries are for, if they are to be replicated.
+    var follower: NodeID?
+    /// Counts the entries from their read on.
+    let grant: MemoryGrant
 
     /// Reads the entries. Call it on a thread that may block.
     public func perform() -> LogFetchResult {
         do throws(SegmentedLogError) {
             let frames = try log.read(from: from, through: through, maxBytes: maxBytes)
+            grant.resize(to: frames.memoryBytes)
             return LogFetchResult(fetch: self, frames: frames, failure: nil)
         } catch {
             return LogFetchResult(

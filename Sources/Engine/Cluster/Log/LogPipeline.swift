@@ -8,13 +8,6 @@ import Synchronization
 
 /// A class, because each call on a struct in a group would copy all its arrays first.
 final class LogPipeline: LogReader {
-    /// The state of the reads for followers, which run one at a time.
-    private enum Reading {
-        case idle, running
-        /// A read has failed, and the next one waits until this time on the host's clock.
-        case paused(until: UInt64)
-    }
-
     let group: GroupID
     let file: SegmentedLog
     let hardStateFile: HardStateFile
@@ -22,12 +15,14 @@ final class LogPipeline: LogReader {
     var durability: WriteDurability
 
     private var tail = LogTail()
-    private var catchUp = CatchUpCache()
-    /// The first entry that the core needed and that was not in memory.
-    private var pendingRead: LogIndex?
-    private var reading: Reading = .idle
-    /// Nanoseconds between a failed read for followers and the next one.
-    static let readRetryInterval: UInt64 = 1_000_000_000
+    /// Entries from disk, during the one step in which the core may send them.
+    private var offered: LogTail = LogTail()
+    private let memory: MemoryBudget
+    /// The tail's bytes, as the budget knows them.
+    private var countedBytes: Int = 0
+    private let received: ReceivedBytes
+    /// This group's part of `received`.
+    private var receivedBytes: Int = 0
     /// Offset that the next record gets.
     private(set) var nextOffset: UInt64
 
@@ -42,7 +37,11 @@ final class LogPipeline: LogReader {
     /// See ``StorageRequest/isShared``.
     private var isShared: Bool = false
 
-    init(group: GroupID, file: SegmentedLog, hardStateFile: HardStateFile, durability: WriteDurability) {
+    init(
+        group: GroupID, file: SegmentedLog, hardStateFile: HardStateFile, durability: WriteDurability,
+        memory: MemoryBudget = .unlimited, received: ReceivedBytes = ReceivedBytes()
+    ) {
+        (self.memory, self.received) = (memory, received)
         self.group = group
         self.file = file
         self.hardStateFile = hardStateFile
@@ -50,16 +49,34 @@ final class LogPipeline: LogReader {
         nextOffset = file.nextOffset
     }
 
+    deinit {
+        memory.change(.log, by: -countedBytes)
+        received.change(by: -receivedBytes)
+    }
+
+    private func countTail() {
+        let more = tail.byteCount - exchange(&countedBytes, with: tail.byteCount)
+        if more != 0 { memory.change(.log, by: more) }
+    }
+
     // MARK: reading
 
-    /// Answers the group's core. Entries that are only on disk can't be read here: this records where the missing ones
-    /// begin, the host reads them on a thread that may block, and steps the core again.
+    /// Answers the group's core. Entries that are only on disk can't be read here: ``FollowerLinks`` has them read on a
+    /// thread that may block, and steps the core again.
     func entries(from: LogIndex, through: LogIndex, maxBytes: Int) -> LogRead {
         if let headers = tail.headers(from: from, through: through, maxBytes: maxBytes) { return .entries(headers) }
-        if let headers = catchUp.headers(from: from, through: through, maxBytes: maxBytes) { return .entries(headers) }
-        if from < file.firstIndex { return .compacted }
-        pendingRead = min(pendingRead ?? from, from)
-        return .pending
+        if let headers = offered.headers(from: from, through: through, maxBytes: maxBytes) { return .entries(headers) }
+        return from < file.firstIndex ? .compacted : .pending
+    }
+
+    /// Whether an entry of the log must be read from disk.
+    func isOnlyOnDisk(_ index: LogIndex) -> Bool { !tail.contains(index) && index >= file.firstIndex }
+
+    /// Has entries from disk in memory while `body` runs.
+    func offer(_ frames: FrameBatch, during body: () -> Void) {
+        offered.append(frames)
+        body()
+        offered = LogTail()
     }
 
     /// Bytes of entries held in memory.
@@ -76,38 +93,7 @@ final class LogPipeline: LogReader {
 
     /// Frames for a follower; nil when they have left memory.
     func frames(from: LogIndex, through: LogIndex) -> FrameBatch? {
-        tail.frames(from: from, through: through) ?? catchUp.frames(from: from, through: through)
-    }
-
-    /// Whether the core has asked for entries that are not in memory.
-    var hasPendingRead: Bool { pendingRead != nil }
-
-    /// A read of old entries that some follower needs, when one is due.
-    func nextRead(through last: LogIndex) -> LogFetch? {
-        guard let from = pendingRead, case .idle = reading else { return nil }
-        pendingRead = nil
-        reading = .running
-        return LogFetch(
-            group: group, purpose: .replication, log: file, from: from, through: last,
-            maxBytes: CatchUpCache.fetchBytes)
-    }
-
-    /// Ends a read for followers. Caches the frames if the log still holds them (`isCurrent`).
-    func finishRead(_ frames: FrameBatch, isCurrent: Bool) {
-        if case .running = reading { reading = .idle }
-        if isCurrent { catchUp.insert(frames) }
-    }
-
-    var isReadingPaused: Bool { if case .paused = reading { true } else { false } }
-
-    /// Ends a read for followers that has failed.
-    func pauseReading(now: UInt64) { reading = .paused(until: now + Self.readRetryInterval) }
-
-    /// Whether a pause after a failed read has just ended.
-    func resumesReading(now: UInt64) -> Bool {
-        guard case .paused(let end) = reading, now >= end else { return false }
-        reading = .idle
-        return true
+        tail.frames(from: from, through: through) ?? offered.frames(from: from, through: through)
     }
 
     /// Evicts written and applied entries. Those above `replicated` stay for followers, up to `keptBytes`.
@@ -115,7 +101,8 @@ final class LogPipeline: LogReader {
         // Entries that are only in the page cache can be read back too.
         let written = durability == .power ? file.durableIndex : file.lastIndex
         tail.evict(through: min(applied, written), keeping: keptBytes)
-        tail.evict(through: min(applied, written, replicated), keeping: LogTail.spareBytes)
+        tail.evict(through: min(applied, written, replicated), keeping: min(keptBytes, LogTail.spareBytes))
+        countTail()
     }
 
     // MARK: writing
@@ -148,13 +135,24 @@ final class LogPipeline: LogReader {
         release.hardState = hardState
     }
 
-    func append(_ batch: FrameBatch) {
+    func append(_ batch: FrameBatch, isReceived: Bool = false) {
         guard let last = batch.headers.last else { return }
         begin()
         tail.append(batch)
+        countTail()
+        if isReceived {
+            release.receivedBytes += batch.byteCount
+            countReceived(batch.byteCount)
+        }
         nextOffset = last.baseOffset + UInt64(last.recordCount)
         request?.frames.append(batch)
         release.last = (last.index, last.term)
+    }
+
+    private func countReceived(_ more: Int) {
+        guard more != 0 else { return }
+        receivedBytes += more
+        received.change(by: more)
     }
 
     /// Drops the entries from `index` on, in memory now and on disk before anything that follows.
@@ -164,7 +162,7 @@ final class LogPipeline: LogReader {
         begin()
         request?.truncateFrom = index
         tail.truncate(from: index)
-        catchUp.truncate(from: index)
+        countTail()
         nextOffset = offset
     }
 
@@ -172,8 +170,7 @@ final class LogPipeline: LogReader {
     func install(_ snapshot: SnapshotInstall, at point: SnapshotPoint, nextOffset: UInt64) {
         finishRequest()
         tail.truncate(from: 0)
-        catchUp = CatchUpCache()
-        pendingRead = nil
+        countTail()
         self.nextOffset = nextOffset
         begin()
         request?.install = snapshot
@@ -241,7 +238,8 @@ final class LogPipeline: LogReader {
     /// - Returns: the proposals that waited for a write. Their outcome is unknown.
     func giveUp() -> [Proposal] {
         let waiting = (awaiting.flatMap(\.answers) + release.answers).map(\.proposal)
-        for place in awaiting.indices { awaiting[place].answers = [] }
+        for place in awaiting.indices { (awaiting[place].answers, awaiting[place].receivedBytes) = ([], 0) }
+        countReceived(-receivedBytes)
         if let first = finished.first { awaiting.removeAll { $0.sequence >= first.sequence } }
         finished = []
         request = nil
@@ -252,6 +250,9 @@ final class LogPipeline: LogReader {
     /// Completes the requests up to `sequence` and returns their waiting actions, in order.
     func complete(through sequence: UInt64) -> [StorageRelease] {
         assert(sequence < finished.first?.sequence ?? self.sequence + 1, "only a submitted request has a receipt")
+        for place in awaiting.indices where awaiting[place].sequence <= sequence {
+            countReceived(-awaiting[place].receivedBytes)
+        }
         if awaiting.last?.sequence ?? .max <= sequence { return exchange(&awaiting, with: []) }
         let count = awaiting.prefix { $0.sequence <= sequence }.count
         defer { awaiting.removeFirst(count) }
@@ -268,6 +269,8 @@ struct StorageRelease {
     /// Proposals that wait for no quorum, with their answers and the time at which they were proposed.
     fileprivate(set) var answers: [(proposal: Proposal, base: UInt64, proposed: UInt64)] = []
     fileprivate(set) var installed: SnapshotPoint?
+    /// The bytes of its entries that a leader has sent.
+    fileprivate var receivedBytes: Int = 0
 
     /// Whether a message, an answer, a hard state or a snapshot waits for the request, besides its entries.
     fileprivate var isAwaited: Bool { !messages.isEmpty || !answers.isEmpty || hardState != nil || installed != nil }

@@ -6,7 +6,7 @@ import SegmentedLog
 struct LogTail {
     /// Bytes that a group keeps for followers beyond what durability and apply need.
     static let keptBytesMax = 4 * 1024 * 1024
-    /// The budget that all groups of a node share equally. Many groups exceed it, because each gets `keptBytesMin`.
+    /// What all groups of a node share equally. Each gets `keptBytesMin` at least, while ``LogMemory`` has space.
     static let nodeBytesMax = 64 * 1024 * 1024
     /// The smallest share of a group.
     static let keptBytesMin = 64 * 1024
@@ -24,6 +24,7 @@ struct LogTail {
     private var ends: [LogIndex] = []
     /// First live element of `batches`; the dead ones in front are removed in bulk.
     private var head = 0
+    /// The memory of the batches.
     private(set) var byteCount = 0
 
     private(set) var firstIndex: LogIndex?
@@ -42,7 +43,7 @@ struct LogTail {
         batches.append(batch)
         ends.append(batch.lastIndex)
         if firstIndex == nil { firstIndex = batch.firstIndex }
-        byteCount += batch.byteCount
+        byteCount += batch.memoryBytes
     }
 
     /// Drops everything from `index` on.
@@ -51,32 +52,33 @@ struct LogTail {
             if last.lastIndex < index { return }
             batches.removeLast()
             ends.removeLast()
-            byteCount -= last.byteCount
+            byteCount -= last.memoryBytes
             if last.firstIndex < index {
                 let kept = last.slice(from: last.firstIndex, through: index - 1)
                 batches.append(kept)
                 ends.append(kept.lastIndex)
-                byteCount += kept.byteCount
+                byteCount += kept.memoryBytes
                 return
             }
         }
-        if head >= batches.count {
-            assert(byteCount == 0, "an empty tail counts no bytes")
-            batches.removeAll()
-            ends.removeAll()
-            firstIndex = nil
-            head = 0
-        }
+        if head >= batches.count { removeAll() }
     }
 
-    /// Evicts batches that end at or below `index` while more than `keptBytes` are in memory. The newest batch stays.
+    private mutating func removeAll() {
+        assert(byteCount == 0, "an empty tail counts no bytes")
+        self = LogTail()
+    }
+
+    /// Evicts batches that end at or below `index` while more than `keptBytes` are in memory. The newest batch stays,
+    /// unless nothing is to be kept.
     mutating func evict(through index: LogIndex, keeping keptBytes: Int) {
-        while head < batches.count - 1, byteCount > keptBytes, ends[head] <= index {
-            byteCount -= batches[head].byteCount
+        while head < batches.count - (keptBytes > 0 ? 1 : 0), byteCount > keptBytes, ends[head] <= index {
+            byteCount -= batches[head].memoryBytes
             batches[head] = FrameBatch()
             firstIndex = ends[head] + 1
             head += 1
         }
+        if head == batches.count { return removeAll() }
         assert(firstIndex == nil || firstIndex == batches[head].firstIndex, "the tail begins with its oldest batch")
         if head > 64, head * 2 > batches.count {
             batches.removeFirst(head)

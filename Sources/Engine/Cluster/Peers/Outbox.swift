@@ -21,6 +21,8 @@ final class Outbox {
 
     private struct Peer {
         var id: NodeID
+        /// The bulk batches that wait in the transport.
+        let backlog: PeerBacklog
         var control = ByteWriter()
         var bulk = PeerBatchWriter()
         /// Handed to the transport so far.
@@ -38,17 +40,23 @@ final class Outbox {
     /// Peers are never removed; a departed peer keeps empty buffers.
     private var peers: [Peer] = []
     private let environment: any HostEnvironment
+    private let memory: MemoryBudget
 
     /// Bytes handed to the transport so far, by peer.
     var bytesSent: [(peer: NodeID, bytes: UInt64)] { peers.map { ($0.id, $0.bytesSent) } }
 
-    init(environment: any HostEnvironment) {
-        self.environment = environment
+    init(environment: any HostEnvironment, memory: MemoryBudget = .unlimited) {
+        (self.environment, self.memory) = (environment, memory)
+    }
+
+    func backlog(of peer: NodeID) -> PeerBacklog {
+        let position = position(of: peer)
+        return peers[position].backlog
     }
 
     private func position(of peer: NodeID) -> Int {
         if let position = peers.firstIndex(where: { $0.id == peer }) { return position }
-        peers.append(Peer(id: peer))
+        peers.append(Peer(id: peer, backlog: PeerBacklog(memory: memory)))
         return peers.count - 1
     }
 
@@ -150,7 +158,8 @@ final class Outbox {
 
     private func sendBulk(_ position: Int) {
         assert(peers[position].spareBytes <= peers[position].bulk.byteCount, "spare appends are part of the batch")
-        let batch = peers[position].bulk.take()
+        var batch = peers[position].bulk.take()
+        batch.backlog = peers[position].backlog
         peers[position].spareBytes = 0
         peers[position].bytesSent += UInt64(batch.byteCount)
         environment.send(batch, lane: .bulk, to: peers[position].id)

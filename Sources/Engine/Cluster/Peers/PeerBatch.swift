@@ -10,6 +10,8 @@ public struct PeerBatch: Sendable {
     public let chunks: [[UInt8]]
     /// The total size of the parts in bytes.
     public let byteCount: Int
+    /// Where the batch counts while it waits.
+    package var backlog: PeerBacklog?
 
     /// Creates a batch with a single part.
     public init(_ bytes: [UInt8]) {
@@ -20,6 +22,9 @@ public struct PeerBatch: Sendable {
         self.chunks = chunks
         byteCount = chunks.reduce(0) { $0 + $1.count }
     }
+
+    /// Counts the batch until the result is released. A transport calls it when it can't write the batch at once.
+    package func beginWaiting() -> PeerBacklog.Share? { backlog?.add(byteCount) }
 
     /// The batch as one array. Copies if there are several parts.
     public var joined: [UInt8] {

@@ -2,7 +2,6 @@
 // can know, "unknown".
 package import Raft
 public import SegmentedLog
-import Synchronization
 
 /// A command to replicate, with the callback that receives its answer.
 public struct Proposal: Sendable {
@@ -53,8 +52,8 @@ public struct Proposal: Sendable {
     public var completion: @Sendable (Result<UInt64, RequestError>) -> Void
     /// If set, it receives the answers of all commands, and `completion` only a failure of the whole proposal.
     var eachCompletion: (@Sendable (Result<[CommandAnswer], RequestError>) -> Void)?
-    /// The counters charged with the proposal's bytes until it is answered.
-    private var counters: HostCounters?
+    /// The account charged with the proposal's bytes until it is answered.
+    private var account: WriteAccount?
     /// Nanoseconds that a proposal which can't be forwarded waits for a leader to be known before it is refused.
     public var leaderPatience: UInt64
     /// The time on the host's clock at which the proposal times out; set when the host accepts it.
@@ -88,19 +87,13 @@ public struct Proposal: Sendable {
 
     /// The payload size that was charged; nil means the current size.
     private var countedPayload: Int?
-    private var countedBytes: UInt64 { UInt64((countedPayload ?? payload.count) + Self.overheadBytes) }
+    private var countedBytes: Int { (countedPayload ?? payload.count) + Self.overheadBytes }
 
     /// Charges the proposal to the node's budget for unanswered proposals; nil if the budget is exhausted.
-    /// One proposal is always admitted, however small the node's memory is.
-    func admitted(by counters: HostCounters, within memory: MemoryBudget) -> Proposal? {
-        let bytes = counters.clientBytes.add(countedBytes, ordering: .relaxed).newValue
-        guard bytes <= HostInbox.clientBytesMax, bytes <= memory.ceilingBytes(of: .writes) || bytes == countedBytes
-        else {
-            counters.clientBytes.subtract(countedBytes, ordering: .relaxed)
-            return nil
-        }
+    func admitted(by account: WriteAccount) -> Proposal? {
+        guard account.admit(countedBytes) else { return nil }
         var proposal = self
-        proposal.counters = counters
+        proposal.account = account
         return proposal
     }
 
@@ -133,10 +126,7 @@ public struct Proposal: Sendable {
         eachCompletion(.success(answers))
     }
 
-    private func refund() {
-        let charged = counters?.clientBytes.subtract(countedBytes, ordering: .relaxed).oldValue
-        assert(charged ?? .max >= countedBytes, "a proposal is answered only once")
-    }
+    private func refund() { account?.refund(countedBytes) }
 
     /// The proposal in the form that older members can read, when it has one.
     var older: Proposal? {
@@ -204,6 +194,8 @@ struct PendingWrites {
         count += entry.commandCount
         if !isBehind { entries.sort { ($0.index, $0.term) < ($1.index, $1.term) } }
     }
+
+    mutating func releaseCapacity() { if entries.isEmpty { entries = [] } }
 
     /// Notes when the entries up to an index reached this node's disk. Earlier notes stay.
     mutating func noteDurable(through index: LogIndex, at time: UInt64) {

@@ -1,7 +1,7 @@
 // Commands of one group that wait to be proposed, and for how long. They are delayed for four reasons: to group them
 // into one log write (linger), to slow writers down while the store's compaction is behind (throttle), because the
-// state machine can't judge the first of them yet (postpone), and for a ``Reservation``. Only proposals wait; ticks,
-// messages and reads never do.
+// state machine can't judge the first of them yet or the logs' memory is full (postpone), and for a ``Reservation``.
+// Only proposals wait; ticks, messages and reads never do.
 
 struct ProposalQueue {
     /// The longest throttle delay, in nanoseconds; a fifth of the default request timeout.
@@ -24,6 +24,8 @@ struct ProposalQueue {
     var isEmpty: Bool { waiting.isEmpty }
     var count: Int { waiting.count }
     var commandCount: Int { waiting.commandCount }
+    /// The size of the oldest proposal.
+    var firstBytes: Int { waiting.isEmpty ? 0 : waiting[0].payload.count }
 
     mutating func append(_ proposal: Proposal) { waiting.append(proposal) }
 
@@ -63,7 +65,7 @@ struct ProposalQueue {
     /// When the delay that is in force ends; may lie in the past.
     var releaseTime: UInt64 { max(throttledUntil, lingersUntil, postponedUntil, reserved?.until ?? 0) }
 
-    /// The state machine is asked about the first proposal again in a moment.
+    /// The first proposal is tried again in a moment.
     mutating func postpone(now: UInt64) { postponedUntil = now + Self.postponement }
 
     /// Extends the throttle by the store's delay. Returns the nanoseconds actually added.

@@ -145,7 +145,7 @@ final class ProposalRouter: HostPart {
         guard groups[id] != nil || proposal.addressee ?? member.id != member.id else {
             return proposal.answer(.failure(.notLeader(leader: nil)))
         }
-        guard let admitted = proposal.admitted(by: context.counters, within: inbox.memory) else {
+        guard let admitted = proposal.admitted(by: inbox.writeAccount) else {
             return proposal.answer(.failure(.unavailable("too many writes are waiting on the leader; slow down")))
         }
         accept(admitted, for: forward.group)

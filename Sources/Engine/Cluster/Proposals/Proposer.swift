@@ -108,8 +108,13 @@ final class Proposer {
                 context.schedule.delay(group)
                 return []
             }
-            let granted = group.grantedBytes
+            let proposable = context.logMemory.proposableBytes(in: group, first: queue.firstBytes)
+            let granted = min(group.grantedBytes, proposable)
             if granted > 0 { due = queue.drain(upTo: granted) }
+            if !queue.isEmpty, granted == proposable {
+                queue.postpone(now: now)
+                context.schedule.delay(group)
+            }
             if let reserving, queue.beginReservation(in: &due, now: now, of: reserving), !queue.isEmpty {
                 context.schedule.delay(group)
             }
@@ -319,6 +324,9 @@ final class Proposer {
                 isLeader
                     ? "the store is behind with its background work; slow down" : "no leader took the write in time"))
     }
+
+    /// Frees the lists that a burst has made long.
+    func releaseCapacity() { writes.releaseCapacity() }
 
     /// Fails the queued commands with `refusal`, and those in the log as unknown.
     func close(_ refusal: RequestError, unknown reason: String) {

@@ -9,7 +9,7 @@ public final class ChunkPool: Sendable {
     /// The size of a slot. Chunks of the default ``SnapshotSettings/chunkBytes`` fit; a larger chunk gets its own
     /// allocation.
     static let slotBytes = PageSource.hugePageBytes / 4
-    /// Slots that are kept while nothing is received.
+    /// Slots that are kept between chunks.
     static let keptMax = 8
 
     /// The memory of one chunk. A slab is freed when none of its slots is referenced.
@@ -28,6 +28,7 @@ public final class ChunkPool: Sendable {
         // Unchecked: the holder of a slot has exclusive access to its range.
         let base: UnsafeMutableRawPointer
         private let byteCount: Int
+        private let grant: MemoryGrant
         private static let source: PageSource = {
             // Bypass the engine's configured allocator: the pool needs whole pages, accounted as snapshot memory.
             do {
@@ -37,7 +38,8 @@ public final class ChunkPool: Sendable {
             }
         }()
 
-        init(_ byteCount: Int) {
+        init(_ byteCount: Int, in memory: MemoryBudget) {
+            grant = MemoryGrant(byteCount, for: .peers, in: memory)
             self.byteCount = byteCount
             do {
                 base = try Self.source.allocate(bytes: byteCount)
@@ -50,15 +52,20 @@ public final class ChunkPool: Sendable {
     }
 
     private let free = Mutex<[(slab: Slab, start: Int)]>([])
+    private let takenCount: Atomic<Int> = Atomic(0)
+    private let memory: MemoryBudget
 
     /// Creates an empty pool.
-    public init() {}
+    public init() { memory = .unlimited }
+
+    package init(memory: MemoryBudget) { self.memory = memory }
 
     func take(_ count: Int) -> Slot {
-        guard count <= Self.slotBytes else { return Slot(slab: Slab(count), start: 0, count: count) }
+        takenCount.add(1, ordering: .relaxed)
+        guard count <= Self.slotBytes else { return Slot(slab: Slab(count, in: memory), start: 0, count: count) }
         return free.withLock { free in
             if free.isEmpty {
-                let slab = Slab(PageSource.hugePageBytes)
+                let slab = Slab(PageSource.hugePageBytes, in: memory)
                 free = stride(from: 0, to: PageSource.hugePageBytes, by: Self.slotBytes).map { (slab, $0) }
             }
             let (slab, start) = free.removeLast()
@@ -67,10 +74,18 @@ public final class ChunkPool: Sendable {
     }
 
     func give(_ slot: Slot) {
+        defer { takenCount.subtract(1, ordering: .releasing) }
         guard slot.count <= Self.slotBytes else { return }
         free.withLock { free in
             if free.count < Self.keptMax { free.append((slot.slab, slot.start)) }
         }
+    }
+
+    /// Frees the kept slots, unless a slot is in use. Returns whether it did.
+    func releaseIfUnused() -> Bool {
+        guard takenCount.load(ordering: .acquiring) == 0 else { return false }
+        _ = free.withLock { exchange(&$0, with: []) }
+        return true
     }
 
     /// Slots that wait for the next chunk.

@@ -28,7 +28,7 @@ public struct ChunkHead: Sendable {
 public final class ReceivedChunk: @unchecked Sendable {
     // Unchecked: the slot's memory and `checksum` are changed by `fill` only, before the chunk is handed to anybody.
     let head: ChunkHead
-    private let pool: ChunkPool
+    let pool: ChunkPool
     private let slot: ChunkPool.Slot
     private(set) var checksum: UInt32 = 0
 

@@ -1,0 +1,40 @@
+// How the groups of a node share the memory for their logs. Entries that are not written or not applied yet must stay,
+// so proposals wait while there are too many. All other entries are a cache, which takes at most half of the share.
+import Raft
+
+final class LogMemory {
+    /// Nanoseconds between sweeps. A group that has had no new entry between two sweeps gives up its cache.
+    static let sweepInterval: UInt64 = 1_000_000_000
+
+    private let memory: MemoryBudget
+    /// The one partition that may propose beyond the limit, until its entries are applied or the next sweep comes.
+    private weak var overdrawn: Group?
+
+    init(_ memory: MemoryBudget) { self.memory = memory }
+
+    /// Whether groups may keep entries that they could read back from disk.
+    var hasSpace: Bool { memory.usedBytes(of: .log) <= memory.shareBytes(of: .log) / 2 }
+
+    /// The bytes of committed entries that a follower keeps until it applies them.
+    var unappliedBytesMax: Int { min(LogTail.nodeBytesMax, memory.shareBytes(of: .log) / (hasSpace ? 2 : 8)) }
+
+    /// The bytes that a leader may propose now; 0 if it must wait. Its first proposal goes whole.
+    ///
+    /// Entries without a quorum can fill the memory for any time. So a group whose own entries are all applied still
+    /// advances: at once if it is of the system, and otherwise one group at a time.
+    func proposableBytes(in group: Group, first: Int) -> Int {
+        let (available, small) = (memory.availableBytes(for: .log), MemoryBudget.smallBytesMax)
+        if available > 0 { return available }
+        group.evict()
+        if first <= small, group.log.memoryBytes <= small { return small }
+        guard Self.isApplied(group) else { return 0 }
+        if group.id < .firstPartition { return max(small, memory.shareBytes(of: .log) / 16) }
+        guard overdrawn.map(Self.isApplied) ?? true else { return 0 }
+        overdrawn = group
+        return small
+    }
+
+    private static func isApplied(_ group: Group) -> Bool { group.applier.applied == group.core.lastIndex }
+
+    func sweep() { overdrawn = nil }
+}

@@ -1,0 +1,143 @@
+// A leader's use of the node's ``SendWindows``. It tells the core how much it may send to each follower, counts what
+// the core has sent, and reads the entries that are only on disk. Those are sent when they arrive, and are never kept.
+import Raft
+import SegmentedLog
+
+final class FollowerLinks {
+    /// Nanoseconds between a failed read and the next one.
+    static let readRetryInterval: UInt64 = 1_000_000_000
+
+    private struct Link {
+        let peer: NodeID
+        let window: SendWindow
+        /// The unacknowledged bytes that count in the window.
+        var sentBytes: Int = 0
+        /// What the window has set aside for a read that runs.
+        var readBytes: Int = 0
+        /// What the core may send in the step that is this group's turn.
+        var turnBytes: Int = 0
+        var isQueued: Bool = false
+        /// The follower's position at the last sweep, if entries were in flight then.
+        var sweptMatch: LogIndex?
+        /// The follower acknowledges nothing of this group, as when it has no disk space or no running replica. Its
+        /// entries then leave the window to other groups, and it gets no more.
+        var isStalled: Bool = false
+        /// The time until which reads pause after a failure.
+        var pausedUntil: UInt64?
+
+        var mayTakeTurn: Bool { !isStalled && readBytes == 0 && pausedUntil == nil }
+    }
+
+    private let context: HostContext
+    /// One for each other member while this node leads, in the order of the core.
+    private var links: [Link] = []
+    private var isClosed: Bool = false
+
+    init(context: HostContext) { self.context = context }
+
+    // MARK: around each step of the core
+
+    /// Sets how much the core may send in its next step.
+    func limit(_ core: inout RaftCore) {
+        for place in links.indices {
+            let turn = exchange(&links[place].turnBytes, with: 0)
+            let open = links[place].isStalled ? 0 : links[place].window.openBytes
+            core.allow(turn > 0 ? turn : open, toFollower: place)
+        }
+    }
+
+    /// Counts what the core has in flight, and queues the group for the followers that wait for entries.
+    func count(_ core: inout RaftCore, of group: Group) {
+        let count = isClosed ? 0 : core.followerCount
+        if count != links.count { relink(&core, of: group) }
+        for place in 0..<count {
+            let flow = core.flow(toFollower: place)
+            if flow.member != links[place].peer { relink(&core, of: group) }
+            if links[place].sweptMatch != nil, links[place].sweptMatch != flow.match || flow.bytes == 0 {
+                (links[place].sweptMatch, links[place].isStalled) = (nil, false)
+            }
+            let sent = links[place].isStalled ? 0 : flow.bytes
+            if sent != links[place].sentBytes {
+                links[place].window.change(by: sent - exchange(&links[place].sentBytes, with: sent))
+            }
+            if flow.awaitsEntries, !links[place].isQueued, links[place].mayTakeTurn {
+                links[place].isQueued = true
+                links[place].window.enqueue(group)
+            }
+        }
+    }
+
+    /// Follows a change of the members or of the role.
+    private func relink(_ core: inout RaftCore, of group: Group) {
+        let peers = (0..<core.followerCount).map { core.flow(toFollower: $0).member }
+        for link in links where !peers.contains(link.peer) { release(link, of: group) }
+        links = peers.map { peer in
+            links.first { $0.peer == peer } ?? Link(peer: peer, window: context.windows.window(to: peer, for: group.id))
+        }
+    }
+
+    private func release(_ link: Link, of group: Group) {
+        link.window.change(by: -link.sentBytes - link.readBytes)
+        if link.isQueued { link.window.remove(group) }
+    }
+
+    /// Leaves the windows, because the group closes.
+    func close(_ group: Group) {
+        isClosed = true
+        for link in exchange(&links, with: []) { release(link, of: group) }
+    }
+
+    /// Finds the followers that have acknowledged nothing since the last sweep.
+    func findStalled(_ core: inout RaftCore, of group: Group) {
+        for place in links.indices {
+            let flow = core.flow(toFollower: place)
+            guard flow.bytes > 0 else { continue }
+            links[place].isStalled = links[place].sweptMatch == flow.match
+            links[place].sweptMatch = flow.match
+        }
+        count(&core, of: group)
+    }
+
+    // MARK: turns and reads
+
+    /// Sends up to `bytes` to a follower that waits, or begins to read its entries.
+    func takeTurn(for peer: NodeID, bytes: Int, in group: Group) {
+        guard let place = links.firstIndex(where: { $0.peer == peer }) else { return }
+        links[place].isQueued = false
+        let flow = group.ask { $0.flow(toFollower: place) }
+        guard flow.awaitsEntries, links[place].mayTakeTurn else { return }
+        guard group.log.isOnlyOnDisk(flow.next) else {
+            links[place].turnBytes = bytes
+            return group.step(.entriesAvailable)
+        }
+        let bytesMax = links[place].window.turnBytes
+        links[place].readBytes = bytesMax
+        links[place].window.change(by: bytesMax)
+        context.environment.fetch(
+            LogFetch(
+                group: group.id, purpose: .replication, log: group.log.file, from: flow.next,
+                through: group.core.lastIndex, maxBytes: bytesMax, follower: peer,
+                grant: MemoryGrant(for: .log, in: context.inbox.memory)))
+    }
+
+    /// Sends the entries that were read for a follower.
+    func finish(_ result: LogFetchResult, in group: Group) {
+        // A truncation or a snapshot may have made these frames obsolete.
+        let isCurrent = result.frames.headers.last.map { group.core.term(at: $0.index) == $0.term } ?? false
+        if let place = links.firstIndex(where: { $0.peer == result.fetch.follower }) {
+            links[place].window.change(by: -exchange(&links[place].readBytes, with: 0))
+            if isCurrent, !links[place].isStalled { links[place].turnBytes = result.frames.byteCount }
+            if result.failure != nil { links[place].pausedUntil = context.now + Self.readRetryInterval }
+        }
+        group.log.offer(isCurrent ? result.frames : FrameBatch()) { group.step(.entriesAvailable) }
+    }
+
+    var isReadingPaused: Bool { links.contains { $0.pausedUntil != nil } }
+
+    /// Whether a pause after a failed read has just ended.
+    func resumesReading(now: UInt64) -> Bool {
+        guard let place = links.firstIndex(where: { $0.pausedUntil ?? .max <= now }) else { return false }
+        links[place].pausedUntil = nil
+        return true
+    }
+}

@@ -1,0 +1,98 @@
+// Flow control between nodes. Raft bounds what one group has in flight to a follower; these windows bound the sum over
+// all groups. A follower acknowledges entries once they are on its disk. So a window also bounds what waits in the
+// transport, in the follower's inbox and for its log writers, and how long a small append can queue behind large ones.
+//
+// Groups that find a window full take turns. Entries are read from disk only in such a turn, when they can be sent.
+import Raft
+
+/// What one class of groups has in flight to one peer.
+final class SendWindow {
+    let peer: NodeID
+    fileprivate let isOfPartitions: Bool
+    fileprivate var bytesMax: Int
+    private let backlog: PeerBacklog
+    /// Entries that are unacknowledged, or are being read for the peer.
+    private var bytes: Int = 0
+    private var waiting: [Group] = []
+
+    fileprivate init(peer: NodeID, isOfPartitions: Bool, bytesMax: Int, backlog: PeerBacklog) {
+        (self.peer, self.isOfPartitions, self.bytesMax, self.backlog) = (peer, isOfPartitions, bytesMax, backlog)
+    }
+
+    /// The transport's queue counts too, because it may hold entries that their groups have given up. Partitions can
+    /// fill only half of it.
+    private var freeBytes: Int { min(bytesMax - bytes, (isOfPartitions ? 1 : 2) * bytesMax - backlog.bytes) }
+
+    /// What a group may send without waiting for its turn.
+    var openBytes: Int { waiting.isEmpty ? freeBytes : 0 }
+
+    /// The most that a group sends or reads in a turn, apart from a single larger entry.
+    var turnBytes: Int { min(bytesMax, SendWindows.turnBytesMax) }
+
+    fileprivate var hasTurn: Bool { !waiting.isEmpty && freeBytes > 0 }
+
+    func change(by more: Int) {
+        bytes += more
+        assert(bytes >= 0, "bytes leave a window once")
+    }
+
+    func enqueue(_ group: Group) { waiting.append(group) }
+
+    func remove(_ group: Group) { waiting.removeAll { $0 === group } }
+
+    fileprivate func serve() {
+        while hasTurn {
+            let group = waiting.removeFirst()
+            group.followers.takeTurn(for: peer, bytes: waiting.isEmpty ? freeBytes : turnBytes, in: group)
+        }
+    }
+
+    fileprivate func removeAll() { waiting = [] }
+}
+
+/// The windows of a node. The groups of the system have their own, so that they never wait for partitions.
+final class SendWindows {
+    /// The bounds of a window. Both windows of a peer fit into the transport's queue.
+    static let bytesMax: Int = 32 * 1024 * 1024
+    static let bytesMin: Int = 16 * 1024
+    /// As much as one append holds.
+    static let turnBytesMax: Int = 1024 * 1024
+
+    private let outbox: Outbox
+    private let shareBytes: Int
+    private var peerCount: Int
+    private var windows: [SendWindow] = []
+
+    init(outbox: Outbox, memory: MemoryBudget, peerCount: Int) {
+        (self.outbox, shareBytes, self.peerCount) = (outbox, memory.shareBytes(of: .peers), peerCount)
+    }
+
+    private var windowBytes: Int { min(max(shareBytes / max(peerCount, 1), Self.bytesMin), Self.bytesMax) }
+
+    func setPeerCount(_ count: Int) {
+        peerCount = count
+        for window in windows { window.bytesMax = windowBytes }
+    }
+
+    func window(to peer: NodeID, for group: GroupID) -> SendWindow {
+        let isPartition = group >= .firstPartition
+        if let known = windows.first(where: { $0.peer == peer && $0.isOfPartitions == isPartition }) { return known }
+        let window = SendWindow(
+            peer: peer, isOfPartitions: isPartition, bytesMax: windowBytes, backlog: outbox.backlog(of: peer))
+        windows.append(window)
+        return window
+    }
+
+    /// Whether ``serve()`` has something to do.
+    var hasTurns: Bool { windows.contains { $0.hasTurn } }
+
+    /// Gives the waiting groups their turns, as far as the windows have space.
+    func serve() {
+        for window in windows where window.hasTurn { window.serve() }
+    }
+
+    /// Lets go of the waiting groups.
+    func removeAll() {
+        for window in windows { window.removeAll() }
+    }
+}
