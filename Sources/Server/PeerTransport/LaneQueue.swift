@@ -21,7 +21,8 @@ final class LaneQueue: Sendable {
         if isFirst { ring.yield() }
     }
 
-    /// Everything queued, joined into batches of at most `batchBytesMax` unless a single one is larger.
+    /// Everything queued, joined into batches of at most `batchBytesMax` unless a single one is larger. Call it again
+    /// once those are written.
     func take(batchBytesMax: Int) -> [[UInt8]] {
         state.withLock { $0.take(batchBytesMax: batchBytesMax) }
     }

@@ -57,6 +57,8 @@ package final class PeerNetwork: PeerTransport {
     private let failures = Mutex<[ListenAddress: String]>([:])
     /// The pause before the next dial of each address that has no link.
     private let pauses: Mutex<[ListenAddress: Task<Void, any Error>]> = Mutex([:])
+    /// Counts what waits on the lanes that the host does not watch.
+    private let backlog: PeerBacklog
     private let refusedCertificates = RefusedPeers()
     private let sends = Atomic<UInt64>(0)
     private let droppedBefore = Atomic<UInt64>(0)
@@ -72,11 +74,14 @@ package final class PeerNetwork: PeerTransport {
         self.directory = directory
         handshake = PeerHandshake(directory: directory, liveness: Self.liveness)
         self.inbox = inbox
+        backlog = PeerBacklog(memory: inbox.memory)
         self.logger = logger
         self.refused = refused
     }
 
     package func send(_ messages: PeerBatch, lane: PeerLane, to peer: NodeID) {
+        var messages = messages
+        if lane != .bulk { messages.backlog = backlog }
         connections.withLock { $0[peer]?.channel }?.push(messages, lane: lane)
         if sends.wrappingAdd(1, ordering: .relaxed).newValue.isMultiple(of: Self.sendsPerLook) { reportDrops() }
     }

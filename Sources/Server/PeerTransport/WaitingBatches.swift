@@ -7,11 +7,14 @@ struct WaitingBatches {
         var batch: PeerBatch
         /// The batch's heartbeats; nil if it holds any other message, or if the lane doesn't replace heartbeats.
         var heartbeats: Set<HeartbeatKey>?
+        var share: PeerBacklog.Share?
     }
 
     private let bytesMax: Int
     private let replacesHeartbeats: Bool
     private var waiting: [Waiting] = []
+    /// Counts the batches that are being written, until the next ``take(batchBytesMax:)``.
+    private var taken: [PeerBacklog.Share] = []
     private(set) var bytes = 0
     private(set) var dropped: UInt64 = 0
 
@@ -37,15 +40,17 @@ struct WaitingBatches {
             dropped += 1
             return false
         }
-        waiting.append(Waiting(batch: batch, heartbeats: heartbeats))
+        waiting.append(Waiting(batch: batch, heartbeats: heartbeats, share: batch.beginWaiting()))
         bytes += batch.byteCount
         return true
     }
 
     /// Everything that waits, joined into batches of at most `batchBytesMax` unless a single one is larger.
+    /// Call it again once those are written.
     mutating func take(batchBytesMax: Int) -> [[UInt8]] {
         let batches = waiting
         waiting = []
+        taken = batches.compactMap(\.share)
         bytes = 0
         var joined: [[UInt8]] = []
         for batch in batches.map(\.batch.joined) {

@@ -74,8 +74,8 @@ final class GRPCPeerChannel<Transport: ClientTransport>: PeerChannel {
         _ = try await call(options) { writer in
             try await writer.write(.with { $0.identity = identity })
             for await _ in queue.arrivals {
-                for batch in queue.take(batchBytesMax: PeerLimits.batchBytesMax) {
-                    try await writer.write(.with { $0.messages = Data(batch) })
+                while case let batches = queue.take(batchBytesMax: PeerLimits.batchBytesMax), !batches.isEmpty {
+                    for batch in batches { try await writer.write(.with { $0.messages = Data(batch) }) }
                 }
             }
         }

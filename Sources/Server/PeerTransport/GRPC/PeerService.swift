@@ -133,6 +133,10 @@ package struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
         while let batch = try await iterator.next(), !isReplaced.isSet {
             connection.note()
             inbox.post(.received(from: peer, messages: Array(batch.messages)), lane: lane)
+            // The stream's flow control then slows the peer down, and leaves its other streams alone.
+            while lane == .bulk, inbox.isBacklogged, !isReplaced.isSet {
+                try await Task.sleep(for: .milliseconds(PeerLimits.backlogCheckMilliseconds))
+            }
         }
         return Strata_V1_PeerSummary()
     }

@@ -153,15 +153,18 @@ final class BulkLane: Sendable {
         }
         if bytes == 0, batch.byteCount <= Self.directBytesMax, writer.writesDirectly {
             guard let rest = writer.writeNow(batch.joined) else { return }
-            return write(rest.readableBytes) { rest }
+            return write(rest.readableBytes, batch.beginWaiting()) { rest }
         }
-        write(batch.byteCount) { [writer] in writer.encode(batch) }
+        write(batch.byteCount, batch.beginWaiting()) { [writer] in writer.encode(batch) }
     }
 
-    private func write(_ count: Int, _ frame: @escaping @Sendable () -> ByteBuffer) {
+    private func write(_ count: Int, _ share: PeerBacklog.Share?, _ frame: @escaping @Sendable () -> ByteBuffer) {
         waiting.wrappingAdd(count, ordering: .relaxed)
         writer.channel.eventLoop.execute { [self] in
-            writer.channel.writeAndFlush(frame()).whenComplete { [self] _ in
+            let frame = frame()
+            share?.noteBuffer(bytes: frame.capacity)
+            writer.channel.writeAndFlush(frame).whenComplete { [self] _ in
+                withExtendedLifetime(share) {}
                 waiting.wrappingSubtract(count, ordering: .releasing)
             }
         }

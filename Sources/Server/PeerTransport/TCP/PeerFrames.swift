@@ -32,6 +32,9 @@ struct PeerFrameCutter {
         self.frameBytesMax = frameBytesMax
     }
 
+    /// The memory of the unfinished frame.
+    var heldBytes: Int { frame.capacity }
+
     enum Failure: Error, CustomStringConvertible {
         case tooLong(Int, limit: Int)
         var description: String {

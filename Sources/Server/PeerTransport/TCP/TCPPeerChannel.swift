@@ -91,7 +91,7 @@ final class TCPPeerChannel: PeerChannel {
         case .bulk: bulk.push(batch)
         case .snapshot:
             switch snapshots {
-            case .thread(let sender): sender.push(batch.joined)
+            case .thread(let sender): sender.push(batch.joined, share: batch.beginWaiting())
             case .eventLoop(let sender): sender.push(batch)
             }
         }

@@ -30,6 +30,8 @@ package struct TCPPeerListener: Service {
         let snapshots = SnapshotReceivers(inbox: inbox, logger: logger)
         self.snapshots = snapshots
         let refused = RefusedPeers()
+        // A connection keeps a few buffers of its last size.
+        let readBytesMax = min(max(inbox.memory.shareBytes(of: .peers) / 64, 1 << 16), 1 << 20)
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelInitializer {
@@ -37,8 +39,7 @@ package struct TCPPeerListener: Service {
             }
             .childChannelOption(
                 .recvAllocator,
-                value: AdaptiveRecvByteBufferAllocator(
-                    minimum: 4096, initial: 4096, maximum: 1_048_576)
+                value: AdaptiveRecvByteBufferAllocator(minimum: 4096, initial: 4096, maximum: readBytesMax)
             )
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -65,9 +66,10 @@ package struct TCPPeerListener: Service {
 }
 
 /// Posts the frames of one incoming connection to the host. Runs on the connection's event loop. An unencrypted
-/// snapshot lane leaves the event loop after the hello.
-final class PeerFrameReceiver: ChannelInboundHandler {
+/// snapshot lane leaves the event loop after the hello. A bulk lane is not read while the host is backlogged.
+final class PeerFrameReceiver: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
+    typealias OutboundIn = NIOAny
 
     private let directory: PeerDirectory
     private let inbox: HostInbox
@@ -83,11 +85,16 @@ final class PeerFrameReceiver: ChannelInboundHandler {
     private var isClosed = false
     /// Closes a connection that sends no hello in time.
     private var helloDeadline: Scheduled<Void>?
+    /// Repeats a read that was held back.
+    private var heldRead: Scheduled<Void>?
+    /// Counts the unfinished frame.
+    private let grant: MemoryGrant
 
     init(
         directory: PeerDirectory, inbox: HostInbox, snapshots: SnapshotReceivers, accepted: AcceptedConnection? = nil,
         gate: ConnectionGate? = nil, refused: RefusedPeers = RefusedPeers(), logger: Logger
     ) {
+        grant = MemoryGrant(for: .peers, in: inbox.memory)
         self.accepted = accepted
         self.gate = gate
         self.refused = refused
@@ -106,6 +113,18 @@ final class PeerFrameReceiver: ChannelInboundHandler {
 
     func handlerRemoved(context: ChannelHandlerContext) {
         helloDeadline?.cancel()
+        heldRead?.cancel()
+        grant.resize(to: 0)
+    }
+
+    func read(context: ChannelHandlerContext) {
+        guard connection?.lane == .bulk, inbox.isBacklogged else { return context.read() }
+        guard heldRead == nil else { return }
+        let pause = TimeAmount.milliseconds(PeerLimits.backlogCheckMilliseconds)
+        heldRead = context.eventLoop.assumeIsolated().scheduleTask(in: pause) { [self] in
+            heldRead = nil
+            read(context: context)
+        }
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -129,6 +148,7 @@ final class PeerFrameReceiver: ChannelInboundHandler {
                 connection.note()
                 events.append(.received(from: connection.peer, messages: frame))
             }
+            grant.resize(to: cutter.heldBytes)
             deliver(events, on: context.eventLoop)
         } catch {
             deliver(events, on: context.eventLoop)

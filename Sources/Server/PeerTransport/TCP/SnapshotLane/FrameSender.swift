@@ -2,6 +2,7 @@
 // into which it was read straight to the socket; through an event loop it would be copied once more and wake one more
 // thread.
 import Base
+import Cluster
 import Foundation
 import Synchronization
 
@@ -10,7 +11,7 @@ final class FrameSender: @unchecked Sendable {
     private let condition = NSCondition()
     private let socket: FrameSocket
     private let waitingBytesMax: Int
-    private var queue: [[UInt8]] = []
+    private var queue: [(frame: [UInt8], share: PeerBacklog.Share?)] = []
     private var waitingBytes = 0
     /// Bytes of the first frame that are written.
     private var sent = 0
@@ -35,7 +36,7 @@ final class FrameSender: @unchecked Sendable {
 
     /// If nothing is queued, writes as much of a frame as fits on the caller's thread, which has it in its CPU cache.
     /// Queues the rest. Drops the frame if the queue is full or the sender has stopped. Never waits for the peer.
-    func push(_ frame: [UInt8]) {
+    func push(_ frame: [UInt8], share: PeerBacklog.Share? = nil) {
         condition.lock()
         defer { condition.unlock() }
         guard !hasEnded, waitingBytes + frame.count <= waitingBytesMax else {
@@ -48,7 +49,7 @@ final class FrameSender: @unchecked Sendable {
             done = (try? socket.write(frame, sent: 0, waits: false)) ?? 0
             if done == frame.count + FrameSocket.lengthBytes { return }
         }
-        queue.append(frame)
+        queue.append((frame, share))
         waitingBytes += frame.count
         if queue.count == 1 {
             sent = done
@@ -81,7 +82,7 @@ final class FrameSender: @unchecked Sendable {
         condition.lock()
         defer { condition.unlock() }
         while queue.isEmpty, !hasEnded { condition.wait() }
-        return hasEnded ? nil : (queue[0], sent)
+        return hasEnded ? nil : (queue[0].frame, sent)
     }
 
     private func done(_ frame: [UInt8]) {

@@ -16,13 +16,15 @@ struct FrameSource {
 
     private let read: Read
     private var rest: ByteBuffer
-    private let pool = ChunkPool()
+    private let pool: ChunkPool
     private var failure: FrameSocket.Failure?
 
     /// - Parameters:
     ///   - rest: the beginning of the stream.
+    ///   - memory: counts the chunks.
     ///   - read: reads the remainder.
-    init(rest: ByteBuffer, read: @escaping Read) {
+    init(rest: ByteBuffer, memory: MemoryBudget = .unlimited, read: @escaping Read) {
+        pool = ChunkPool(memory: memory)
         self.read = read
         self.rest = rest
     }

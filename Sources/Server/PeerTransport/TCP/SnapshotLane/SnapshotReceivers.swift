@@ -35,7 +35,7 @@ final class SnapshotReceivers: Sendable {
     }
 
     private func begin(_ peer: NodeID, _ number: Int, _ socket: FrameSocket, _ rest: ByteBuffer) -> FrameReceiver {
-        FrameReceiver(socket, rest: rest, name: "strata-receive") { [inbox] frame in
+        FrameReceiver(socket, rest: rest, name: "strata-receive", memory: inbox.memory) { [inbox] frame in
             switch frame {
             case .batch(let messages): inbox.post(.received(from: peer, messages: messages), lane: .snapshot)
             case .chunk(let chunk): inbox.post(.receivedChunk(from: peer, chunk), lane: .snapshot)
