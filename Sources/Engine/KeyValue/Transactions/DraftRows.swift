@@ -24,6 +24,19 @@ final class DraftRows: KeyspaceWriter {
         }
     }
 
+    /// Rows below that a walk has read, and that a condition covers for the same reading.
+    private struct Walked {
+        let from: [UInt8]
+        let to: [UInt8]?
+        let reading: DraftReading
+
+        func contains(_ row: [UInt8]) -> Bool {
+            KeyRange.span(from: from, to: to).contains(row) && KeyDatabase(ofRow: row) == KeyDatabase(ofRow: from)
+        }
+    }
+
+    /// The memory of a change, a read or a condition beside its bytes: in its table, and again in the effects.
+    private static let bytesPerItem: Int = 256
     /// The expired keys that one attempt can have deleted, and their bytes.
     private static let expiredMax: (count: Int, bytes: Int) = (KeyspaceLimits.stepsMax / 2, 8 << 20)
 
@@ -39,12 +52,20 @@ final class DraftRows: KeyspaceWriter {
     private(set) var conditions: [KeyComparison] = []
     private(set) var expired: [[UInt8]] = []
     private(set) var readCount: Int = 0
+    /// The searches that ranges have made among the draft's own records.
+    private(set) var searchCount: Int = 0
 
     private let base: any KeyspaceReader
     private let now: Int64
     private let bytesMax: Int
     private var bytes: Int = 0
     private var expiredBytes: Int = 0
+    /// The keys in `changes` that have a record; nil until a range is read.
+    private var written: SortedKeys?
+    /// The draft hides all rows here, so a loop that deletes the first keys of a range passes each of them once.
+    private var hidden: Walked?
+    /// The last range that was counted to its end. Changes keep its count true.
+    private var counted: (range: Walked, count: Int)?
 
     init(base: any KeyspaceReader, now: Int64, bytesMax: Int) {
         (self.base, self.now, self.bytesMax) = (base, now, bytesMax)
@@ -56,6 +77,9 @@ final class DraftRows: KeyspaceWriter {
     var hasHistory: Bool { false }
 
     var comparisons: [KeyComparison] { revisions.map { $1.comparison(of: $0) } }
+    var memoryBytes: Int {
+        bytes + expiredBytes + (changes.count + revisions.count + conditions.count) * Self.bytesPerItem
+    }
     var hasMoreExpired: Bool { expired.count >= Self.expiredMax.count || expiredBytes >= Self.expiredMax.bytes }
 
     // MARK: reading
@@ -74,30 +98,59 @@ final class DraftRows: KeyspaceWriter {
         from: [UInt8], to: [UInt8]?, at revision: UInt64?, withValues: Bool,
         _ body: (KeyRecord) throws(KeyspaceError) -> Bool
     ) throws(KeyspaceError) {
-        let (span, database): (KeyRange, KeyDatabase) = (.span(from: from, to: to), KeyDatabase(ofRow: from))
-        var own = changes.values.compactMap { $0 }
-            .filter { span.contains($0.key) && KeyDatabase(ofRow: $0.key) == database }
-            .sorted { $1.key.lexicographicallyPrecedes($0.key) }
+        let (span, database) = (Walked(from: from, to: to, reading: reading), KeyDatabase(ofRow: from))
+        if written == nil {
+            written = SortedKeys()
+            for (row, record) in changes where record != nil { written?.insert(row) }
+        }
+        var own = writtenKey(from: from, isAfter: false, in: span)
         var (continues, end): (Bool, [UInt8]?) = (true, to)
+        func visitOwn(through last: [UInt8]?) throws(KeyspaceError) {
+            while continues, let key = own, last?.lexicographicallyPrecedes(key) != true {
+                if case let record?? = changes[key] { continues = try body(record) }
+                own = writtenKey(from: key, isAfter: true, in: span)
+            }
+        }
         var names: NameDigest? = if case .names(let pattern) = reading { NameDigest(matching: pattern) } else { nil }
         if !cleared.contains(database) {
-            try base.forEachRecord(from: from, to: to, at: nil, withValues: withValues) {
+            let start = firstRow(of: span)
+            var (lastOfHidden, isAllHidden) = (start, true)
+            try base.forEachRecord(from: start, to: to, at: nil, withValues: withValues) {
                 (record) throws(KeyspaceError) in
                 let isLive = try noteRead(of: record.key, record)
-                while continues, let next = own.last, !record.key.lexicographicallyPrecedes(next.key) {
-                    continues = try body(own.removeLast())
-                }
-                if continues, isLive, changes[record.key] == nil { continues = try body(record) }
+                let isShown = isLive && changes[record.key] == nil
+                if isAllHidden { (lastOfHidden, isAllHidden) = (record.key, !isShown) }
+                try visitOwn(through: record.key)
+                if continues, isShown { continues = try body(record) }
                 if !continues { end = record.key }
                 if continues, isLive { names?.add(KeyDatabase.key(ofRow: record.key)) }
                 return continues
             }
             // The end of another database's rows is no key.
             let last = end.flatMap { KeyDatabase(ofRow: $0) == database ? KeyDatabase.key(ofRow: $0) : nil }
-            let walked: KeyRange = .span(from: KeyDatabase.key(ofRow: from), to: last)
-            try note(walked, in: database, names, bytes: from.count)
+            let walked: KeyRange = .span(from: KeyDatabase.key(ofRow: start), to: last)
+            try note(walked, in: database, names, bytes: start.count)
+            if !changes.isEmpty { hidden = Walked(from: from, to: lastOfHidden, reading: reading) }
         }
-        while continues, let next = own.popLast() { continues = try body(next) }
+        try visitOwn(through: nil)
+    }
+
+    /// Where a walk of the rows below begins.
+    private func firstRow(of span: Walked) -> [UInt8] {
+        guard let hidden, hidden.reading == span.reading, hidden.contains(span.from), let end = hidden.to,
+            span.contains(end)
+        else { return span.from }
+        return end
+    }
+
+    private func writtenKey(from: [UInt8], isAfter: Bool, in span: Walked) -> [UInt8]? {
+        searchCount += 1
+        var key = written?.first(from: from, isAfter: isAfter)
+        // The rows of the other databases lie among those of database 0.
+        if let row = key, KeyDatabase(ofRow: span.from) == .zero, KeyDatabase(ofRow: row) != .zero {
+            key = written?.first(from: KeyDatabase.rows.to)
+        }
+        return key.flatMap { span.contains($0) ? $0 : nil }
     }
 
     private func note(
@@ -117,11 +170,15 @@ final class DraftRows: KeyspaceWriter {
     }
 
     func count(from: [UInt8], to: [UInt8]?, at revision: UInt64?, limit: Int) throws(KeyspaceError) -> Int {
+        if let (range, count) = counted, range.from == from, range.to == to, range.reading == reading {
+            return min(count, limit)
+        }
         var count = 0
         try forEachRecord(from: from, to: to, at: nil, withValues: false) { (_) throws(KeyspaceError) in
             count += 1
             return count < limit
         }
+        if count < limit { counted = (Walked(from: from, to: to, reading: reading), count) }
         return min(count, limit)
     }
 
@@ -180,6 +237,7 @@ final class DraftRows: KeyspaceWriter {
 
     func deleteAll(in database: KeyDatabase, countsNet: Bool) throws(KeyspaceError) {
         changes = changes.filter { KeyDatabase(ofRow: $0.key) != database }
+        (written, counted) = (nil, nil)
         if !cleared.contains(database) { cleared.append(database) }
     }
 
@@ -198,6 +256,14 @@ final class DraftRows: KeyspaceWriter {
 
     private func change(_ key: [UInt8], to record: KeyRecord?) throws(KeyspaceError) {
         let former = changes.updateValue(record, forKey: key)
+        let wasWritten = former.map { $0 != nil } ?? false
+        if record != nil, !wasWritten { written?.insert(key) }
+        if record == nil, wasWritten { written?.remove(key) }
+        if counted?.range.contains(key) == true {
+            let isBelow = former == nil && !cleared.contains(KeyDatabase(ofRow: key))
+            let existed = isBelow ? try base.record(of: key, at: nil)?.isExpired(at: now) == false : wasWritten
+            counted?.count += (record == nil ? 0 : 1) - (existed ? 1 : 0)
+        }
         try add(bytes: (record?.value.count ?? 0) - (former??.value.count ?? 0) + (former == nil ? key.count : 0))
         guard changes.count > KeyspaceLimits.stepsMax else { return }
         throw .refused(.tooLarge("one call can change at most \(KeyspaceLimits.stepsMax) keys; send several"))

@@ -68,6 +68,8 @@ package final class KeyDraft {
     }
 
     package var hasWrites: Bool { !rows.changes.isEmpty || !rows.cleared.isEmpty }
+    /// About the memory that the draft and its ``effects`` hold.
+    package var memoryBytes: Int { rows.memoryBytes }
     package var hasReads: Bool { rows.readCount > 0 }
     /// Whether all reads were of one moment. Then a draft without writes needs no condition.
     package var isOfOneMoment: Bool { rows.readCount <= 1 || isUnchanged() }
