@@ -28,6 +28,9 @@ private final class AllChanges: WatchHistory {
     }
 
     let state = Mutex(State())
+    let index: ChangeIndex
+
+    init(index: ChangeIndex) { self.index = index }
 
     func events(_ query: WatchQuery, from: UInt64, through: UInt64) -> [KeyEvent] {
         state.withLock { $0.events }
@@ -42,6 +45,11 @@ private final class AllChanges: WatchHistory {
         guard let floor = bounds().floor else { throw .refused(.historyIsOff) }
         guard revision >= floor else { throw .refused(.compacted(floor: floor)) }
         let last = min(revision + 6, bounds().revision)
+        var chunk = ChangeChunk.Builder()
+        for event in events(WatchQuery(.all), from: revision, through: last) {
+            chunk.add(event.kind, key: event.record.key, revision: event.record.modRevision)
+        }
+        if revision <= last { index.insert(chunk.finish(revision...last)) }
         return WatchBatch(events: events(query, from: revision, through: last), revision: last)
     }
 }
@@ -91,11 +99,13 @@ private final class Listener: Sendable {
 
 private struct Replica {
     let tasks = HeldTasks()
-    let all = AllChanges()
+    let all: AllChanges
     let hub: WatchHub
 
     init(ringBytes: Int = 1 << 24, hasHistory: Bool = false) {
-        hub = WatchHub(ring: ChangeRing(bytesMax: ringBytes), history: all, blocking: tasks)
+        let ring = ChangeRing(bytesMax: ringBytes)
+        all = AllChanges(index: ring.index)
+        hub = WatchHub(ring: ring, history: all, blocking: tasks)
         all.state.withLock { $0.floor = hasHistory ? 0 : nil }
     }
 

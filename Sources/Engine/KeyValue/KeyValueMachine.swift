@@ -43,6 +43,8 @@ public final class KeyValueMachine: StateMachine {
     /// `sessions` and `chains` must be reloaded, after a snapshot or a skipped entry.
     private var mustReadSessions = false
     private let diagnostics: Diagnostics
+    /// Counts the sessions and the leases. They are replicated, so the budget never limits them.
+    private let tables: MemoryGrant
 
     /// Creates the state machine and loads the sessions from the store.
     ///
@@ -63,7 +65,8 @@ public final class KeyValueMachine: StateMachine {
     package init(
         store: any KeyValueStore, snapshots: (any SnapshotStore)? = nil, limits: SessionLimits = SessionLimits(),
         diagnostics: Diagnostics = Diagnostics(), clock: @escaping @Sendable () -> UInt64,
-        wallClock: @escaping @Sendable () -> Int64, seed: UInt64, ringBytes: Int = WatchLimits.ringBytes
+        wallClock: @escaping @Sendable () -> Int64, seed: UInt64, ringBytes: Int = WatchLimits.ringBytes,
+        memory: MemoryBudget = .unlimited
     ) throws(StorageError) {
         let sessions = try SessionTable(limits: limits, store: store)
         let stored = try KeyspaceStatus.Stored(store)
@@ -76,7 +79,8 @@ public final class KeyValueMachine: StateMachine {
         self.sessions = sessions
         self.rows = rows
         writer = CommandWriter(rows: rows)
-        changes = ChangeRing(bytesMax: ringBytes)
+        tables = MemoryGrant(for: .store, in: memory)
+        changes = ChangeRing(bytesMax: ringBytes, memory: memory)
         var random = SeededRandom(seed: seed)
         marker = max(random.next(), 1)
         snapshotStore = snapshots
@@ -174,6 +178,14 @@ public final class KeyValueMachine: StateMachine {
         applied = stored.index
         status.reset(to: stored)
         changes.reset(to: stored.state?.revision ?? 0)
+        countTables()
+    }
+
+    private func countTables() {
+        // A hash table is about half full.
+        let bytes = sessions.memoryBytes + Int(state?.leaseCount ?? 0) * 2 * (MemoryLayout<LeaseRow>.stride + 8)
+        let steps = bytes - bytes % MemoryBudget.smallBytesMax
+        if steps != tables.bytes { tables.resize(to: steps) }
     }
 
     /// The most bytes that the host's thread applies in one turn.
@@ -262,6 +274,7 @@ public final class KeyValueMachine: StateMachine {
             status.saw(time: sessions.latestTime)
         }
         status.saw(time: stamp.time)
+        defer { countTables() }
         // Revisions begin with the first list that carries a keyspace stamp.
         let before =
             state ?? stamp.keyspace.map { KeyspaceState(marker: max($0.marker, 1), base: store.lastSequence) }

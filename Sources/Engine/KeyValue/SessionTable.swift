@@ -8,6 +8,7 @@ struct SessionTable {
     let limits: SessionLimits
     private var slots: [ClientSession?] = []
     private var slotByClient: [UInt64: Int] = [:]
+    private var answerCapacity: Int = 0
 
     /// The highest slot count accepted from a store. Loading costs one point read per slot.
     static let slotsMax: UInt64 = 1 << 16
@@ -33,8 +34,14 @@ struct SessionTable {
                 throw .invalidBatch("client session \(slot) is damaged; restore this node's data folder from another")
             }
             slots.append(session)
+            answerCapacity += session.answers.capacity
             slotByClient[session.client] = slot
         }
+    }
+
+    /// About the memory that the table holds. The bytes of kept answers are only in the store.
+    var memoryBytes: Int {
+        slots.capacity * (MemoryLayout<ClientSession?>.stride + 64) + answerCapacity * MemoryLayout<KeptAnswer>.stride
     }
 
     /// The newest time that a session has seen.
@@ -53,7 +60,9 @@ struct SessionTable {
         guard var session = slots[slot] else { return }
         // Drop the stored reference during the mutation, to avoid a copy-on-write of the answers.
         slots[slot] = nil
+        answerCapacity -= session.answers.capacity
         for sequence in body(&session) { batch.deleteRow(key: Self.answerKey(slot, sequence: sequence)) }
+        answerCapacity += session.answers.capacity
         slots[slot] = session
     }
 
@@ -85,6 +94,7 @@ struct SessionTable {
     private mutating func empty(_ slot: Int, into batch: inout WriteBatch) {
         guard let old = slots[slot].take() else { return }
         slotByClient[old.client] = nil
+        answerCapacity -= old.answers.capacity
         for sequence in old.answerRows { batch.deleteRow(key: Self.answerKey(slot, sequence: sequence)) }
     }
 

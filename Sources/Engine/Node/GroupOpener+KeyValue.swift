@@ -64,8 +64,7 @@ extension GroupOpener {
         do throws(StorageError) {
             let machine = try KeyValueMachine(
                 store: opened.store, snapshots: opened.snapshots, limits: options.sessions, diagnostics: diagnostics,
-                clock: clock, wallClock: options.wallClock, seed: options.seed,
-                ringBytes: min(WatchLimits.ringBytes, host.inbox.memory.ceilingBytes(of: .changes)))
+                clock: clock, wallClock: options.wallClock, seed: options.seed, memory: host.inbox.memory)
             opened.group.start(.keyValue, on: host, machine: machine, durability: options.durability)
             return (files, place, opened.store, machine)
         } catch {

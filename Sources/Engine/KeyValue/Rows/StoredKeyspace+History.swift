@@ -113,34 +113,54 @@ extension StoredKeyspace {
 
     /// The events of whole revisions from `first` through `last`. It stops after the revision in which the events reach
     /// `bytesMax`, or in which it has looked at `changesMax` changes, so the batch may be empty and still not the last.
+    /// - Parameter index: has the changes that earlier calls have read, and gets those that this one reads.
     func events(
         in range: KeyRange, from first: UInt64, through last: UInt64 = .max, withPrevious: Bool, bytesMax: Int,
-        changesMax: Int = 4096
+        changesMax: Int = ChangeChunk.changesMax, sharing index: ChangeIndex? = nil
     ) throws(KeyspaceError) -> WatchBatch {
         guard hasHistory else { throw .refused(.historyIsOff) }
         guard first >= floor else { throw .refused(.compacted(floor: floor)) }
         var batch = WatchBatch(events: [], revision: min(last, revision))
         guard first <= batch.revision else { return batch }
+        let chunk: ChangeChunk
+        if let known = index?.chunk(with: first) {
+            chunk = known
+        } else {
+            chunk = try changes(
+                in: first...min(batch.revision, index?.endOfGap(at: first) ?? .max), countMax: changesMax)
+            index?.insert(chunk)
+        }
+        batch.revision = min(batch.revision, chunk.revisions.upperBound)
         var bytes = 0
-        var looked = 0
-        var current: UInt64 = 0
-        try forEachChangesRow(from: first) { (row) throws(KeyspaceError) in
-            for change in row.changes where change.revision >= first {
-                guard change.revision <= batch.revision else { return false }
-                if change.revision != current, looked > 0, bytes >= bytesMax || looked >= changesMax {
-                    batch.revision = change.revision - 1
+        for place in chunk.places(in: range, from: first) where chunk.revision(at: place) <= batch.revision {
+            let change = chunk.change(at: place)
+            if bytes >= bytesMax, let previous = batch.events.last, previous.record.modRevision != change.revision {
+                batch.revision = change.revision - 1
+                break
+            }
+            let event = try event(of: change, withPrevious: withPrevious)
+            bytes += change.key.count + event.record.value.count + (event.previous?.value.count ?? 0)
+            batch.events.append(event)
+        }
+        return batch
+    }
+
+    /// Reads the first of some revisions, until it has `countMax` changes or their keys fill a batch.
+    private func changes(in revisions: ClosedRange<UInt64>, countMax: Int) throws(KeyspaceError) -> ChangeChunk {
+        var builder = ChangeChunk.Builder()
+        var last = revisions.upperBound
+        try forEachChangesRow(from: revisions.lowerBound) { (row) throws(KeyspaceError) in
+            for change in row.changes where change.revision >= revisions.lowerBound {
+                guard change.revision <= last else { return false }
+                if builder.isFull(before: change.revision, countMax: countMax) {
+                    last = change.revision - 1
                     return false
                 }
-                current = change.revision
-                looked += 1
-                guard range.contains(change.key) else { continue }
-                let event = try event(of: change, withPrevious: withPrevious)
-                bytes += change.key.count + event.record.value.count + (event.previous?.value.count ?? 0)
-                batch.events.append(event)
+                builder.add(change.kind, key: change.key, revision: change.revision)
             }
             return true
         }
-        return batch
+        return builder.finish(revisions.lowerBound...last)
     }
 
     private func event(of change: ChangesRow.Change, withPrevious: Bool) throws(KeyspaceError) -> KeyEvent {

@@ -15,6 +15,7 @@ struct ChangeList: Sendable {
         /// For ``ChangeList/event(at:)``.
         let offset: Int
         let byteCount: Int
+        let kind: KeyEvent.Kind
         /// 1 if it creates the key, -1 if it deletes it, else 0. Only known with history.
         let keysAdded: Int
     }
@@ -122,6 +123,7 @@ struct ChangeList: Sendable {
                 }
                 let change = Change(
                     revision: revision, key: key, offset: offset, byteCount: reader.position - offset,
+                    kind: flags & Self.isPut == 0 ? .delete : .put,
                     keysAdded: (flags & Self.isPut == 0 ? 0 : 1) - (flags & Self.hasPrevious == 0 ? 0 : 1))
                 guard body(change) else { return false }
             }

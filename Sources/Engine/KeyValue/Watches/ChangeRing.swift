@@ -1,6 +1,7 @@
 // The newest changes of the store, in memory. Every replica keeps them, also without watchers, so that a client can
 // resume on another member. The ring must never have a hole: what it can't continue, it forgets.
 import Base
+package import Cluster
 import Synchronization
 
 /// Bounds of the watches of one node.
@@ -9,12 +10,18 @@ package enum WatchLimits {
     package static let watchesMax: Int = 65_536
     /// The bytes of the keys that name the ranges of all open watches.
     package static let rangeBytesMax: Int = 16 * 1024 * 1024
-    /// The changes that stay in memory.
+    /// What a watch holds in the hub and in its stream, beside three copies of its range.
+    static let bytesPerWatch: Int = 1024
+    /// The changes that stay in memory, if they fit three quarters of the budget's share.
     package static let ringBytes: Int = 32 * 1024 * 1024
-    /// The ring grows by this factor before it drops changes that were not yet matched with the watches.
+    /// The index of past changes, if it fits the last quarter.
+    static let indexBytesMax: Int = 32 * 1024 * 1024
+    /// The ring grows by this factor, within the budget, before it drops changes that were not yet matched.
     static let ringGrowthMax: Int = 4
     /// The size after which a batch ends with the revision that it is in.
     package static let batchBytes: Int = 256 * 1024
+    /// The same while the budget has no room for changes.
+    static let smallBatchBytes: Int = 4 * 1024
     /// The watches that read history from the store at the same time.
     static let replaysMax: Int = 1
 }
@@ -54,10 +61,13 @@ package final class ChangeRing: Sendable {
         }
 
         /// Always keeps the newest entry.
-        mutating func trim(to bytesMax: Int) {
+        mutating func trim(to bytesMax: Int, within memory: MemoryBudget) {
             while byteCount > bytesMax, head < entries.count - 1 {
                 let isMatched = entries[head].through <= matched ?? .max
-                guard isMatched || byteCount / WatchLimits.ringGrowthMax > bytesMax else { break }
+                guard
+                    isMatched || byteCount / WatchLimits.ringGrowthMax > bytesMax
+                        || byteCount > memory.limitBytes(of: .changes)
+                else { break }
                 byteCount -= entries[head].byteCount
                 assert(entries[head].through > start, "the ring's entries are in the order of their revisions")
                 start = entries[head].through
@@ -67,13 +77,26 @@ package final class ChangeRing: Sendable {
             guard head > entries.count / 2 else { return }
             entries.removeFirst(head)
             head = 0
+            if entries.capacity > 8 * entries.count + 64 { entries = entries.map { $0 } }
         }
     }
 
+    /// The budget counts whole steps, so that most entries touch no counter.
+    private static let stepBytes: Int = 4096
+
+    let memory: MemoryBudget
+    /// The keys of past changes, both of the ring and of the stored history.
+    let index: ChangeIndex
     private let bytesMax: Int
+    private let grant: MemoryGrant
     private let state: Mutex<State> = Mutex(State())
 
-    package init(bytesMax: Int = WatchLimits.ringBytes) { self.bytesMax = bytesMax }
+    package init(bytesMax: Int = WatchLimits.ringBytes, memory: MemoryBudget = .unlimited) {
+        let quarter = memory.shareBytes(of: .changes) / 4
+        (self.bytesMax, self.memory) = (min(bytesMax, 3 * quarter), memory)
+        index = ChangeIndex(bytesMax: min(WatchLimits.indexBytesMax, quarter), memory: memory)
+        grant = MemoryGrant(for: .changes, in: memory)
+    }
 
     /// The memory that the changes hold.
     package var byteCount: Int { state.withLock { $0.byteCount } }
@@ -92,8 +115,9 @@ package final class ChangeRing: Sendable {
                 let entry = Entry(changes: changes, through: revision)
                 state.byteCount += entry.byteCount
                 state.entries.append(entry)
-                state.trim(to: bytesMax)
+                state.trim(to: bytesMax, within: memory)
             }
+            count(state.byteCount)
             return state.wake.take()
         }
         wake?()
@@ -103,9 +127,43 @@ package final class ChangeRing: Sendable {
     func reset(to revision: UInt64) {
         let wake: (@Sendable () -> Void)? = state.withLock { state in
             state.empty(at: revision)
+            count(0)
             return state.wake.take()
         }
         wake?()
+    }
+
+    /// Drops what the ring holds beyond its size, unless it is still needed. The next entry would do that too.
+    func shrink(unless isNeeded: (_ start: UInt64) -> Bool) {
+        let start = state.withLock { $0.byteCount > bytesMax && $0.head < $0.entries.count - 1 ? $0.start : nil }
+        guard let start, !isNeeded(start) else { return }
+        state.withLock { state in
+            state.trim(to: bytesMax, within: memory)
+            count(state.byteCount)
+        }
+    }
+
+    private func count(_ bytes: Int) {
+        let steps = bytes - bytes % Self.stepBytes
+        if steps != grant.bytes { grant.resize(to: steps) }
+    }
+
+    /// Only the entries with some ascending revisions, as a slice through `last` or the ring's end.
+    /// - Returns: nil if the ring lacks the revision `first`.
+    func slice(from first: UInt64, through last: UInt64, with revisions: some Sequence<UInt64>) -> Slice? {
+        state.withLock { state in
+            guard first > state.start, first <= state.newest else { return nil }
+            var slice = Slice(through: min(last, state.newest))
+            var covered: UInt64 = 0
+            for revision in revisions where revision > covered {
+                let place = state.entries[state.head...].partitioningIndex { $0.through >= revision }
+                guard place < state.entries.count else { break }
+                slice.lists.append(state.entries[place].changes)
+                covered = state.entries[place].through
+            }
+            slice.through = max(slice.through, covered)
+            return slice
+        }
     }
 
     /// The entries from the one with a revision on: at least one if there is any, and then up to `bytesMax`.

@@ -1,4 +1,5 @@
 // What a watch asks for, and what it is told.
+import Cluster
 
 /// One change of one key.
 package struct KeyEvent: Hashable, Sendable {
@@ -14,6 +15,11 @@ package struct KeyEvent: Hashable, Sendable {
         self.kind = kind
         self.record = record
         self.previous = previous
+    }
+
+    /// The memory of the event in a list, with the headers of its arrays.
+    var memoryBytes: Int {
+        MemoryLayout<KeyEvent>.stride + record.key.count + record.value.count + (previous?.value.count ?? 0) + 96
     }
 }
 
@@ -37,9 +43,30 @@ package struct WatchBatch: Hashable, Sendable {
     package var events: [KeyEvent]
     /// The watch has now seen everything through this revision, so a client resumes at the one after it.
     package var revision: UInt64
+    /// Counts the events of a large batch for as long as anybody has it.
+    var grant: MemoryGrant?
 
     package init(events: [KeyEvent], revision: UInt64) {
         self.events = events
         self.revision = revision
+    }
+
+    package static func == (left: WatchBatch, right: WatchBatch) -> Bool {
+        left.revision == right.revision && left.events == right.events
+    }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(revision) }
+}
+
+extension MemoryBudget {
+    /// The size after which the batch of a watch that is behind ends. Without memory, watches go on in small steps.
+    var watchBatchBytes: Int {
+        availableBytes(for: .changes) >= WatchLimits.batchBytes ? WatchLimits.batchBytes : WatchLimits.smallBatchBytes
+    }
+
+    /// Counts events; nil if they are few.
+    func grant(for events: some Sequence<KeyEvent>) -> MemoryGrant? {
+        let bytes = events.reduce(0) { $0 + $1.memoryBytes }
+        return bytes > Self.smallBytesMax ? MemoryGrant(bytes, for: .changes, in: self) : nil
     }
 }

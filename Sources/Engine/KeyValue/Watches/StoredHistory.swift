@@ -5,6 +5,7 @@ package import Storage
 /// The history of a store.
 private struct StoredHistory: WatchHistory {
     let store: any KeyValueStore
+    let ring: ChangeRing
 
     func bounds() throws(KeyspaceError) -> (revision: UInt64, floor: UInt64?) {
         let keyspace = try view()
@@ -17,7 +18,8 @@ private struct StoredHistory: WatchHistory {
         // A store that is being replaced may be behind what the watch has seen.
         guard revision <= keyspace.revision else { throw .refused(.futureRevision) }
         return try keyspace.events(
-            in: query.range, from: revision, withPrevious: query.returnsPrevious, bytesMax: WatchLimits.batchBytes)
+            in: query.range, from: revision, withPrevious: query.returnsPrevious,
+            bytesMax: ring.memory.watchBatchBytes, sharing: ring.index)
     }
 
     private func view() throws(KeyspaceError) -> StoredKeyspace<StoreRows> {
@@ -32,6 +34,7 @@ extension WatchHub {
     package convenience init(
         ring: ChangeRing, store: any KeyValueStore, blocking: any BlockingExecutor, matching: Matching? = nil
     ) {
-        self.init(ring: ring, history: StoredHistory(store: store), blocking: blocking, matching: matching)
+        let history = StoredHistory(store: store, ring: ring)
+        self.init(ring: ring, history: history, blocking: blocking, matching: matching)
     }
 }

@@ -2,17 +2,12 @@
 // may concern it. Each change is matched once against all ranges. A watcher that waits gets its events straight away;
 // any other only notes their revisions, and reads them from the ring or from history when it asks. So a watcher whose
 // keys do not change moves with the ring, at no cost. It must get each change once and in order, or an end.
+// Watchers that are behind share their reading through the ``ChangeIndex``.
+import Cluster
 
 /// The watchers of one node. It has no lock, no clock and no thread.
 struct WatchCursors: Sendable {
     typealias Completion = @Sendable (Result<WatchBatch, WatchEnd>) -> Void
-
-    /// A read of history, which ends with ``WatchCursors/finishReplay(of:_:)``.
-    struct Replay: Sendable {
-        let watcher: UInt64
-        let query: WatchQuery
-        let from: UInt64
-    }
 
     private struct Cursor {
         let query: WatchQuery
@@ -28,26 +23,38 @@ struct WatchCursors: Sendable {
         var end: WatchEnd?
 
         var isBehind: Bool { next <= lastMatch }
+        /// What the watcher has yet to get.
+        var remainder: WatchQuery { WatchQuery(query.range, from: next, returnsPrevious: query.returnsPrevious) }
     }
 
     /// What a watcher that is behind reads from the ring. Watchers with the same gap share one batch.
     private struct Gap: Hashable {
-        var query: WatchQuery
+        let query: WatchQuery
         let last: UInt64
     }
 
     /// The bytes of the ring that one turn matches, and that it reads for one watcher and for all that are behind.
     private static let sliceBytes: Int = 256 * 1024
     private static let catchUpBytesMax: Int = 8 * 1024 * 1024
+    /// A search in one chunk of the index costs as much as reading this many bytes.
+    private static let searchBytes: Int = 256
+    /// A read of the ring that passes fewer changes of other keys is not worth an index.
+    private static let passedChangesMin: Int = 256
+    private static let unsortedRoundCount: Int = 16
 
     private let ring: ChangeRing
     private var cursors: [UInt64: Cursor] = [:]
     private var index: WatchIndex = WatchIndex()
     /// The changes through this revision are matched.
     private(set) var matched: UInt64 = 0
-    /// Watchers that have asked and are behind, in the order of their turns; then those of them that need history.
+    /// Watchers that have asked and are behind: those of this round, those of the next, and those that need history.
+    private var round: ArraySlice<UInt64> = []
     private var behind: [UInt64] = []
-    private var toReplay: ArraySlice<UInt64> = []
+    private var toReplay: ReplayQueue = ReplayQueue()
+    /// The newest revision of a read of the ring that has mostly passed changes of other keys.
+    private var passedThrough: UInt64 = 0
+    /// The bytes of the ring that were read for watchers that are behind.
+    private(set) var catchUpBytes: Int = 0
     private var replayCount: Int = 0
     private var awaitingProgress: Set<UInt64> = []
     private var replies: [(Completion, Result<WatchBatch, WatchEnd>)] = []
@@ -56,7 +63,7 @@ struct WatchCursors: Sendable {
 
     var isEmpty: Bool { cursors.isEmpty }
     /// Whether ``catchUp()`` has work.
-    var hasBacklog: Bool { !behind.isEmpty }
+    var hasBacklog: Bool { !behind.isEmpty || !round.isEmpty }
 
     /// Removes the answers that are ready. The caller gives them to the watchers.
     mutating func drainReplies() -> [(Completion, Result<WatchBatch, WatchEnd>)] { exchange(&replies, with: []) }
@@ -73,7 +80,10 @@ struct WatchCursors: Sendable {
     mutating func remove(_ watcher: UInt64) {
         end(watcher, .closed)
         cursors[watcher] = nil
-        if cursors.isEmpty { ring.hold(after: nil) }
+        guard cursors.isEmpty else { return }
+        ring.hold(after: nil)
+        // The tables give their capacity back.
+        (cursors, index) = ([:], WatchIndex())
     }
 
     mutating func pull(_ watcher: UInt64, _ completion: @escaping Completion) {
@@ -115,12 +125,22 @@ struct WatchCursors: Sendable {
             wasInVain = matches.isEmpty && slice.through > matched
             advance(to: slice.through)
             var decoded: [WatchIndex.Place: KeyEvent] = [:]
+            let first = replies.count
             for match in matches { announce(match, in: slice, &decoded) }
+            if let grant = ring.memory.grant(for: decoded.values) { attach(grant, toRepliesFrom: first) }
         } else {
             skip(to: max(matched, ring.bounds.start))
         }
         for watcher in exchange(&awaitingProgress, with: []).sorted() { settle(watcher) }
         return wasInVain
+    }
+
+    private mutating func attach(_ grant: MemoryGrant, toRepliesFrom first: Int) {
+        for place in first..<replies.count {
+            guard case .success(var batch) = replies[place].1 else { continue }
+            batch.grant = grant
+            replies[place].1 = .success(batch)
+        }
     }
 
     private mutating func advance(to revision: UInt64) {
@@ -177,51 +197,89 @@ struct WatchCursors: Sendable {
     /// Reads the ring for watchers that have asked and are behind, in turns.
     mutating func catchUp() {
         var bytes = 0
+        defer { catchUpBytes &+= bytes }
         var read: [Gap: WatchBatch] = [:]
-        let waiting = exchange(&behind, with: [])
-        for (place, watcher) in waiting.enumerated() {
-            guard bytes < Self.catchUpBytesMax else { return behind.insert(contentsOf: waiting[place...], at: 0) }
-            guard let cursor = cursors[watcher], cursor.end == nil else { continue }
-            var gap = Gap(query: cursor.query, last: cursor.lastMatch)
-            gap.query.from = cursor.next
-            guard let batch = read[gap] ?? readRing(for: cursor, counting: &bytes) else {
-                toReplay.append(watcher)
+        if round.isEmpty { beginRound() }
+        while bytes < Self.catchUpBytesMax, let watcher = round.popFirst() {
+            guard var cursor = cursors[watcher], cursor.end == nil else { continue }
+            let chunk = passChunksWithoutChanges(&cursor, counting: &bytes)
+            cursors[watcher]?.next = cursor.next
+            let gap = Gap(query: cursor.remainder, last: cursor.lastMatch)
+            guard let batch = read[gap] ?? readRing(for: cursor, in: chunk, counting: &bytes) else {
+                toReplay.add(watcher, gap.query, isIndexed: chunk != nil)
                 continue
             }
-            if waiting.count > 1 { read[gap] = batch }
+            if !round.isEmpty { read[gap] = batch }
             cursors[watcher]?.isCatchingUp = false
             deliver(fromRing: batch, to: watcher, cursor.query)
         }
+        ring.shrink { start in cursors.values.contains { $0.end == nil && $0.isBehind && $0.next > start } }
     }
 
-    /// Nil if the ring does not reach back to the watcher.
-    private func readRing(for cursor: Cursor, counting bytes: inout Int) -> WatchBatch? {
-        let last = cursor.lastMatch
-        guard let slice = ring.slice(from: cursor.next, through: last, bytesMax: Self.sliceBytes)
-        else { return nil }
-        bytes += slice.lists.reduce(0) { $0 + $1.byteCount }
-        var batch = slice.batch(of: cursor.query.range, from: cursor.next)
-        if !cursor.query.returnsPrevious { batch.events = batch.events.withoutPrevious }
-        return batch
+    /// In a long round, watchers at near revisions follow each other, so that the index still has their chunk.
+    private mutating func beginRound() {
+        round = exchange(&behind, with: [])[...]
+        guard round.count > Self.unsortedRoundCount else { return }
+        round =
+            round.map { (watcher: $0, next: cursors[$0]?.next ?? 0) }.sorted { $0.next < $1.next }.map(\.watcher)[...]
     }
 
-    /// The next read of history that may begin.
-    mutating func beginReplay() -> Replay? {
-        while replayCount < WatchLimits.replaysMax, let watcher = toReplay.popFirst() {
-            guard let cursor = cursors[watcher], cursor.end == nil else { continue }
-            replayCount += 1
-            return Replay(watcher: watcher, query: cursor.query, from: cursor.next)
+    /// Returns the chunk with the watcher's next change, if the index has it.
+    private func passChunksWithoutChanges(_ cursor: inout Cursor, counting bytes: inout Int) -> ChangeChunk? {
+        while cursor.isBehind, let chunk = ring.index.chunk(with: cursor.next) {
+            bytes += Self.searchBytes
+            if chunk.hasChange(in: cursor.query.range, from: cursor.next) { return chunk }
+            cursor.next = min(chunk.revisions.upperBound, cursor.lastMatch) + 1
         }
         return nil
     }
 
-    mutating func finishReplay(of watcher: UInt64, _ result: Result<WatchBatch, WatchEnd>) {
+    /// Nil if the ring does not reach back to the watcher.
+    private mutating func readRing(for cursor: Cursor, in chunk: ChangeChunk?, counting bytes: inout Int) -> WatchBatch?
+    {
+        guard cursor.isBehind else { return WatchBatch(events: [], revision: cursor.next - 1) }
+        guard cursor.next > ring.bounds.start else { return nil }
+        let (range, first) = (cursor.query.range, cursor.next)
+        let chosen = chunk.flatMap { chunk in
+            let revisions = chunk.places(in: range, from: first).map(chunk.revision)
+            return ring.slice(from: first, through: chunk.revisions.upperBound, with: revisions)
+        }
+        let gapEnd = ring.index.endOfGap(at: first)
+        guard
+            let slice = chosen
+                ?? ring.slice(from: first, through: min(cursor.lastMatch, gapEnd), bytesMax: Self.sliceBytes)
+        else { return nil }
+        bytes += slice.lists.reduce(0) { $0 + $1.byteCount }
+        var (batch, passed) = slice.batch(of: range, from: first, bytesMax: ring.memory.watchBatchBytes)
+        // Sorting costs more than reading, so only the second reader of a revision sorts.
+        if chunk == nil, passed > 4 * batch.events.count, passed >= Self.passedChangesMin || gapEnd <= slice.through {
+            if first <= passedThrough { slice.add(first...min(slice.through, gapEnd), to: ring.index) }
+            passedThrough = max(passedThrough, batch.revision)
+        }
+        if !cursor.query.returnsPrevious { batch.events = batch.events.withoutPrevious }
+        batch.grant = ring.memory.grant(for: batch.events)
+        return batch
+    }
+
+    /// The next read of history that may begin. It ends with ``finishReplay(of:_:)``.
+    mutating func beginReplay() -> ReplayQueue.Replay? {
+        guard replayCount < WatchLimits.replaysMax,
+            let replay = toReplay.removeNext(isOpen: { [cursors] in cursors[$0].map { $0.end == nil } ?? false })
+        else { return nil }
+        replayCount += 1
+        return replay
+    }
+
+    mutating func finishReplay(of watchers: [UInt64], _ result: Result<WatchBatch, WatchEnd>) {
         assert(replayCount > 0, "each replay ends once")
         replayCount -= 1
-        cursors[watcher]?.isCatchingUp = false
-        switch result {
-        case .success(let batch): deliver(batch, to: watcher)
-        case .failure(let reason): end(watcher, reason)
+        behind += toReplay.removeWatchers(servedBy: ring.index)
+        for watcher in watchers {
+            cursors[watcher]?.isCatchingUp = false
+            switch result {
+            case .success(let batch): deliver(batch, to: watcher)
+            case .failure(let reason): end(watcher, reason)
+            }
         }
     }
 
@@ -283,14 +341,34 @@ struct WatchCursors: Sendable {
 }
 
 extension ChangeRing.Slice {
-    /// The events of a range from a revision on, in whole revisions.
-    fileprivate func batch(of range: KeyRange, from first: UInt64) -> WatchBatch {
+    /// Adds the first of some revisions to the index, unless they are too large for it.
+    fileprivate func add(_ revisions: ClosedRange<UInt64>, to index: ChangeIndex) {
+        var builder = ChangeChunk.Builder()
+        var last = revisions.upperBound
+        for list in lists {
+            list.forEach { change in
+                guard change.revision >= revisions.lowerBound else { return true }
+                if builder.isFull(before: change.revision) { last = min(last, change.revision - 1) }
+                guard change.revision <= last, builder.byteCount <= index.bytesMax else { return false }
+                builder.add(change.kind, key: change.key, revision: change.revision)
+                return true
+            }
+        }
+        if builder.byteCount <= index.bytesMax { index.insert(builder.finish(revisions.lowerBound...last)) }
+    }
+
+    /// The events of a range from a revision on, in whole revisions, and the number of other changes among them.
+    fileprivate func batch(of range: KeyRange, from first: UInt64, bytesMax: Int) -> (WatchBatch, passed: Int) {
         var batch = WatchBatch(events: [], revision: through)
-        var (bytes, last): (Int, UInt64) = (0, 0)
+        var (bytes, passed, last): (Int, Int, UInt64) = (0, 0, 0)
         for list in lists {
             let isWhole: Bool = list.forEach { change in
-                guard change.revision >= first, range.contains(bytes: change.key) else { return true }
-                guard bytes < WatchLimits.batchBytes || change.revision == last else {
+                guard change.revision >= first else { return true }
+                guard range.contains(bytes: change.key) else {
+                    passed += 1
+                    return true
+                }
+                guard bytes < bytesMax || change.revision == last else {
                     batch.revision = change.revision - 1
                     return false
                 }
@@ -301,7 +379,7 @@ extension ChangeRing.Slice {
             }
             guard isWhole else { break }
         }
-        return batch
+        return (batch, passed)
     }
 }
 

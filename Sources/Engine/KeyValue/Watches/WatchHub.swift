@@ -33,7 +33,7 @@ package final class WatchHub: Sendable {
         case pull(UInt64, WatchCursors.Completion)
         case rewind(UInt64, to: UInt64)
         case remove(UInt64)
-        case replayed(UInt64, Result<WatchBatch, WatchEnd>)
+        case replayed([UInt64], Result<WatchBatch, WatchEnd>)
     }
 
     /// It holds at most one message of each kind for a watcher.
@@ -47,6 +47,8 @@ package final class WatchHub: Sendable {
         var lastID: UInt64 = 0
         var watchCount: Int = 0
         var rangeBytes: Int = 0
+
+        var memoryBytes: Int { watchCount * WatchLimits.bytesPerWatch + 3 * rangeBytes }
     }
 
     static let outOfService: WatchEnd = .failed(
@@ -60,6 +62,8 @@ package final class WatchHub: Sendable {
     private let history: any WatchHistory
     private let blocking: any BlockingExecutor
     private let matching: Matching
+    /// For the state of the open watches.
+    private let grant: MemoryGrant
     private let mailbox: Mutex<Mailbox> = Mutex(Mailbox())
     /// Only turns take this lock, so nobody ever waits for it.
     private let cursors: Mutex<WatchCursors>
@@ -70,11 +74,15 @@ package final class WatchHub: Sendable {
         self.history = history
         self.blocking = blocking
         self.matching = matching ?? Matching(on: blocking)
+        grant = MemoryGrant(for: .connections, in: ring.memory)
         cursors = Mutex(WatchCursors(ring: ring))
     }
 
     /// The open watches.
     package var watchCount: Int { mailbox.withLock { $0.watchCount } }
+
+    /// The bytes of the ring that were read for watches that were behind.
+    var catchUpBytes: Int { cursors.withLock { $0.catchUpBytes } }
 
     /// The newest revision that this node has applied.
     package var revision: UInt64 { ring.bounds.newest }
@@ -102,6 +110,7 @@ package final class WatchHub: Sendable {
             else { return .failure(Self.tooMany) }
             mailbox.watchCount += 1
             mailbox.rangeBytes += bytes
+            grant.resize(to: mailbox.memoryBytes)
             mailbox.lastID += 1
             return .success(mailbox.lastID)
         }
@@ -162,6 +171,7 @@ package final class WatchHub: Sendable {
             mailbox.messages.append(.remove(id))
             mailbox.watchCount -= 1
             mailbox.rangeBytes -= rangeBytes
+            grant.resize(to: mailbox.memoryBytes)
         }
     }
 
@@ -179,7 +189,7 @@ package final class WatchHub: Sendable {
 
     private struct Turn: Sendable {
         var replies: [(WatchCursors.Completion, Result<WatchBatch, WatchEnd>)] = []
-        var replays: [WatchCursors.Replay] = []
+        var replays: [ReplayQueue.Replay] = []
         /// Nil without watchers.
         var matched: UInt64?
         var hasBacklog: Bool = false
@@ -214,7 +224,7 @@ package final class WatchHub: Sendable {
                 case .pull(let id, let completion): cursors.pull(id, completion)
                 case .rewind(let id, let revision): cursors.rewind(id, to: revision)
                 case .remove(let id): cursors.remove(id)
-                case .replayed(let id, let result): cursors.finishReplay(of: id, result)
+                case .replayed(let ids, let result): cursors.finishReplay(of: ids, result)
                 }
             }
             if isStopped { cursors.endAll(Self.outOfService) }
@@ -229,14 +239,16 @@ package final class WatchHub: Sendable {
         }
     }
 
-    private func read(_ replay: WatchCursors.Replay) {
+    private func read(_ replay: ReplayQueue.Replay) {
         let result: Result<WatchBatch, WatchEnd>
         do throws(KeyspaceError) {
-            result = .success(try history.replay(replay.query, from: replay.from))
+            var batch = try history.replay(replay.query, from: replay.from)
+            batch.grant = ring.memory.grant(for: batch.events)
+            result = .success(batch)
         } catch {
             result = .failure(end(after: error))
         }
-        post { $0.messages.append(.replayed(replay.watcher, result)) }
+        post { $0.messages.append(.replayed(replay.watchers, result)) }
     }
 }
 
