@@ -30,9 +30,9 @@ final class SteppedRedis {
     private let scripts: ScriptEngine
     private var channels: [Int: EmbeddedChannel] = [:]
 
-    init(_ node: SteppedNode? = nil) throws {
+    init(_ node: SteppedNode? = nil, scriptMemory: MemoryBudget = .unlimited) throws {
         self.node = try node ?? SteppedNode()
-        scripts = ScriptEngine(executor: self.node.scans)
+        scripts = ScriptEngine(executor: self.node.scans, memory: scriptMemory)
         let store = ForgetfulStore(self.node.keys)
         self.store = store
         layer = RequestLayer { .success(store) }

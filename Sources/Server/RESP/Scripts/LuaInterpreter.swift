@@ -1,5 +1,6 @@
 // The Swift side of the interpreter in CLua. Pointers that cross to C are valid for the one call that gets them.
 import CLua
+import Cluster
 import NIOCore
 
 /// What a running script asks of Strata.
@@ -22,18 +23,23 @@ final class LuaInterpreter: @unchecked Sendable {
     }
 
     private let handle: OpaquePointer
+    private let grant: MemoryGrant
     private var host: (any ScriptHost)?
     private var command: RESPParser = RESPParser()
     /// The host's last answer. C reads it before it asks again, and nothing else touches it meanwhile.
     private var answer: ByteBuffer = ByteBuffer()
 
     /// Nil without memory.
-    init?() {
+    init?(memory: MemoryBudget = .unlimited) {
         guard let handle = strata_lua_open() else { return nil }
         self.handle = handle
+        grant = MemoryGrant(for: .scripts, in: memory)
     }
 
     deinit { strata_lua_close(handle) }
+
+    /// The memory that the budget knows of.
+    var countedBytes: Int { grant.bytes }
 
     /// If false, the interpreter must not run another script.
     var isReusable: Bool { strata_lua_is_reusable(handle) }
@@ -50,6 +56,7 @@ final class LuaInterpreter: @unchecked Sendable {
             if max(answer.capacity, command.capacityBytes) > RESPLimits.idleBufferBytesMax {
                 (answer, command) = (ByteBuffer(), RESPParser())
             }
+            countMemory()
         }
         var joined = script.digest
         joined.reserveCapacity(joined.count + call.arguments.reduce(0) { $0 + $1.count })
@@ -70,7 +77,7 @@ final class LuaInterpreter: @unchecked Sendable {
                         argument_count: arguments.count, key_count: call.keyCount, version: Int32(version),
                         memory_max: bytesMax, deadline: deadline, host: Unmanaged.passUnretained(self).toOpaque(),
                         ask: { LuaInterpreter.at($0).answer($1, .init(start: $2, count: $3), version: Int($4)) },
-                        is_cancelled: { LuaInterpreter.at($0).host?.isCancelled ?? true })
+                        is_cancelled: { LuaInterpreter.at($0).checkIn() })
                     return strata_lua_run(handle, &run, &reply)
                 }
             }
@@ -82,6 +89,17 @@ final class LuaInterpreter: @unchecked Sendable {
         case .memory: .outOfMemory
         case .host: .byHost
         }
+    }
+
+    /// Runs about once a millisecond. Returns whether the script is cancelled.
+    private func checkIn() -> Bool {
+        countMemory()
+        return host?.isCancelled ?? true
+    }
+
+    private func countMemory() {
+        let bytes = answer.capacity + command.capacityBytes
+        if abs(bytes - grant.bytes) >= MemoryBudget.smallBytesMax { grant.resize(to: bytes) }
     }
 
     private static func at(_ address: UnsafeMutableRawPointer) -> LuaInterpreter {

@@ -1,5 +1,6 @@
 // A script's text, a call of it, and the node's cache of texts.
 import Base
+import Cluster
 import Crypto
 import KeyValue
 import Synchronization
@@ -44,6 +45,9 @@ struct Script: Sendable {
         }
         (start, writes) = (end, !flags.contains("no-writes"))
     }
+
+    /// The memory of the script in the cache.
+    var byteCount: Int { text.capacity + 256 }
 
     static func digest(of text: [UInt8]) -> [UInt8] {
         var digits: [UInt8] = []
@@ -110,31 +114,53 @@ final class ScriptCache: Sendable {
         private var newer: [[UInt8]: Script] = [:]
         private var older: [[UInt8]: Script] = [:]
         private var newerBytes: Int = 0
+        private var olderBytes: Int = 0
 
-        mutating func script(of digest: [UInt8]) -> Script? {
+        var byteCount: Int { newerBytes + olderBytes }
+
+        mutating func script(of digest: [UInt8], bytesMax: Int) -> Script? {
             if let script = newer[digest] { return script }
             guard let script = older.removeValue(forKey: digest) else { return nil }
-            insert(script)
+            olderBytes -= script.byteCount
+            insert(script, bytesMax: bytesMax)
             return script
         }
 
-        mutating func insert(_ script: Script) {
-            if newer.count >= ScriptLimits.cachedMax || newerBytes >= ScriptLimits.cachedBytesMax {
+        mutating func insert(_ script: Script, bytesMax: Int) {
+            if newer.count >= ScriptLimits.cachedMax || newerBytes >= bytesMax {
                 Eviction.script.count(older.count)
-                (older, newer, newerBytes) = (newer, [:], 0)
+                (older, olderBytes, newer, newerBytes) = (newer, newerBytes, [:], 0)
             }
-            if newer.updateValue(script, forKey: script.digest) == nil { newerBytes += script.text.count }
+            newerBytes += script.byteCount - (newer.updateValue(script, forKey: script.digest)?.byteCount ?? 0)
         }
     }
 
     private let scripts: Mutex<Generations> = Mutex(Generations())
 
-    func script(of digest: [UInt8]) -> Script? { scripts.withLock { $0.script(of: digest) } }
+    private let generationBytesMax: Int
+    private let grant: MemoryGrant
 
-    func insert(_ script: Script) { scripts.withLock { $0.insert(script) } }
+    init(memory: MemoryBudget = .unlimited) {
+        // The texts alone may have `cachedBytesMax` bytes.
+        let wanted = ScriptLimits.cachedBytesMax + ScriptLimits.cachedMax * 256
+        generationBytesMax = min(wanted, memory.shareBytes(of: .scripts) / 8)
+        grant = MemoryGrant(for: .scripts, in: memory)
+    }
+
+    func script(of digest: [UInt8]) -> Script? { change { $0.script(of: digest, bytesMax: generationBytesMax) } }
+
+    func insert(_ script: Script) { change { $0.insert(script, bytesMax: generationBytesMax) } }
 
     func removeAll() {
         // The texts are released outside the lock.
-        _ = scripts.withLock { exchange(&$0, with: Generations()) }
+        _ = change { exchange(&$0, with: Generations()) }
+    }
+
+    private func change<Value: Sendable>(_ body: (inout Generations) -> Value) -> Value {
+        scripts.withLock { scripts in
+            let value = body(&scripts)
+            if scripts.byteCount != grant.bytes { grant.resize(to: scripts.byteCount) }
+            return value
+        }
     }
 }

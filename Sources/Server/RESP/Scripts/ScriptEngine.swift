@@ -12,7 +12,8 @@ final class ScriptEngine: Sendable {
         var isStopped: Bool = false
     }
 
-    let cache: ScriptCache = ScriptCache()
+    let memory: MemoryBudget
+    let cache: ScriptCache
     let cursors: RESPCursors
     private let executor: (any BlockingExecutor)?
     /// At most one for each thread that runs scripts.
@@ -24,8 +25,11 @@ final class ScriptEngine: Sendable {
     private let longCount: Atomic<Int> = Atomic(0)
 
     /// - Parameter executor: runs the later stages in place of the engine's threads, for tests that have none.
-    init(cursors: RESPCursors = RESPCursors(), executor: (any BlockingExecutor)? = nil) {
-        (self.cursors, self.executor) = (cursors, executor)
+    init(
+        cursors: RESPCursors = RESPCursors(), executor: (any BlockingExecutor)? = nil, memory: MemoryBudget = .unlimited
+    ) {
+        (self.cursors, self.executor, self.memory) = (cursors, executor, memory)
+        cache = ScriptCache(memory: memory)
     }
 
     /// Call it on `loop`.
@@ -40,9 +44,11 @@ final class ScriptEngine: Sendable {
 
     /// Nil if there is no memory for an interpreter.
     func withInterpreter<Value>(_ body: (LuaInterpreter) -> Value) -> Value? {
-        guard let interpreter = idle.withLock({ $0.popLast() }) ?? LuaInterpreter() else { return nil }
+        guard let interpreter = idle.withLock({ $0.popLast() }) ?? LuaInterpreter(memory: memory) else { return nil }
         let value = body(interpreter)
-        if interpreter.isReusable { idle.withLock { $0.append(interpreter) } }
+        // An idle interpreter keeps its garbage and the scripts that it has compiled.
+        let keptBytesMax = max(2 * ScriptStage.inline.bytes, memory.shareBytes(of: .scripts) / 16)
+        if interpreter.isReusable, interpreter.countedBytes <= keptBytesMax { idle.withLock { $0.append(interpreter) } }
         return value
     }
 
@@ -64,7 +70,8 @@ final class ScriptEngine: Sendable {
         let pool = threads.withLock { threads -> BlockingPool? in
             if threads.pools[stage] == nil, !threads.isStopped {
                 threads.pools[stage] = BlockingPool(
-                    name: stage == .long ? "strata-long" : "strata-lua", threads: ScriptLimits.threads,
+                    name: stage == .long ? "strata-long" : "strata-lua",
+                    threads: ScriptAllowance(of: stage, within: memory).threads,
                     niceness: stage == .long ? 10 : 0)
             }
             return threads.pools[stage]

@@ -1,5 +1,6 @@
 // The bounds of scripts. A run has no effects until it has ended, so one that needs more than its stage allows is
 // dropped, and begins again at the next stage. That is how a long script never delays a short one.
+import Cluster
 
 /// Where scripts run, and what they may use there.
 enum ScriptStage: Sendable {
@@ -15,8 +16,28 @@ enum ScriptStage: Sendable {
     /// For all scripts that run together.
     var nanoseconds: UInt64 { self == .inline ? 1_000_000 : self == .short ? 100_000_000 : 5_000_000_000 }
 
-    /// For what one script allocates in Lua, and again for the replies of all that run together.
+    /// For what one script allocates in Lua, and again for the replies of all that run together. A small
+    /// budget gives less; see ``ScriptAllowance``.
     var bytes: Int { self == .inline ? 256 << 10 : 64 << 20 }
+}
+
+/// What the scripts of one stage may use of a node's memory. The short ones together fit the share of scripts. Long
+/// ones may fill the ceiling, so they wait for each other unless it holds several.
+struct ScriptAllowance: Sendable {
+    /// For what one script allocates in Lua, and again for the replies of all that run together.
+    let bytes: Int
+    /// For those replies and the draft together.
+    let resultBytes: Int
+    let threads: Int
+
+    init(of stage: ScriptStage, within memory: MemoryBudget) {
+        let ceiling = memory.ceilingBytes(of: .scripts)
+        let part = stage == .long ? ceiling / 2 : memory.shareBytes(of: .scripts) / (4 * ScriptLimits.threads)
+        resultBytes = max(part, 2 * ScriptStage.inline.bytes)
+        bytes = min(stage.bytes, resultBytes)
+        let holdsSeveral = ceiling / ScriptLimits.threads >= 3 * stage.bytes
+        threads = stage != .long || holdsSeveral ? ScriptLimits.threads : 1
+    }
 }
 
 enum ScriptLimits {
@@ -28,7 +49,8 @@ enum ScriptLimits {
     static let keysMax: Int = 64
     /// After this many conflicts in a row, the next attempt reserves the log.
     static let conflictsBeforeReservation: Int = 2
-    /// A node remembers at least this many scripts, or this many bytes of their texts.
+    /// A node remembers at least this many scripts, or this many bytes of their texts, or an eighth of the share of
+    /// scripts. It holds at most twice as much.
     static let cachedMax: Int = 8192
     static let cachedBytesMax: Int = 32 << 20
 }

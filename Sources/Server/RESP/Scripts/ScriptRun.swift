@@ -31,6 +31,8 @@ enum ScriptAttempt: Sendable {
         let hasJudgedTime: Bool
         /// If false, the transaction only makes way for another attempt.
         let isComplete: Bool
+        /// Counts large outcomes and effects.
+        let grant: MemoryGrant?
     }
 
     case drafted(Draft)
@@ -45,6 +47,7 @@ final class ScriptRun {
     private let engine: ScriptEngine
     private let store: any KeyValueBatchService
     private let stage: ScriptStage
+    private let allowance: ScriptAllowance
     private let deadline: UInt64
     private let kills: UInt64
     /// The time of the draft; nil for this node's clock.
@@ -53,6 +56,8 @@ final class ScriptRun {
     private var draft: KeyDraft?
     private var scripts: ScriptCacheDraft
     private var replyBytes: Int = 0
+    /// Nil while the replies and the draft are small.
+    private var grant: MemoryGrant?
     /// Why a command has ended the attempt.
     private var end: ScriptAttempt?
 
@@ -66,6 +71,7 @@ final class ScriptRun {
     /// - Parameter kills: ``ScriptEngine/kills`` when the attempt was wanted.
     init(_ engine: ScriptEngine, store: any KeyValueBatchService, stage: ScriptStage, now: Int64?, kills: UInt64) {
         (self.engine, self.store, self.stage, self.now, self.kills) = (engine, store, stage, now, kills)
+        allowance = ScriptAllowance(of: stage, within: engine.memory)
         (scripts, deadline) = (ScriptCacheDraft(of: engine.cache), MonotonicClock.now() + stage.nanoseconds)
     }
 
@@ -92,7 +98,7 @@ final class ScriptRun {
                 outcomes: outcomes, now: draft?.now ?? 0, scripts: scripts,
                 transaction: hasWrites && isComplete ? draft?.effects : draft?.expiries,
                 hasWrites: hasWrites && isComplete, hasReads: draft?.hasReads ?? false,
-                hasJudgedTime: draft?.hasJudgedTime ?? false, isComplete: isComplete))
+                hasJudgedTime: draft?.hasJudgedTime ?? false, isComplete: isComplete, grant: grant))
     }
 
     /// Nil if the attempt has ended.
@@ -122,11 +128,19 @@ final class ScriptRun {
         return .transaction(succeeded: true, results: results)
     }
 
-    /// Returns whether the replies so far are within their bound.
+    /// Adds bytes of replies. Returns whether the replies so far and the draft are within their bounds.
     private func count(_ bytes: Int) -> Bool {
         replyBytes += bytes
-        if replyBytes > stage.bytes { end = outOfMemory }
-        return replyBytes <= stage.bytes
+        let total = replyBytes + (draft?.memoryBytes ?? 0)
+        guard replyBytes <= allowance.bytes, total <= allowance.resultBytes else {
+            end = outOfMemory
+            return false
+        }
+        if total - (grant?.bytes ?? 0) > MemoryBudget.smallBytesMax {
+            grant = grant ?? MemoryGrant(for: .scripts, in: engine.memory)
+            grant?.resize(to: total)
+        }
+        return true
     }
 
     private func run(_ transaction: KeyTransaction) -> KeyspaceAnswer.Outcome? {
@@ -137,7 +151,7 @@ final class ScriptRun {
                 : store.draft(now: now) { [unowned self] in isOverdue }
         }
         do throws(KeyspaceError) {
-            if let draft { return try draft.run(transaction) }
+            if let outcome = try draft?.run(transaction) { return count(0) ? outcome : nil }
             end = stage == .inline ? .exceeded("the keys are not in memory") : .unprepared
         } catch {
             switch error {
@@ -157,7 +171,9 @@ final class ScriptRun {
     }
 
     private var outOfMemory: ScriptAttempt {
-        .exceeded("the script needs more than \(stage.bytes) bytes of memory and was ended; it wrote nothing")
+        let advice = allowance.bytes < stage.bytes ? ". Split it, or raise the node's --memory" : ""
+        return .exceeded(
+            "the script needs more than \(allowance.bytes) bytes of memory and was ended; it wrote nothing" + advice)
     }
 
     // MARK: one script
@@ -187,7 +203,7 @@ final class ScriptRun {
         (caller, database, mayWrite) = (job.caller, call.database, call.mode == .writes && script.writes != false)
         time = nil
         let ended = engine.withInterpreter {
-            $0.run(script, call, version: job.version, bytesMax: stage.bytes, deadline: deadline, host: self)
+            $0.run(script, call, version: job.version, bytesMax: allowance.bytes, deadline: deadline, host: self)
         }
         switch ended ?? .outOfMemory {
         case .malformed(let reply): return reply
