@@ -244,8 +244,9 @@ private func anyRange(_ random: inout SeededRandom) -> KeyRange {
         #expect(idle.seen.end == nil && replica.revision < 1_000)
         for _ in 0..<1_000 { replica.apply([[[2]]]) }
         #expect(replica.hub.ring.byteCount < 4_100 * WatchLimits.ringGrowthMax)
+        let floor = replica.hub.ring.bounds.start + 1
         replica.drain(idle)
-        #expect(idle.seen.end == .refused(.compacted(floor: replica.hub.ring.bounds.start + 1)))
+        #expect(idle.seen.end == .refused(.compacted(floor: floor)) && replica.hub.ring.byteCount <= 4_000)
     }
 
     @Test func writesStartOneTaskAtMostAndNoneWithoutWatchers() {
