@@ -306,6 +306,9 @@ extension Partition {
     /// Producers that are remembered; 0 until the table was read.
     var producerCount: Int { state.withLock { $0.producers.table?.count ?? 0 } }
 
+    /// About the memory that the tables of producers and transactions take.
+    package var tableBytes: Int { state.withLock { $0.producers.table?.memoryBytes ?? 0 } }
+
     /// The table of producers and the newest entry in it; nil until it was read.
     var producers: (table: ProducerTable, point: SnapshotPoint)? {
         state.withLock { state in state.producers.table.map { ($0, state.applied) } }

@@ -1,5 +1,6 @@
 // Enters into the node's budget what never asks for memory: the stores, which keep their own bounds, and the state of
 // the groups. The other uses then have less to borrow. It may wait for a store's lock, so it never runs in a turn.
+import Broker
 import Cluster
 import GroupService
 import Storage
@@ -12,11 +13,15 @@ package final class MemoryCensus: Sendable {
     private let store: (any KeyValueStore)?
     private let coordinators: ReplicatedGroups
     private let statuses: StatusTable
+    private let topics: TopicTable
     private let stores: MemoryGrant
     private let groups: MemoryGrant
 
-    init(store: (any KeyValueStore)?, coordinators: ReplicatedGroups, statuses: StatusTable, memory: MemoryBudget) {
-        (self.store, self.coordinators, self.statuses) = (store, coordinators, statuses)
+    init(
+        store: (any KeyValueStore)?, coordinators: ReplicatedGroups, statuses: StatusTable, topics: TopicTable,
+        memory: MemoryBudget
+    ) {
+        (self.store, self.coordinators, self.statuses, self.topics) = (store, coordinators, statuses, topics)
         (stores, groups) = (MemoryGrant(for: .store, in: memory), MemoryGrant(for: .partitions, in: memory))
     }
 
@@ -25,7 +30,7 @@ package final class MemoryCensus: Sendable {
     package func take() -> Int {
         let all = coordinators.storeMemories + (store.map { [$0.memory] } ?? [])
         stores.resize(to: all.reduce(0) { $0 + $1.usedBytes })
-        groups.resize(to: statuses.count * Self.groupBytes)
+        groups.resize(to: topics.partitions.reduce(statuses.count * Self.groupBytes) { $0 + $1.tableBytes })
         return all.reduce(0) { $0 + $1.unwrittenBytes }
     }
 }

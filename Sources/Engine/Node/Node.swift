@@ -100,7 +100,7 @@ public final class Node {
     package let journal: LogJournal?
     /// Its owner must take it now and then.
     package private(set) lazy var census: MemoryCensus = MemoryCensus(
-        store: store, coordinators: consumerGroups, statuses: statuses, memory: host.inbox.memory)
+        store: store, coordinators: consumerGroups, statuses: statuses, topics: topics, memory: host.inbox.memory)
     let controller: ControllerView
     let keeper: PartitionKeeper
 

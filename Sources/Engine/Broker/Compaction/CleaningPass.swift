@@ -45,7 +45,7 @@ struct CleaningPass {
         (view, start) = (base.view, partition.logStartOffset)
         let first = max(view.manifest.end, start)
         (mapped, isMapping) = (first..<first, first < round.goal.end)
-        map = KeyMap(for: first..<max(first, round.goal.end))
+        map = KeyMap(for: first..<max(first, round.goal.end), offsetsMax: limits.offsetsMax)
         let log = partition.log
         try base.exclusively(generation: view.generation) { () throws(SegmentedLogError) in
             // Only a closed segment can be deleted.
@@ -54,6 +54,9 @@ struct CleaningPass {
             if log.durableIndex < log.lastIndex { try log.sync() }
         }
     }
+
+    /// About the memory that the pass holds: its map, one read, and the output that is not written yet.
+    var byteCount: Int { map.byteCount + (output == nil ? 1 : 3) * min(Self.readBytes, limits.stepBytes) }
 
     /// Whether the round is carried out once this pass is done.
     var endsRound: Bool { mapped.upperBound >= round.goal.end }
@@ -101,7 +104,7 @@ struct CleaningPass {
         for (place, header) in frames.headers.enumerated() {
             let isFull =
                 map.count + Int(header.recordCount) > limits.keysMax
-                || header.endOffset - mapped.lowerBound > KeyMap.offsetsMax
+                || header.endOffset - mapped.lowerBound > limits.offsetsMax
             if isFull, !mapped.isEmpty { return isMapping = false }
             let first = mapped.upperBound
             // What is not in the map replaces nothing, and is not copied.

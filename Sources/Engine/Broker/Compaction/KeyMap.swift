@@ -71,11 +71,22 @@ struct KeyMap {
     /// The number of keys.
     private(set) var count: Int = 0
 
-    /// A map for offsets in a range, of at most ``offsetsMax``.
-    init(for offsets: Range<UInt64>) {
+    /// A map for offsets in a range, of about `offsetsMax` at most.
+    init(for offsets: Range<UInt64>, offsetsMax: UInt64 = KeyMap.offsetsMax) {
         start = offsets.lowerBound
-        newest.reserveCapacity(Int(min(offsets.upperBound - start, Self.offsetsMax)) / 64 + 1)
+        newest.reserveCapacity(Int(min(offsets.upperBound - start, offsetsMax)) / 64 + 1)
     }
+
+    /// The keys and offsets with which a map stays within `bytes`. A seventh of those is for the offsets.
+    static func capacity(bytes: Int) -> (keys: Int, offsets: UInt64) {
+        var (keys, slotBytes) = (keysMax, 96 << 20)
+        // The shards grow by a factor of four. The keys of a smaller map spread less evenly, so it gets fewer of them.
+        while slotBytes > bytes / 7 * 6, keys > 1000 { (keys, slotBytes) = (keys / 4 - keys / 128, slotBytes / 4) }
+        return (keys, min(UInt64(max(bytes / 7, 1024)), offsetsMax / 8) * 8)
+    }
+
+    /// The memory that the map takes.
+    var byteCount: Int { shards.reduce(newest.capacity * 8) { $0 + $1.slots.capacity * MemoryLayout<Slot>.stride } }
 
     /// Adds the records of a batch from an offset on. Call it in the order of the offsets.
     mutating func insert(_ records: SparseRecords, from first: UInt64) {

@@ -42,6 +42,7 @@ package final class LogCleaner: Sendable {
     /// The bounds of a pass.
     package struct Limits: Sendable {
         let keysMax: Int
+        fileprivate(set) var offsetsMax: UInt64 = KeyMap.offsetsMax
         let stepBytes: Int
         /// The size at which a file of the base is closed.
         let fileBytes: UInt64
@@ -98,6 +99,8 @@ package final class LogCleaner: Sendable {
     private let executor: any BlockingExecutor
     private let options: Options
     private let work: Mutex<Work> = Mutex(Work())
+    /// Counts the pass that runs.
+    private let grant: MemoryGrant
     private let isWorking: Atomic<Bool> = Atomic(false)
     /// The clock at the last search for work.
     private let now: Atomic<UInt64> = Atomic(0)
@@ -109,6 +112,7 @@ package final class LogCleaner: Sendable {
     ) {
         (self.topics, self.statuses, self.inbox, self.disk, self.options) = (topics, statuses, inbox, disk, options)
         executor = options.executor ?? blocking
+        grant = MemoryGrant(for: .maintenance, in: inbox.memory)
     }
 
     /// Starts the work if there is any. Returns at once. Call it several times a second, from one thread.
@@ -148,6 +152,7 @@ package final class LogCleaner: Sendable {
 
     /// Returns false if there was nothing to do.
     private func step(_ work: inout Work) -> Bool {
+        defer { grant.resize(to: work.pass?.byteCount ?? 0) }
         guard let partition = work.pass?.partition ?? nextPartition(&work), let base = partition.base else {
             return false
         }
@@ -189,13 +194,20 @@ package final class LogCleaner: Sendable {
     }
 
     /// A file is at most a quarter of the disk's reserve, so that it can be written again on a full disk. It is as
-    /// small as the topic's segments, unless the base would then have very many.
+    /// small as the topic's segments, unless the base would then have very many. The map fits the memory that
+    /// maintenance may take now. A smaller map costs more passes, and gives the same records in the end.
     private func limits(for partition: Partition, _ base: PartitionBase) -> Limits {
         let (limits, segmentBytes) = (options.limits, topics.record(partition.topic)?.settings.segmentBytes ?? .max)
         let bytes = min(max(segmentBytes, base.view.manifest.byteCount / 256), (disk.space?.reserveBytes ?? .max) / 4)
-        return Limits(
-            keysMax: limits.keysMax, stepBytes: limits.stepBytes,
+        let memory = inbox.memory
+        let available = max(memory.availableBytes(for: .maintenance) + grant.bytes, memory.shareBytes(of: .maintenance))
+        // The rest is for the reads and the output of a step.
+        let map = KeyMap.capacity(bytes: available - min(available / 2, 1 << 20))
+        var fitted = Limits(
+            keysMax: min(limits.keysMax, map.keys), stepBytes: min(limits.stepBytes, max(available / 8, 4096)),
             fileBytes: min(limits.fileBytes, max(bytes, 64 * 1024)))
+        fitted.offsetsMax = map.offsets
+        return fitted
     }
 
     private func resumeTrimming(of partition: Partition) {

@@ -35,6 +35,12 @@ public struct ProducerTable: Sendable {
     /// The number of producers in the table.
     public var count: Int { slots.count }
 
+    /// About the memory that the table takes, with the array of each producer's batches.
+    var memoryBytes: Int {
+        slots.capacity * MemoryLayout<Slot>.stride + slotByID.capacity * 24 + slots.count * 128
+            + transactions.memoryBytes
+    }
+
     // MARK: judging
 
     /// Decides whether a batch of `count` records is new, a duplicate or out of order. An unknown producer may start at

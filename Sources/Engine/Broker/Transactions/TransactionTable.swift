@@ -51,6 +51,12 @@ struct TransactionTable: Equatable, Sendable {
     private(set) var abortsStart: UInt64 = 0
     private(set) var cuts: [Cut] = []
 
+    /// About the memory that the table takes. A dictionary uses three quarters of its buckets.
+    var memoryBytes: Int {
+        (open.capacity + closed.capacity) * (8 + MemoryLayout<Closed>.stride) * 4 / 3
+            + aborts.capacity * MemoryLayout<Abort>.stride
+    }
+
     init() {}
 
     mutating func beginUse() { isUsed = true }

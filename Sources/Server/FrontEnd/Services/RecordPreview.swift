@@ -100,6 +100,7 @@ package struct RecordPreview: Hashable, Sendable {
             // Retention has removed the older records meanwhile.
             if case .failure(.invalid(.offsetOutOfRange, _)) = result { break }
             let fetched = try result.get()
+            defer { withExtendedLifetime(fetched.grant) {} }
             guard fetched.partitionID == offsets.partitionID else {
                 throw RequestError.unavailable("the topic was deleted and created again; try again")
             }

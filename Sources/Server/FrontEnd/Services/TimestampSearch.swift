@@ -70,8 +70,8 @@ package struct TimestampSearch: Sendable {
         while true {
             next = try await skip(olderThan: time, from: next, below: limit)
             guard next < limit else { return found }
-            let (batches, end) = try await batches(at: next)
-            defer { next = max(next, end) }
+            let (batches, end, grant) = try await batches(at: next)
+            defer { withExtendedLifetime(grant) { next = max(next, end) } }
             for batch in batches {
                 guard batch.baseOffset < limit else { return found }
                 if let match = Self.match(in: batch, from: next, at: time, findsNewest: findsNewest) {
@@ -98,7 +98,9 @@ package struct TimestampSearch: Sendable {
     }
 
     /// Returns at least one batch, or none and the offset after the holes that compaction and transactions leave.
-    private func batches(at offset: UInt64) async throws -> (batches: [RecordBatchView], holesEnd: UInt64) {
+    private func batches(at offset: UInt64) async throws -> (
+        batches: [RecordBatchView], holesEnd: UInt64, grant: MemoryGrant?
+    ) {
         let fetched: FetchedBatches = try await PendingRequests.shared.run(.read, until: end) {
             if isolation == .uncommitted, let broker = broker as? any IsolatingService {
                 let position = FetchPosition(
@@ -109,7 +111,7 @@ package struct TimestampSearch: Sendable {
                 topic: topic, partition: partition, offset: offset, maxBytes: Self.fetchBytes, waitMilliseconds: 0,
                 from: replica, completion: $0)
         }.get()
-        if fetched.bytes.isEmpty, fetched.nextOffset > offset { return ([], fetched.nextOffset) }
+        if fetched.bytes.isEmpty, fetched.nextOffset > offset { return ([], fetched.nextOffset, nil) }
         if fetched.bytes.isEmpty, fetched.highWatermark <= offset {
             throw RequestError.unavailable("offset \(offset) of \(topic)-\(partition) can't be read yet; try again")
         }
@@ -117,7 +119,7 @@ package struct TimestampSearch: Sendable {
         guard !batches.isEmpty else {
             throw RequestError.storage("the record batch at offset \(offset) of \(topic)-\(partition) can't be read")
         }
-        return (batches, offset)
+        return (batches, offset, fetched.grant)
     }
 
     /// Looks at a batch's records from `start` on. The first of them matches if only the batch's header can be read.
