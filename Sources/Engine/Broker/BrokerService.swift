@@ -245,10 +245,18 @@ public struct ClusterDescription: Hashable, Sendable {
     }
 }
 
-/// A broker whose work on a batch depends on the topic.
-package protocol RecompressingService: Sendable {
+/// What front ends ask of a broker for their producers, beyond ``BrokerService``.
+package protocol ProducerService: Sendable {
+    var decompression: DecompressionTurns { get }
+
     /// Whether the topic stores batches in a codec of its own, so that producing may take too long for an event loop.
     func recompresses(topic: String) -> Bool
+
+    /// Appends one record batch as ``BrokerService`` does.
+    /// - Parameter client: tells senders apart. A small batch may overtake the large batches of other senders.
+    func produce(
+        topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32, from client: UInt64,
+        completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void)
 }
 
 /// The replicated log broker. `createTopic` is forwarded to the controller's leader; `produce` and `fetch` answer

@@ -8,9 +8,9 @@ import Synchronization
 package struct FetchPosition: Hashable, Sendable {
     package let topic: String
     package let partition: UInt32
-    package let offset: UInt64
+    package var offset: UInt64
     /// The bytes that this partition may contribute.
-    package let maxBytes: Int
+    package var maxBytes: Int
     /// Whether the reader is known to hide a transaction's marker from its application.
     package var skipsMarkers: Bool = true
     package var replica: ReadReplica = .leader

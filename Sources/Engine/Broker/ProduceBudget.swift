@@ -1,10 +1,12 @@
-// Limits the bytes of record batches in flight. Without a limit, a node that accepts more than its disks and peers can
-// handle would keep it all in memory and answer too late. Batches over the budget wait in a FIFO queue. When the queue
-// is full, a batch is refused at once and is not written.
+// Paces record batches by the node's budget for writes. Without that, a node that accepts more than its disks and peers
+// can handle would keep it all in memory and answer too late. Batches over the limit wait in a FIFO queue. A small
+// batch passes the queue, but never an earlier batch of its own lane. When the queue is full, a batch is refused.
+//
+// A batch that waits counts as a request. Once it is proposed, the host counts it as a write.
 import Cluster
 import Synchronization
 
-/// The budget of one node. Safe to use from any thread.
+/// The batches of one node. Safe to use from any thread.
 final class ProduceBudget: Sendable {
     /// Bytes of batches that are proposed and not answered yet. A single batch is always admitted.
     static let bytesMax = 32 * 1024 * 1024
@@ -15,7 +17,14 @@ final class ProduceBudget: Sendable {
     /// How long a batch may stay in the queue, in nanoseconds.
     static let waitMax: UInt64 = 5_000_000_000
 
+    /// Batches that must keep their order: those of one client for one partition.
+    struct Lane: Hashable, Sendable {
+        let client: UInt64
+        let group: GroupID
+    }
+
     private struct Waiting {
+        var lane: Lane
         var bytes: Int
         var deadline: UInt64
         var begin: @Sendable () -> Void
@@ -23,79 +32,106 @@ final class ProduceBudget: Sendable {
     }
 
     private struct State {
-        var bytes = 0
+        private(set) var bytes: Int = 0
+        /// The part of `bytes` that small batches have.
+        private var smallBytes: Int = 0
         /// Those in front of `head` are gone.
         private var waiting: [Waiting?] = []
-        private var head = 0
-        var waitingBytes = 0
+        private var head: Int = 0
+        private(set) var waitingBytes: Int = 0
+        /// The batches of each lane that wait, or have left the queue and are not proposed yet.
+        private var lanes: [Lane: Int] = [:]
         /// A thread is draining the queue. New batches must not overtake the queued ones.
-        var isReleasing = false
+        var isReleasing: Bool = false
 
         var waitingCount: Int { waiting.count - head }
+        var firstBytes: Int? { head < waiting.count ? waiting[head]?.bytes : nil }
 
-        static func hasCapacity(for count: Int, beside used: Int, within limit: Int) -> Bool {
-            used == 0 || used + count <= limit
+        mutating func count(_ change: Int) {
+            bytes += change
+            if abs(change) <= MemoryBudget.smallBytesMax { smallBytes += change }
+            assert(bytes >= smallBytes && smallBytes >= 0, "a batch leaves the budget once")
         }
 
-        mutating func enterAtOnce(bytes count: Int, within limit: Int) -> Bool {
-            guard waitingCount == 0, !isReleasing, Self.hasCapacity(for: count, beside: bytes, within: limit) else {
-                return false
-            }
-            bytes += count
-            return true
+        /// Small batches that pass the queue must not keep a batch out that is larger than the limit.
+        func fits(_ count: Int, limit: Int) -> Bool {
+            let isOnlyLargeOne = count > MemoryBudget.smallBytesMax && bytes == smallBytes && bytes <= limit / 4
+            return bytes == 0 || bytes + count <= limit || isOnlyLargeOne
+        }
+
+        /// Whether a batch may begin whatever large ones run or wait. Such batches add at most a quarter to the limit.
+        func mayPass(_ count: Int, in lane: Lane, limit: Int) -> Bool {
+            count <= MemoryBudget.smallBytesMax && smallBytes + count <= limit / 4 && lanes[lane] == nil
         }
 
         mutating func append(_ item: Waiting) {
             waitingBytes += item.bytes
+            lanes[item.lane, default: 0] += 1
             waiting.append(item)
         }
 
-        /// Removes the oldest batch if it meets the condition; amortised O(1).
+        /// Removes the oldest batch if it meets the condition; amortised O(1). Call ``endWait(in:)`` for it later.
         mutating func removeFirst(where condition: (Waiting) -> Bool) -> Waiting? {
             guard head < waiting.count, let first = waiting[head], condition(first) else { return nil }
             waiting[head] = nil
             head += 1
             waitingBytes -= first.bytes
             assert(waitingCount > 0 || waitingBytes == 0, "an empty queue counts no bytes")
-            if head * 2 > waiting.count {
-                waiting.removeFirst(head)
-                head = 0
-            }
+            if head * 2 > waiting.count { (waiting, head) = (Array(waiting[head...]), 0) }
             return first
+        }
+
+        mutating func endWait(in lane: Lane) {
+            lanes[lane] = lanes[lane].flatMap { $0 > 1 ? $0 - 1 : nil }
+            if lanes.isEmpty { lanes = [:] }
         }
     }
 
-    private let state = Mutex(State())
+    private let state: Mutex<State> = Mutex(State())
+    private let memory: MemoryBudget
     private let clock: @Sendable () -> UInt64
-    private let limit: Int
-    private let waitingLimit: Int
 
     /// - Parameter clock: monotonic nanoseconds.
     init(memory: MemoryBudget = .unlimited, clock: @escaping @Sendable () -> UInt64) {
-        // Half of the proposals' share is left to keys.
-        limit = min(Self.bytesMax, memory.ceilingBytes(of: .writes) / 2)
-        waitingLimit = min(Self.waitingBytesMax, memory.ceilingBytes(of: .requests))
-        self.clock = clock
+        (self.memory, self.clock) = (memory, clock)
     }
 
     /// Bytes in use, and bytes that wait.
     var usage: (bytes: Int, waiting: Int) { state.withLock { ($0.bytes, $0.waitingBytes) } }
 
-    /// Returns whether a batch may begin now. If not, call ``enter(bytes:begin:refuse:)``.
-    func enterAtOnce(bytes: Int) -> Bool { state.withLock { $0.enterAtOnce(bytes: bytes, within: limit) } }
+    /// Half of what writes may hold now is left to keys.
+    private var limit: Int { min(Self.bytesMax, memory.limitBytes(of: .writes) / 2) }
+
+    private func hasCapacity(for count: Int, in state: State) -> Bool {
+        state.fits(count, limit: limit) && memory.admits(count, for: .writes)
+    }
+
+    private func enterAtOnce(_ count: Int, in lane: Lane, _ state: inout State) -> Bool {
+        let isNext = state.waitingCount == 0 && !state.isReleasing
+        guard isNext && hasCapacity(for: count, in: state) || state.mayPass(count, in: lane, limit: limit)
+        else { return false }
+        state.count(count)
+        return true
+    }
+
+    /// Returns whether a batch may begin now. If not, call ``enter(bytes:in:begin:refuse:)``.
+    func enterAtOnce(bytes: Int, in lane: Lane) -> Bool { state.withLock { enterAtOnce(bytes, in: lane, &$0) } }
 
     /// Lets a batch begin when there is room: now, or later in order. Exactly one of the two closures is called.
     func enter(
-        bytes: Int, begin: @escaping @Sendable () -> Void, refuse: @escaping @Sendable (RequestError) -> Void
+        bytes: Int, in lane: Lane, begin: @escaping @Sendable () -> Void,
+        refuse: @escaping @Sendable (RequestError) -> Void
     ) {
         enum Outcome { case begins, waits, refused }
         let now = clock()
+        let waitingLimit = min(Self.waitingBytesMax, memory.ceilingBytes(of: .requests))
         let outcome: Outcome = state.withLock { state in
-            if state.enterAtOnce(bytes: bytes, within: limit) { return .begins }
-            guard state.waitingBytes + bytes <= waitingLimit, state.waitingCount < Self.waitingMax else {
-                return .refused
-            }
-            state.append(Waiting(bytes: bytes, deadline: now + Self.waitMax, begin: begin, refuse: refuse))
+            if enterAtOnce(bytes, in: lane, &state) { return .begins }
+            guard state.waitingCount == 0 || state.waitingBytes + bytes <= waitingLimit,
+                state.waitingCount < Self.waitingMax
+            else { return .refused }
+            memory.change(.requests, by: bytes)
+            state.append(Waiting(lane: lane, bytes: bytes, deadline: now + Self.waitMax, begin: begin, refuse: refuse))
             return .waits
         }
         switch outcome {
@@ -110,30 +146,38 @@ final class ProduceBudget: Sendable {
     /// that is refused as soon as it begins leaves inside this call.
     func leave(bytes: Int) {
         let releases = state.withLock { state in
-            state.bytes -= bytes
-            assert(state.bytes >= 0, "a batch leaves the budget once")
+            state.count(-bytes)
             guard state.waitingCount > 0 else { return false }
             defer { state.isReleasing = true }
             return !state.isReleasing
         }
         guard releases else { return }
-        while let next = nextToBegin() { next.begin() }
+        var begun: Lane?
+        while let next = nextToBegin(after: begun) {
+            memory.change(.requests, by: -next.bytes)
+            next.begin()
+            begun = next.lane
+        }
     }
 
-    private func nextToBegin() -> Waiting? {
+    private func nextToBegin(after begun: Lane?) -> Waiting? {
         state.withLock { state in
-            let used = state.bytes
-            let next = state.removeFirst { State.hasCapacity(for: $0.bytes, beside: used, within: limit) }
-            if let next { state.bytes += next.bytes } else { state.isReleasing = false }
+            if let begun { state.endWait(in: begun) }
+            let mayBegin = state.firstBytes.map { hasCapacity(for: $0, in: state) } ?? false
+            let next = state.removeFirst { _ in mayBegin }
+            if let next { state.count(next.bytes) } else { state.isReleasing = false }
             return next
         }
     }
 
-    /// Refuses what has waited for too long.
+    /// Refuses what has waited for too long, and begins what has room since other writes have ended.
     func expire(now: UInt64) {
         while let late = state.withLock({ $0.removeFirst { $0.deadline <= now } }) {
+            memory.change(.requests, by: -late.bytes)
             late.refuse(
                 .unavailable("batches arrive faster than this node can store and replicate them; slow down"))
+            state.withLock { $0.endWait(in: late.lane) }
         }
+        leave(bytes: 0)
     }
 }

@@ -18,8 +18,19 @@ extension ReplicatedBroker {
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
     ) {
+        produce(
+            topic: topic, partition: partition, batch: batch, acks: acks, waitMilliseconds: waitMilliseconds, from: 0,
+            completion: completion)
+    }
+
+    package func produce(
+        topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32, from client: UInt64,
+        completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
+    ) {
         let (record, timeout) = (topics.record(topic), UInt64(waitMilliseconds) * 1_000_000)
-        guard let checked = check(batch, for: record, acks: acks, timeout: timeout, completion) else { return }
+        guard let checked = check(batch, for: record, acks: acks, timeout: timeout, from: client, completion) else {
+            return
+        }
         // Usually the topic is known. Otherwise this node may be behind the controller, and `locate` waits for it. The
         // batch is then checked again if the topic turns out to have settings that concern it.
         if let record, let group = record.group(of: partition), BrokerLimits.check(access: topic) == nil {
@@ -33,7 +44,8 @@ extension ReplicatedBroker {
             else { return enqueue(checked, for: group, topic, partition, found) }
             // This is the host's thread, which must not read or compress records.
             let isTaken = blocking.offer { [self] in
-                guard let again = check(batch, for: found, acks: acks, timeout: timeout, completion) else { return }
+                guard let again = check(batch, for: found, acks: acks, timeout: timeout, from: client, completion)
+                else { return }
                 enqueue(again, for: group, topic, partition, found)
             }
             if !isTaken { completion(.failure(.tooManyReads)) }
@@ -42,7 +54,7 @@ extension ReplicatedBroker {
 
     /// Validates a batch and gives it the form in which the topic stores it. Returns nil after it has refused it.
     private func check(
-        _ batch: [UInt8], for topic: TopicRecord?, acks: Acks, timeout: UInt64,
+        _ batch: [UInt8], for topic: TopicRecord?, acks: Acks, timeout: UInt64, from client: UInt64,
         _ completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
     ) -> CheckedBatch? {
         let arrival = acks == .none ? 0 : inbox.timer?.now() ?? 0
@@ -58,7 +70,7 @@ extension ReplicatedBroker {
             return CheckedBatch(
                 bytes: try admitted.rewritten(codec: settings.codec, appendTime: time), records: UInt32(admitted.count),
                 appendTime: time, acks: admitted.isTransactional && acks == .leader ? .quorum : acks,
-                leaderTimeout: timeout, arrival: arrival, completion: completion)
+                leaderTimeout: timeout, arrival: arrival, client: client, completion: completion)
         } catch {
             completion(.failure(error as? RequestError ?? .invalid(.invalidRecord, "\(error)")))
             return nil
@@ -93,6 +105,7 @@ extension ReplicatedBroker {
         let leaderTimeout: UInt64
         /// See `Proposal.arrival`.
         let arrival: UInt64
+        let client: UInt64
         let completion: @Sendable (Result<ProduceReceipt, RequestError>) -> Void
     }
 
@@ -121,8 +134,9 @@ extension ReplicatedBroker {
 
     /// Bounds the bytes that wait for a quorum: a batch beyond the budget waits until earlier ones are answered.
     private func spendBudget(on batch: CheckedBatch, for group: GroupID) {
-        if budget.enterAtOnce(bytes: batch.bytes.count) { return propose(batch, to: group) }
-        budget.enter(bytes: batch.bytes.count) { [self] in
+        let lane = ProduceBudget.Lane(client: batch.client, group: group)
+        if budget.enterAtOnce(bytes: batch.bytes.count, in: lane) { return propose(batch, to: group) }
+        budget.enter(bytes: batch.bytes.count, in: lane) { [self] in
             propose(batch, to: group)
         } refuse: {
             batch.completion(.failure($0))
@@ -188,7 +202,7 @@ extension ReplicatedBroker {
     }
 }
 
-extension ReplicatedBroker: RecompressingService {
+extension ReplicatedBroker: ProducerService {
     package func recompresses(topic: String) -> Bool { topics.hasCodec(topic) }
 }
 

@@ -19,6 +19,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     /// Nanoseconds on the clock that `expire` is called with.
     private let clock: @Sendable () -> UInt64
     let budget: ProduceBudget
+    package let decompression: DecompressionTurns
     let reads: ReadQueue
     let retention: Retention
     let cleaner: LogCleaner
@@ -73,6 +74,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
         retention = Retention(topics: topics, statuses: statuses, inbox: inbox, blocking: blocking)
         intervalFlush = IntervalFlush(topics: topics, blocking: blocking)
         budget = ProduceBudget(memory: inbox.memory, clock: clock)
+        decompression = DecompressionTurns(memory: inbox.memory)
         reads = ReadQueue(memory: inbox.memory, blocking: blocking, clock: clock)
         producerIDs = ProducerIDs(inbox: inbox)
         transactionGate = TransactionGate(coordinators: coordinators, inbox: inbox)

@@ -12,8 +12,10 @@ import Testing
         let refused = Mutex<[Int]>([])
     }
 
-    private func enter(_ number: Int, _ bytes: Int, _ budget: ProduceBudget, _ seen: Seen) {
-        budget.enter(bytes: bytes) {
+    private func lane(_ client: UInt64 = 0) -> ProduceBudget.Lane { .init(client: client, group: .controller) }
+
+    private func enter(_ number: Int, _ bytes: Int, _ budget: ProduceBudget, _ seen: Seen, from client: UInt64 = 0) {
+        budget.enter(bytes: bytes, in: lane(client)) {
             seen.begun.withLock { $0.append(number) }
         } refuse: { _ in
             seen.refused.withLock { $0.append(number) }
@@ -25,7 +27,7 @@ import Testing
         let half = ProduceBudget.bytesMax / 2
         for number in 0..<5 { enter(number, half, budget, seen) }
         enter(5, 1, budget, seen)
-        #expect(seen.begun.withLock { $0 } == [0, 1], "a small one must not pass those that wait")
+        #expect(seen.begun.withLock { $0 } == [0, 1], "a small one must not pass those of its lane")
         for count in 3...5 {
             budget.leave(bytes: half)
             #expect(seen.begun.withLock { $0 } == Array(0..<count))
@@ -39,11 +41,35 @@ import Testing
 
     @Test func aBatchLargerThanTheBudgetBeginsAlone() {
         let (budget, seen) = (ProduceBudget { 0 }, Seen())
-        enter(0, 1, budget, seen)
+        enter(0, 1 << 20, budget, seen)
         enter(1, ProduceBudget.bytesMax + 1, budget, seen)
-        #expect(seen.begun.withLock { $0 } == [0])
-        budget.leave(bytes: 1)
-        #expect(seen.begun.withLock { $0 } == [0, 1])
+        enter(2, 1, budget, seen, from: 7)
+        #expect(seen.begun.withLock { $0 } == [0, 2])
+        budget.leave(bytes: 1 << 20)
+        #expect(seen.begun.withLock { $0 } == [0, 2, 1], "small batches of others can't keep it out")
+    }
+
+    @Test func aSmallBatchPassesTheLargeOnesOfOtherClients() {
+        let (budget, seen) = (ProduceBudget { 0 }, Seen())
+        for number in 0..<3 { enter(number, ProduceBudget.bytesMax, budget, seen) }
+        enter(3, 100, budget, seen, from: 7)
+        enter(4, 1 << 20, budget, seen, from: 7)
+        enter(5, 100, budget, seen, from: 7)
+        #expect(seen.begun.withLock { $0 } == [0, 3])
+        for _ in 0..<3 { budget.leave(bytes: ProduceBudget.bytesMax) }
+        #expect(seen.begun.withLock { $0 } == [0, 3, 1, 2, 4, 5])
+    }
+
+    @Test func aLargeBatchWaitsWhileOtherWritesFillTheBudget() {
+        let memory = MemoryBudget(totalBytes: 128 << 20)
+        let (budget, seen) = (ProduceBudget(memory: memory) { 0 }, Seen())
+        let others = MemoryGrant(memory.ceilingBytes(of: .writes), for: .writes, in: memory)
+        enter(0, 1 << 20, budget, seen)
+        enter(1, 100, budget, seen, from: 7)
+        #expect(seen.begun.withLock { $0 } == [1] && memory.usedBytes(of: .requests) == 1 << 20)
+        others.resize(to: 0)
+        budget.expire(now: 0)
+        #expect(seen.begun.withLock { $0 } == [1, 0] && memory.usedBytes(of: .requests) == 0)
     }
 
     @Test func whatExceedsTheQueueIsRefusedAtOnceAndWhatWaitsTooLongLater() {
@@ -57,7 +83,8 @@ import Testing
         budget.expire(now: ProduceBudget.waitMax)
         #expect(seen.refused.withLock { $0 } == [2, 1])
         #expect(budget.usage == (ProduceBudget.bytesMax, 0))
-        for number in 0...ProduceBudget.waitingMax { enter(10 + number, 1, budget, seen) }
+        enter(3, 1 << 20, budget, seen)
+        for number in 1...ProduceBudget.waitingMax { enter(10 + number, 1, budget, seen) }
         #expect(seen.refused.withLock { $0.count } == 3, "small ones are counted, too")
     }
 
@@ -65,8 +92,9 @@ import Testing
     @Test func tensOfThousandsThatEndAsTheyBeginNeedNoStack() {
         let (budget, seen) = (ProduceBudget { 0 }, Seen())
         enter(-1, ProduceBudget.bytesMax, budget, seen)
-        for number in 0..<60_000 {
-            budget.enter(bytes: 61) {
+        enter(0, 1 << 20, budget, seen)
+        for number in 1..<60_000 {
+            budget.enter(bytes: 61, in: lane()) {
                 seen.begun.withLock { $0.append(number) }
                 budget.leave(bytes: 61)
             } refuse: { _ in
@@ -75,6 +103,7 @@ import Testing
         }
         budget.leave(bytes: ProduceBudget.bytesMax)
         #expect(seen.begun.withLock { $0 } == Array(-1..<60_000))
+        budget.leave(bytes: 1 << 20)
         #expect(budget.usage == (0, 0))
     }
 
@@ -82,7 +111,7 @@ import Testing
     @Test func nobodyPassesThoseThatAreBeingLetIn() {
         let (budget, seen) = (ProduceBudget { 0 }, Seen())
         enter(0, ProduceBudget.bytesMax, budget, seen)
-        budget.enter(bytes: 1) {
+        budget.enter(bytes: 1 << 20, in: lane()) {
             enter(2, 1, budget, seen)
             seen.begun.withLock { $0.append(1) }
         } refuse: { _ in

@@ -28,6 +28,7 @@ final class TransactionGate: Sendable {
     /// An empty frame of this kind announces transactions. A replica without one need not search its log for them.
     static let noteKind: FrameKind = .command
     /// The most bytes that may wait in the gate of one node. Each batch counts as at least `batchBytesMin`.
+    /// Large batches must also fit the node's budget for requests, in which all count while they wait.
     static let bytesMax: Int = 256 << 20
     private static let batchBytesMin: Int = 1024
 
@@ -60,7 +61,10 @@ final class TransactionGate: Sendable {
         let step: Step = state.withLock { state in
             let isFirst = state.queues[key] == nil
             if isFirst, isKnown { return .pass }
-            guard state.bytes + bytes <= Self.bytesMax else { return .refuse }
+            let isExempt = bytes <= MemoryBudget.smallBytesMax || state.bytes == 0
+            let limit = min(Self.bytesMax, isExempt ? .max : inbox.memory.ceilingBytes(of: .requests))
+            guard state.bytes + bytes <= limit else { return .refuse }
+            inbox.memory.change(.requests, by: bytes)
             state.bytes += bytes
             state.queues[key, default: []].append((bytes, pass))
             return isFirst ? .ask : .wait
@@ -116,8 +120,15 @@ final class TransactionGate: Sendable {
             assert(state.queues.isEmpty ? state.bytes == 0 : state.bytes >= 0, "only waiting batches count")
             return (queue.prefix(count), queue.count > count)
         }
-        for batch in leaving { batch.pass(refusal) }
+        release(leaving, refusal)
         return hasMore
+    }
+
+    private func release(_ leaving: ArraySlice<(bytes: Int, pass: Passage)>, _ refusal: RequestError?) {
+        for batch in leaving {
+            inbox.memory.change(.requests, by: -batch.bytes)
+            batch.pass(refusal)
+        }
     }
 
     /// The queue stays until it is empty, so that no batch overtakes those that are leaving.
@@ -131,7 +142,7 @@ final class TransactionGate: Sendable {
                 return leaving
             }
             if leaving.isEmpty { return }
-            for batch in leaving { batch.pass(refusal) }
+            release(leaving[...], refusal)
         }
     }
 }

@@ -16,6 +16,8 @@ package struct BatchRequest: Sendable {
     package let partition: UInt32
     fileprivate let acks: Acks
     fileprivate let milliseconds: Int64
+    /// Counts a large batch while it waits for a task.
+    fileprivate var grant: MemoryGrant?
 
     /// - Parameter milliseconds: the client's time limit; 0 for the server's.
     package init(_ bytes: [UInt8], to topic: String, _ partition: UInt32, acks: Acks, milliseconds: UInt32) {
@@ -47,14 +49,14 @@ package final class ProduceRequests: @unchecked Sendable {
     /// What all connections of a front end share.
     package struct Service: Sendable {
         fileprivate let broker: ServiceHandle<any BrokerService>
-        fileprivate let codecs: ServiceHandle<(any RecompressingService)?>
+        fileprivate let producers: ServiceHandle<(any ProducerService)?>
         fileprivate let inbox: HostInbox?
         fileprivate let metrics: OperationMetrics
 
         /// - Parameter inbox: of the broker's host; with nil each batch goes alone.
         package init(broker: ServiceHandle<any BrokerService>, inbox: HostInbox?, metrics: OperationMetrics) {
             (self.broker, self.inbox, self.metrics) = (broker, inbox, metrics)
-            codecs = broker.map { $0 as? any RecompressingService }
+            producers = broker.map { $0 as? any ProducerService }
         }
     }
 
@@ -81,6 +83,7 @@ package final class ProduceRequests: @unchecked Sendable {
     static let sentMax: Int = 4096
     /// A larger batch that keeps no order is checked in a task. Each such task counts as at least this much.
     static let largeBytes: Int = 64 * 1024
+    /// The bytes in such tasks, or the node's ceiling for requests if that is lower.
     static let taskBytesMax: Int = 256 * 1024 * 1024
 
     private let service: Service
@@ -99,7 +102,12 @@ package final class ProduceRequests: @unchecked Sendable {
     }
 
     /// Whether further single calls must be refused. The batches of cancelled calls count, as nothing else bounds them.
-    package var isFull: Bool { sent.count >= Self.sentMax || taskBytes >= Self.taskBytesMax }
+    package var isFull: Bool {
+        sent.count >= Self.sentMax
+            || taskBytes > 0 && taskBytes >= min(Self.taskBytesMax, memory?.ceilingBytes(of: .requests) ?? .max)
+    }
+
+    private var memory: MemoryBudget? { service.inbox?.memory }
 
     /// - Parameter trace: the span that the batch belongs to.
     package func submit(
@@ -111,18 +119,28 @@ package final class ProduceRequests: @unchecked Sendable {
         let now = MonotonicClock.now()
         let open = Open(
             client: client, tag: tag, byteCount: batch.bytes.count, span: span, begun: now)
-        let isCompressed =
-            RecordBatchView.isCompressed(batch.bytes)
-            || service.codecs.current??.recompresses(topic: batch.topic) == true
+        let isCompressed = isCompressed(batch)
         if !isOrdered, isCompressed || batch.bytes.count > Self.largeBytes {
-            return sendInOwnTask(batch, as: begin(batch, open, now: now))
+            return sendInOwnTask(counted(batch), as: begin(batch, open, now: now))
         }
         guard waiting.isEmpty, !hasTask, sent.count < Self.sentMax, !isCompressed else {
-            waiting.append((batch, open))
+            waiting.append((counted(batch), open))
             return sendWaiting()
         }
         if batch.bytes.count <= Self.heldBytesMax { service.inbox?.holdTurn(untilEndOfPassOn: loop) }
         send(batch, as: begin(batch, open, now: now))
+    }
+
+    private func isCompressed(_ batch: BatchRequest) -> Bool {
+        RecordBatchView.isCompressed(batch.bytes)
+            || service.producers.current??.recompresses(topic: batch.topic) == true
+    }
+
+    private func counted(_ batch: consuming BatchRequest) -> BatchRequest {
+        if batch.bytes.count > MemoryBudget.smallBytesMax, let memory {
+            batch.grant = MemoryGrant(batch.bytes.capacity, for: .requests, in: memory)
+        }
+        return batch
     }
 
     /// A batch's time runs from when the broker gets it.
@@ -137,7 +155,7 @@ package final class ProduceRequests: @unchecked Sendable {
         let bytes = max(batch.bytes.count, Self.largeBytes)
         taskBytes += bytes
         Task.detached { [self] in
-            send(batch, as: number)
+            await sendInTurn(batch, as: number)
             loop.execute { self.taskBytes -= bytes }
         }
     }
@@ -151,7 +169,7 @@ package final class ProduceRequests: @unchecked Sendable {
         }
         hasTask = true
         Task.detached { [self, due] in
-            for (batch, number) in due { send(batch, as: number) }
+            for (batch, number) in due { await sendInTurn(batch, as: number) }
             loop.execute { [self] in
                 assert(hasTask, "one task at a time hands ordered batches over")
                 hasTask = false
@@ -160,18 +178,33 @@ package final class ProduceRequests: @unchecked Sendable {
         }
     }
 
+    private func sendInTurn(_ batch: BatchRequest, as number: UInt64) async {
+        guard isCompressed(batch), let turns = service.producers.current??.decompression else {
+            return send(batch, as: number)
+        }
+        await turns.run(batchBytes: batch.bytes.count) { send(batch, as: number) }
+    }
+
     /// Hands a batch to the broker. Any thread may call it.
     private func send(_ batch: BatchRequest, as number: UInt64) {
         // Stop waiting for a leader before the client's time-out, so that the client gets a definite "not written".
         let wait = min(batch.milliseconds - batch.milliseconds / 4, Int64(BrokerLimits.readyWaitMilliseconds))
         let isTimed = batch.acks != .none
+        let completion: @Sendable (Result<ProduceReceipt, RequestError>) -> Void = {
+            self.post(Outcome(number: number, result: $0, time: isTimed ? MonotonicClock.now() : nil))
+        }
+        if let broker = service.producers.current ?? nil {
+            return broker.produce(
+                topic: batch.topic, partition: batch.partition, batch: batch.bytes, acks: batch.acks,
+                waitMilliseconds: UInt32(wait), from: UInt64(UInt(bitPattern: ObjectIdentifier(self))),
+                completion: completion)
+        }
         switch service.broker.result {
         case .failure(let error): post(Outcome(number: number, result: .failure(error)))
         case .success(let broker):
             broker.produce(
                 topic: batch.topic, partition: batch.partition, batch: batch.bytes, acks: batch.acks,
-                waitMilliseconds: UInt32(wait)
-            ) { self.post(Outcome(number: number, result: $0, time: isTimed ? MonotonicClock.now() : nil)) }
+                waitMilliseconds: UInt32(wait), completion: completion)
         }
     }
 
