@@ -202,11 +202,11 @@ private final class Pipelines {
     /// One period of the timer is enough: only the first large read has to wait for it.
     @Test(arguments: ["large", "large-disk"]) func theReadsBehindOneThatIsRepeatedAreNewer(key: String) throws {
         let run = try Pipelines()
-        run.budget.change(by: run.budget.exhaustedBytes)
+        run.budget.change(by: 2 * run.budget.exhaustedBytes)
         try run.get([key, "a", "large", "b"])
         run.finishTasks()
         try run.expectRising(count: 0)
-        run.budget.change(by: -run.budget.exhaustedBytes)
+        run.budget.change(by: -2 * run.budget.exhaustedBytes)
         run.loop.advanceTime(by: .milliseconds(2))
         run.finishTasks()
         try run.expectRising(count: 4)

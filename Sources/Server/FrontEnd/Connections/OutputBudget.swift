@@ -1,4 +1,4 @@
-// The node's one budget for answers and events that wait for their clients, over every protocol. Spending it refuses
+// What the front ends do as answers and events fill their part of the memory budget, over every protocol. That refuses
 // nobody: watches pause, fetches shrink, and connections that hold a share and do not read are cut soon. Reads of
 // large values wait only when the node is short of memory.
 package import Cluster
@@ -24,6 +24,8 @@ package final class OutputBudget: Sendable {
     package var usedBytes: Int { memory.usedBytes(of: .answers) }
     package var availableBytes: Int { max(0, bytesMax - usedBytes) }
     package var isSpent: Bool { usedBytes >= bytesMax }
+    /// Whether a client that does not read keeps memory from others.
+    var isWanted: Bool { isSpent || memory.waitingCount(for: .answers) > 0 }
     /// What can wait without holding memory waits from here on.
     package var isHalfSpent: Bool { usedBytes >= bytesMax / 2 }
 
@@ -51,8 +53,8 @@ package final class UnsentBytes {
 
     deinit { budget.change(by: -share) }
 
-    /// Whether the node's budget is spent, and this connection holds a part of it.
-    package var isOverBudget: Bool { share > 0 && budget.isSpent }
+    /// Whether the node's budget is spent or somebody waits for it, and this connection holds a part of it.
+    package var isOverBudget: Bool { share > 0 && budget.isWanted }
 
     package func change(by bytes: Int) {
         count += bytes

@@ -23,9 +23,9 @@ final class ConfirmedReads {
     static let evaluationsMax: Int = 2
 
     let store: any KeyValueBatchService
+    let large: LargeReads
     private let open: OpenRequests
     private let users: UsersWait
-    private let large: LargeReads
     /// By client. They have no deadline: like the requests in its socket, they wait as long as the connection lives.
     private var withoutCapacity: [ObjectIdentifier: [(read: OpenRequest, key: [UInt8])]] = [:]
     private var forDisk = CircularBuffer<RequestBatch>()
@@ -128,6 +128,9 @@ final class ConfirmedReads {
     }
 
     private func setAside(_ read: OpenRequest, key: UnsafeRawBufferPointer, isFull: Bool) {
+        // The wait for a client has no deadline, so it must hold no memory of the others.
+        var read = read
+        read.grant = nil
         if let order = read.request.client.readOrder {
             order.enqueue(ReadOrder.Waiter(read: read, key: Array(key)), isFull: isFull)
         } else {
@@ -226,7 +229,7 @@ final class ConfirmedReads {
     // MARK: Permissions
 
     private func release(_ answer: KeyspaceAnswer, to read: OpenRequest, _ request: KeyspaceRequest) {
-        if large.mustWait(read), case let bytes = answer.encoded.count, bytes > LargeReads.smallBytesMax {
+        if case let bytes = answer.memoryBytes, !large.admits(bytes, with: read.grant) {
             return large.enqueue(read, key: .noKey, bytes: bytes, for: self)
         }
         let caller = read.request.caller
@@ -239,7 +242,7 @@ final class ConfirmedReads {
             }
         }
         if !read.isCheckedAgain || caller.isConfirmed { return answerIfAllowed() }
-        let bytes = request.byteCount + answer.encoded.count
+        let bytes = request.byteCount + answer.memoryBytes
         guard users.hasCapacity(for: UsersWait.bytesMax / 2 + bytes) else {
             return users.enqueue(read, bytes: request.byteCount) { [self] in serve(read, request) }
         }
@@ -248,7 +251,7 @@ final class ConfirmedReads {
 
     /// Passes on what was read if the caller may still read it: the read may have waited.
     private func release(_ value: UnsafeRawBufferPointer?, to read: OpenRequest, key: UnsafeRawBufferPointer) {
-        if let bytes = value?.count, bytes > LargeReads.smallBytesMax, large.mustWait(read) {
+        if let bytes = value?.count, bytes > LargeReads.smallBytesMax, !large.admits(bytes, with: read.grant) {
             return large.enqueue(read, key: key, bytes: bytes, for: self)
         }
         guard read.isCheckedAgain else { return open.answer(read, with: .value(value)) }

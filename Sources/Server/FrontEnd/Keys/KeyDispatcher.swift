@@ -134,13 +134,12 @@ package final class KeyDispatcher {
         _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, by caller: Caller, operation: OperationMetrics,
         begun: UInt64, _ accept: (UnsafeRawBufferPointer?) -> Bool
     ) -> Int {
-        guard !caller.isChecked, operation.tracer == nil, let store = reads?.store else { return 0 }
+        guard !caller.isChecked, operation.tracer == nil, let reads else { return 0 }
         var sent = 0
-        let count = store.withValuesAtOnce(of: keys) { value in
-            guard value?.count ?? 0 <= LargeReads.smallBytesMax || open.outputRoom > 0, accept(value) else {
-                return false
-            }
-            sent += value?.count ?? 0
+        let count = reads.store.withValuesAtOnce(of: keys) { value in
+            let bytes = value?.count ?? 0
+            guard bytes <= LargeReads.smallBytesMax || reads.large.admits(bytes), accept(value) else { return false }
+            sent += bytes
             return true
         }
         guard count > 0 else { return 0 }

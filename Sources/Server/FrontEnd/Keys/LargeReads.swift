@@ -1,29 +1,74 @@
-// Delays reads of large values while unsent answers have taken their share of the node's memory. A read's size is
-// known only once it is done, so its value is dropped and read again later. Reads of small values never wait here.
+// Delays reads of large values while answers have taken their part of the node's memory. A read's size is known only
+// once it is done, so its value is dropped and read again later. No read waits behind one of a larger class:
+//
+//   small     never waits
+//   medium    passes all waiters, and may overdraw the budget a little
+//   large     waits in the budget's queue, with the large answers of the other protocols
+import Cluster
+import KeyValue
 import NIOCore
 
 /// The waiting reads of one event loop, oldest first. They count as open requests, and keep their deadlines.
 final class LargeReads {
-    static let smallBytesMax: Int = 16 << 10
+    static let smallBytesMax: Int = MemoryBudget.smallBytesMax
+    static let mediumBytesMax: Int = 256 << 10
     /// Any loop may free the memory, and a timer spares each write the search for waiters.
     private static let period: TimeAmount = .milliseconds(2)
 
+    /// The batch is one read.
+    private typealias Waiter = (batch: RequestBatch, bytes: Int)
+
     private let open: OpenRequests
-    /// Each batch is one read.
-    private var waiting: CircularBuffer<(batch: RequestBatch, bytes: Int)> = CircularBuffer()
+    private let memory: MemoryBudget
+    private var medium: CircularBuffer<Waiter> = CircularBuffer()
+    private var large: CircularBuffer<Waiter> = CircularBuffer()
+    /// Set while the oldest large read has asked the budget. It has no ticket if the grant is on its way.
+    private var asked: (batch: RequestBatch, ticket: MemoryBudget.Ticket?)?
     private var isResumeDue: Bool = false
 
-    init(_ open: OpenRequests) { self.open = open }
+    init(_ open: OpenRequests) { (self.open, memory) = (open, open.output.memory) }
 
-    /// Whether the read must wait if its answer is large.
-    func mustWait(_ read: OpenRequest) -> Bool { open.outputRoom <= 0 || !waiting.isEmpty && !read.hasWaitedForMemory }
+    /// Whether an answer of this size may be made now.
+    /// - Parameter grant: what the read has got by waiting. Its value may have grown since.
+    func admits(_ bytes: Int, with grant: MemoryGrant? = nil) -> Bool {
+        if bytes <= max(Self.smallBytesMax, 2 * (grant?.bytes ?? 0)) { return true }
+        if bytes <= Self.mediumBytesMax { return medium.isEmpty && hasRoomForMedium }
+        return asked == nil && large.isEmpty && memory.admits(bytes, for: .answers)
+    }
+
+    private var hasRoomForMedium: Bool {
+        let limit = memory.limitBytes(of: .answers)
+        return memory.usedBytes(of: .answers) < limit + limit / 8
+    }
 
     /// The key is copied.
     func enqueue(_ read: consuming OpenRequest, key: UnsafeRawBufferPointer, bytes: Int, for reads: ConfirmedReads) {
-        let (batch, isRepeated) = (RequestBatch(of: open), exchange(&read.hasWaitedForMemory, with: true))
+        let batch = RequestBatch(of: open)
+        read.grant = nil
         batch.append(read, key: key)
-        if isRepeated { waiting.prepend((batch, bytes)) } else { waiting.append((batch, bytes)) }
+        if bytes <= Self.mediumBytesMax { medium.append((batch, bytes)) } else { large.append((batch, bytes)) }
+        askForOldest(for: reads)
         scheduleResume(for: reads)
+    }
+
+    private func askForOldest(for reads: ConfirmedReads) {
+        while asked == nil, let (batch, bytes) = large.popFirst() {
+            guard !batch.isDone else { continue }
+            let granted = open.mailbox.callback { [self] (grant: MemoryGrant) in
+                asked = nil
+                serve(batch, with: grant, by: reads)
+                askForOldest(for: reads)
+            }
+            asked = (batch, memory.wait(for: bytes, of: .answers, granted: granted))
+        }
+    }
+
+    private func serve(_ batch: RequestBatch, with grant: MemoryGrant, by reads: ConfirmedReads) {
+        batch.drain { _, waiter, key in
+            var read = waiter
+            read.grant = grant
+            reads.serve(read, key: key)
+        }
     }
 
     private func scheduleResume(for reads: ConfirmedReads) {
@@ -31,18 +76,47 @@ final class LargeReads {
         open.loop.assumeIsolated().scheduleTask(in: Self.period) { [self] in
             open.deliver { resume(for: reads) }
             isResumeDue = false
-            if !waiting.isEmpty { scheduleResume(for: reads) }
+            if !medium.isEmpty || asked != nil { scheduleResume(for: reads) }
         }
     }
 
     private func resume(for reads: ConfirmedReads) {
-        var room = open.outputRoom
-        while let next = waiting.first, next.batch.isDone || min(room, open.outputRoom) > 0 {
-            waiting.removeFirst()
-            next.batch.drain { _, read, key in
-                room -= next.bytes
-                reads.serve(read, key: key)
-            }
+        while let next = medium.first, next.batch.isDone || hasRoomForMedium {
+            medium.removeFirst()
+            serve(next.batch, with: MemoryGrant(next.bytes, for: .answers, in: memory), by: reads)
+        }
+        // A read whose deadline has passed gives up its place in the budget's queue.
+        guard let ticket = asked?.ticket, asked?.batch.isDone == true, memory.cancel(ticket) else { return }
+        asked = nil
+        askForOldest(for: reads)
+    }
+}
+
+extension KeyAnswer {
+    /// About the memory that the answer's keys and values take.
+    var memoryBytes: Int {
+        switch self {
+        case .value(let value): value?.count ?? 0
+        case .keyspace(let answer): answer.memoryBytes
+        case .number, .failed, .refused: 0
+        }
+    }
+}
+
+extension KeyspaceAnswer {
+    var memoryBytes: Int {
+        switch outcome {
+        case .transaction(_, let results): Self.memoryBytes(of: results)
+        case .lease(let lease): lease.keys.reduce(0) { $0 + $1.count }
+        case .leases(let ids): ids.count * MemoryLayout<Int64>.size
+        case .done, .refused: 0
+        }
+    }
+
+    private static func memoryBytes(of results: [StepResult]) -> Int {
+        results.reduce(0) { bytes, result in
+            guard case .transaction(_, let nested) = result else { return bytes + result.answerBytes }
+            return bytes + memoryBytes(of: nested)
         }
     }
 }

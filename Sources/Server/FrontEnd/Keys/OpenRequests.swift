@@ -37,8 +37,8 @@ struct OpenRequest {
     var deadline: UInt64
     /// The caller's permission is checked once more after the value is read.
     var isCheckedAgain = false
-    /// The read has had its turn among the ``LargeReads``.
-    var hasWaitedForMemory: Bool = false
+    /// The memory for the answer of a read that has waited among the ``LargeReads``.
+    var grant: MemoryGrant?
     /// Set for every such read, and for a write whose answer is checked or audited.
     var keyspace: Keyspace?
 }
@@ -108,13 +108,13 @@ final class OpenRequests {
     static let requestsMax = 262_144
 
     let loop: any EventLoop
-    private let output: OutputBudget
+    let output: OutputBudget
     private(set) lazy var mailbox = Mailbox(of: self, on: loop)
     private var count = 0
     private var batches: DeadlineTable<RequestBatch> = DeadlineTable()
     /// The clients that have answers to send; nil while answers are given inside a client's own call.
     private var answered: [any KeyClient]?
-    /// The bytes of those answers, which the node's budget does not know yet.
+    /// The bytes of the large ones among those answers. They count in the budget until their clients have written them.
     private var answeredBytes: Int = 0
 
     /// Successes of one operation that arrived together, and are not in the metrics yet.
@@ -124,9 +124,6 @@ final class OpenRequests {
     private var isTallying: Bool = false
 
     init(on loop: any EventLoop, output: OutputBudget) { (self.loop, self.output) = (loop, output) }
-
-    /// The bytes that answers may still take of the node's memory; negative if they have taken more.
-    var outputRoom: Int { output.exhaustedBytes - output.usedBytes - answeredBytes }
 
     /// Nil if there are too many requests; the request is answered then.
     func begin(_ request: KeyTicket, isWrite: Bool) -> OpenRequest? {
@@ -157,7 +154,10 @@ final class OpenRequests {
         if open.isWrite, let change = open.keyspace?.request { request.caller.record(change, answer) }
         let sent = request.client.accept(answer, to: request.tag)
         if answered != nil {
-            answeredBytes += sent
+            if sent > LargeReads.smallBytesMax {
+                answeredBytes += sent
+                output.change(by: sent)
+            }
             if answered?.last !== request.client { answered?.append(request.client) }
         }
         if request.caller.isChecked, case .request = request.counting, outcome == .ok {
@@ -214,7 +214,7 @@ final class OpenRequests {
         answered = []
         tallying(body)
         for client in answered.take() ?? [] { client.sendAnswers() }
-        answeredBytes = 0
+        if answeredBytes > 0 { output.change(by: -exchange(&answeredBytes, with: 0)) }
     }
 
     // MARK: Deadlines

@@ -7,15 +7,20 @@ import Tracing
 
 extension RequestLayer {
     /// Performs an operation for a request that the front end has counted, in the metrics and against the rates.
-    /// - Parameter read: runs on the loop, while the bytes of the answer are valid.
+    /// - Parameters:
+    ///   - hold: runs on the loop with the size of a large answer, which the caller must count until it is written.
+    ///   - read: runs on the loop, while the bytes of the answer are valid.
     package func perform<Value: Sendable>(
         _ operation: KeyOperation, caller: Caller, on loop: any EventLoop,
-        read: @escaping @Sendable (KeyAnswer) throws -> Value
+        hold: (@Sendable (Int) -> Void)? = nil, read: @escaping @Sendable (KeyAnswer) throws -> Value
     ) async throws -> Value {
         let trace = InstrumentationContext.current
         return try await withCheckedThrowingContinuation { continuation in
             loop.execute { [self] in
-                let task = WaitingTask { answer in continuation.resume(with: Result { try read(answer) }) }
+                let task = WaitingTask { answer in
+                    if let hold, case let bytes = answer.memoryBytes, bytes > LargeReads.smallBytesMax { hold(bytes) }
+                    continuation.resume(with: Result { try read(answer) })
+                }
                 let ticket = KeyTicket(from: task, tag: 0, caller: caller, counting: .paid, receivedBytes: 0)
                 ticket.sender.trace = trace
                 requests(on: loop).submit(operation, ticket)
@@ -27,9 +32,10 @@ extension RequestLayer {
     /// - Throws: `RequestError` or ``AccessRefusal``.
     package func perform(
         _ request: KeyspaceRequest, session: WriteSequence?, consistency: ReadConsistency, caller: Caller,
-        on loop: any EventLoop
+        on loop: any EventLoop, hold: (@Sendable (Int) -> Void)? = nil
     ) async throws -> KeyspaceAnswer {
-        try await perform(.keyspace(request, session: session, consistency: consistency), caller: caller, on: loop) {
+        let operation: KeyOperation = .keyspace(request, session: session, consistency: consistency)
+        return try await perform(operation, caller: caller, on: loop, hold: hold) {
             switch $0 {
             case .keyspace(let answer): return answer
             case .failed(let error, _): throw error
