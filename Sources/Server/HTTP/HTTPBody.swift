@@ -21,6 +21,16 @@ package struct HTTPRequestContext: RequestContext {
         coreContext = CoreRequestContextStorage(source: source)
         channel = source.channel
     }
+
+    /// Counts a large answer from the store until its response is written: its records, their JSON, and the body that
+    /// joins them. Call it on the channel's event loop.
+    var holdAnswer: @Sendable (_ bytes: Int) -> Void {
+        { [channel] bytes in
+            // A closed connection has no handlers, and gets no response.
+            try? channel.pipeline.syncOperations.handler(type: HTTPConnectionHandler.self).flow.holdAnswers(
+                bytes: 3 * bytes)
+        }
+    }
 }
 
 /// The fields of a JSON object that a client sent.

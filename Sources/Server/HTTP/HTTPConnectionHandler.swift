@@ -3,6 +3,7 @@
 // pass through here, so its ``ConnectionFlow`` is here too. It never reorders answers: its own wait for all earlier
 // ones.
 import FrontEndKit
+import HTTPTypes
 import NIOCore
 import NIOHTTP1
 import ServerConfig
@@ -29,6 +30,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         closing: ConnectionFlow.unreadTimeMax, silence: .seconds(2), linger: .seconds(30))
     /// What an answer counts as unsent besides its body.
     private static let frameBytes: Int = 128
+    /// About what a parsed request takes besides its body.
+    private static let requestBytes: Int = 512
 
     /// A request that was passed on and whose answer has not ended.
     private struct Exchange {
@@ -59,7 +62,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     let flow: ConnectionFlow
     private var input: Input = .awaitingHead
     /// The oldest exchange comes first.
-    private var exchanges: [Exchange] = []
+    private var exchanges: CircularBuffer<Exchange> = CircularBuffer(initialCapacity: 2)
     /// What the decoder has to do once the newest request has ended.
     private var decoderStep: RequestDecoder.NextStep = .proceed
     /// The size of the bodies of all requests whose answer is awaited.
@@ -110,7 +113,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
                 input = .readingBody(deadline: deadline ?? now + ConnectionLimits.requestTimeMax)
             }
             if case .awaited(let count)? = exchanges.last?.answer {
-                exchanges[exchanges.count - 1].answer = .awaited(bodyBytes: count + bytes.readableBytes)
+                exchanges[offset: exchanges.count - 1].answer = .awaited(bodyBytes: count + bytes.readableBytes)
                 bodyBytes += bytes.readableBytes
             }
         case .end: input = .awaitingHead
@@ -120,7 +123,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
 
     private func countBodies() {
         assert(exchanges.isEmpty ? bodyBytes == 0 : bodyBytes >= 0, "only unanswered requests hold input")
-        flow.holdInput(bytes: bodyBytes, awaitsAnswer: !isReading || exchanges.count > 1)
+        flow.holdInput(
+            bytes: bodyBytes + exchanges.count * Self.requestBytes, awaitsAnswer: !isReading || exchanges.count > 1)
     }
 
     /// Tells the decoder how to go on after the parts that it has passed on. A restart is asked for once.
@@ -171,6 +175,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
             context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
             return context.fireUserInboundEventTriggered(ConnectionDrain())
         }
+        if event is InputOverflow { return refuseInput(context) }
         if case ChannelEvent.inputClosed = event {
             flow.noteInputClosed()
             guard flow.takesAnswers else { return }
@@ -217,7 +222,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
             }
             let isLast = isCutShort || endsByClose || !exchange.keepsAlive || !head.isKeepAlive
             if case .awaited(let count) = exchange.answer { bodyBytes -= count }
-            exchanges[0].answer = .begun(isLast: isLast)
+            exchanges[offset: 0].answer = .begun(isLast: isLast)
             if isLast {
                 head.headers.replaceOrAdd(name: "Connection", value: "close")
             } else if exchange.isOld {
@@ -228,11 +233,17 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         case .body(let body):
             if exchange.isHead {
                 promise?.succeed()
+            } else if case .byteBuffer(let bytes) = body {
+                flow.write(data, bytes: bytes.unsentBytes, promise: promise)
             } else {
                 flow.write(data, bytes: body.readableBytes, promise: promise)
             }
         case .end:
             exchanges.removeFirst()
+            if exchanges.isEmpty, exchanges.capacity > RouteDispatcher.idlePlacesMax {
+                exchanges = CircularBuffer(initialCapacity: 2)
+            }
+            flow.holdAnswers(bytes: 0)
             flow.write(data, bytes: Self.frameBytes, isAwaited: true, promise: promise)
             if case .begun(isLast: true) = exchange.answer { flow.end() } else { answerRefused(context) }
             countBodies()
@@ -244,8 +255,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     func triggerUserOutboundEvent(context: ChannelHandlerContext, event: Any, promise: EventLoopPromise<Void>?) {
         guard event is HTTPBodyWanted else { return context.triggerUserOutboundEvent(event, promise: promise) }
         promise?.succeed()
-        guard exchanges.count == 1, isReading, exchanges[0].expectsContinue else { return }
-        exchanges[0].expectsContinue = false
+        guard exchanges.count == 1, isReading, exchanges[offset: 0].expectsContinue else { return }
+        exchanges[offset: 0].expectsContinue = false
         context.writeAndFlush(
             wrapOutboundOut(.head(HTTPResponseHead(version: .http1_1, status: .continue))), promise: nil)
     }
@@ -262,6 +273,13 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         assert(takesRequests && !isReading, "a connection is refused once, between two requests")
         input = .refused(status, message: message)
         answerRefused(context)
+    }
+
+    /// If the input ends inside a body, the route that waits for it gives the refusal.
+    private func refuseInput(_ context: ChannelHandlerContext) {
+        guard takesRequests else { return }
+        guard isReading else { return refuse(.tooManyRequests, InputOverflow.message, context) }
+        context.fireErrorCaught(HTTPProblem(status: .tooManyRequests, message: InputOverflow.message))
     }
 
     private func answerRefused(_ context: ChannelHandlerContext) {

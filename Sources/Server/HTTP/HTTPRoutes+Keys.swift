@@ -23,7 +23,9 @@ extension HTTPRoutes {
         let query = try route.parameters(request.uri.query)
         let body = route.readsBody(by: request.method) ? try await HTTPBody.bytes(of: request, context) : nil
         let operation = try route.operation(query, body)
-        let answer = try await layer.perform(operation, caller: context.caller, on: context.channel.eventLoop) {
+        let answer = try await layer.perform(
+            operation, caller: context.caller, on: context.channel.eventLoop, hold: context.holdAnswer
+        ) {
             try JSONAnswer($0, to: operation)
         }
         return .json(answer.status, answer.body)

@@ -22,6 +22,8 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// With this many bytes unsent, no request and no message of a stream follows.
     static let unsentBytesMax: Int = 64 * 1024
+    /// A queue of input that has grown beyond this is given back when it is empty.
+    static let idlePlacesMax: Int = 64
 
     /// Who serves the connection. A request for anybody else waits until the state is `idle` again.
     private enum State: Equatable {
@@ -112,6 +114,11 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
     private func handle(_ input: HTTPInput, _ context: ChannelHandlerContext) -> HTTPInput? {
         switch state {
         case .gatewayReading:
+            // The gateway would cut the connection, with the answers that are unsent.
+            if case .failure(let error) = input, error is HTTPProblem {
+                flow.end()
+                return nil
+            }
             let rest = gateway?.feed(input)
             if case (.part(.end), nil) = (input, rest) { state = .gatewayAnswering }
             return rest
@@ -192,6 +199,10 @@ extension RouteDispatcher: FlowOwner {
     /// ``HTTPConnectionHandler`` and Hummingbird time requests themselves.
     var nextRequest: (number: UInt64, isUnfinished: Bool) { (0, false) }
 
+    var parsingHandler: (any ChannelHandler)? {
+        try? context?.pipeline.syncOperations.handler(type: ByteToMessageHandler<RequestDecoder>.self)
+    }
+
     func flowChanged(to stage: ConnectionFlow.Stage) {}
 
     func advance() {
@@ -202,6 +213,7 @@ extension RouteDispatcher: FlowOwner {
             waiting.prepend(rest)
             break
         }
+        if waiting.isEmpty, waiting.capacity > Self.idlePlacesMax { waiting = CircularBuffer(initialCapacity: 4) }
         gateway?.endTurn()
         // Hummingbird's task is woken at the end of a read.
         if exchange(&hasPassed, with: false) { context?.fireChannelReadComplete() }

@@ -16,6 +16,7 @@ struct RESPAnswers {
         var reply: ((RESPPlan.Outcome) -> RESPReply)?
     }
 
+    private let budget: OutputBudget
     /// The protocol's version. Change it only while ``count`` is 0.
     var version = 2
     private var queue: AnswerQueue<Expected, RESPReply> = AnswerQueue()
@@ -23,7 +24,7 @@ struct RESPAnswers {
     private var unusualCount: Int = 0
     private var output = ByteBuffer()
     /// The requests in flight that write and return values.
-    private(set) var writesWithValues: Int = 0
+    private var writesWithValues: Int = 0
     /// A barrier is in flight; no further request may start.
     private var isBlocked: Bool = false
     /// An answer that ends the connection is known; no further request may start.
@@ -31,22 +32,34 @@ struct RESPAnswers {
     /// That answer is encoded.
     private(set) var isOver = false
 
+    init(in budget: OutputBudget) { self.budget = budget }
+
     /// The requests whose answers are not encoded yet.
     var count: Int { queue.count }
     /// Those of them that are with the store.
     var inFlight: Int { queue.openCount }
     var inFlightBytes: Int { queue.openBytes }
+    /// The bytes of the answers that wait for an earlier one.
+    var heldBytes: Int { queue.heldBytes }
     /// The tag of the oldest of them, or else of the next request.
     var oldest: UInt64 { queue.oldest }
 
     var allowsRequest: Bool {
         !hasLast && !isBlocked && queue.count < RESPLimits.pipelinedRequestsMax
             && queue.openBytes < RESPLimits.pipelinedBytesMax && queue.heldBytes < RESPLimits.heldReplyBytesMax
-            && output.readableBytes < RESPLimits.outputBytesMax
+            && hasCapacity
+    }
+
+    /// The answer to such a write can't wait for memory, so they run one at a time while that is short.
+    var allowsWriteWithValues: Bool {
+        writesWithValues == 0 || writesWithValues < RESPLimits.writesWithValuesMax && !budget.isHalfSpent
     }
 
     /// Whether the output takes another value.
-    var hasCapacity: Bool { output.readableBytes < RESPLimits.outputBytesMax }
+    var hasCapacity: Bool {
+        output.readableBytes < RESPLimits.scarceOutputBytesMax
+            || output.readableBytes < RESPLimits.outputBytesMax && !budget.isHalfSpent
+    }
 
     /// The lowest tag, from `start` on, that has no answer. It may be that of a request to come.
     func firstUnanswered(from start: UInt64) -> UInt64 {
@@ -77,7 +90,7 @@ struct RESPAnswers {
 
     /// Encodes the value of a read that has no place, while ``count`` is 0. Returns false if there is no room.
     mutating func append(value: UnsafeRawBufferPointer?) -> Bool {
-        guard output.readableBytes < RESPLimits.outputBytesMax else { return false }
+        guard hasCapacity else { return false }
         if let value { RESPReply.writeBulk(value, to: &output) } else { encode(.null) }
         queue.skipOldest()
         return true
@@ -134,6 +147,14 @@ struct RESPAnswers {
     /// Removes the encoded answers; nil if there are none, and more may come. Give the buffer back with ``reuse(_:)``.
     mutating func drainOutput() -> ByteBuffer? {
         output.readableBytes > 0 || isOver ? exchange(&output, with: ByteBuffer()) : nil
+    }
+
+    /// Drops all answers, and the places of those to come.
+    mutating func reset() { self = RESPAnswers(in: budget) }
+
+    mutating func releaseBuffers() {
+        queue.releaseCapacity()
+        if output.readableBytes == 0 { output = ByteBuffer() }
     }
 
     /// Keeps the memory of a buffer that was sent.

@@ -55,7 +55,7 @@ final class RESPConnection: StreamHandler {
     /// Shared by the requests of the present caller. Nil once the connection has ended, which breaks the cycle.
     private var sender: KeySender?
 
-    private var answers: RESPAnswers = RESPAnswers()
+    private var answers: RESPAnswers
     private var phase: Phase = .reading
     /// The scripts that this pass has read in a row. They start together when it ends.
     private var unsentScripts: [ScriptGroup.Member] = []
@@ -69,6 +69,7 @@ final class RESPConnection: StreamHandler {
         operations: RESPOperations, authenticator: Authenticator
     ) {
         flow = ConnectionFlow(RESPLimits.timeouts, gate: authenticator.connections)
+        answers = RESPAnswers(in: authenticator.connections.output)
         access = RESPAccess(authenticator)
         self.operations = operations
         client = RESPClient(id: id)
@@ -94,10 +95,19 @@ extension RESPConnection {
         if stage == .open { flow.sendDirectly() }
         guard stage == .flushing || stage == .closed else { return }
         if stage == .flushing { flow.write(NIOAny(ByteBuffer()), bytes: 0, isAwaited: true) }
-        (answers, held, parser) = (RESPAnswers(), nil, nil)
-        sender = nil
+        answers.reset()
+        (held, parser, sender) = (nil, nil, nil)
         transaction.reset()
         if hasWaitingReads { requests.resume(self) }
+    }
+
+    func refuseInput() {
+        if flow.stage == .open { reply(.fatal("ERR " + InputOverflow.message)) }
+    }
+
+    func releaseBuffers() {
+        answers.releaseBuffers()
+        if parser?.bufferedBytes == 0 { parser = RESPParser() }
     }
 
     /// One pass: starts the commands that may start, and writes the answers that are due, which may let more start.
@@ -115,10 +125,19 @@ extension RESPConnection {
             }
             guard writeAnswers(), intake != .open || hasWaitingReads else { break }
         }
-        flow.holdInput(
-            bytes: (parser?.bufferedBytes ?? 0) + transaction.queuedBytes + answers.inFlightBytes,
-            awaitsAnswer: intake != .open || !isAnswered)
+        countMemory()
         if flow.isInputClosed, intake == .open, isAnswered { flow.end() }
+    }
+
+    private func countMemory() {
+        let buffered = parser?.bufferedBytes ?? 0
+        // A few bytes are usually still in the channel's own buffer.
+        let bufferBytes = buffered > InputBudget.uncountedBytesMax ? parser?.capacityBytes ?? 0 : 0
+        flow.holdInput(
+            bytes: buffered + transaction.queuedBytes + answers.inFlightBytes,
+            awaitsAnswer: intake != .open || !isAnswered,
+            memoryBytes: bufferBytes + transaction.memoryBytes + (phase == .writing ? 0 : answers.inFlightBytes))
+        flow.holdAnswers(bytes: answers.heldBytes)
     }
 }
 
@@ -251,7 +270,7 @@ extension RESPConnection {
         let isWrite = request.canWrite
         let isWriteWithValues = isWrite && plan.returnsValues
         guard enter(isWrite ? .writing : .reading),
-            !isWriteWithValues || answers.writesWithValues < RESPLimits.writesWithValuesMax
+            !isWriteWithValues || answers.allowsWriteWithValues
         else { return false }
         let operation: KeyOperation = .keyspace(request, session: plan.session, consistency: .linearizable)
         let bytes = request.byteCount
@@ -262,9 +281,7 @@ extension RESPConnection {
 
     /// Scripts wait for all earlier requests, because they may read and write anything.
     private func runScripts(_ plan: RESPPlan) -> Bool {
-        guard answers.inFlight == unsentScripts.count, answers.writesWithValues < RESPLimits.writesWithValuesMax else {
-            return false
-        }
+        guard answers.inFlight == unsentScripts.count, answers.allowsWriteWithValues else { return false }
         phase = .scripting
         let job = ScriptJob(
             comparisons: plan.comparisons, steps: plan.steps, scripts: plan.scripts, caller: access.caller,

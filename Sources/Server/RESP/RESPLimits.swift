@@ -61,6 +61,8 @@ enum RESPLimits {
     static let answerMillisecondsMax: Int64 = 15_000
     /// Bytes of answers that are collected into one write.
     static let outputBytesMax = 1024 * 1024
+    /// The same while half of the node's memory for answers is in use.
+    static let scarceOutputBytesMax: Int = 64 * 1024
     /// How long `close()` waits for requests in flight.
     static let shutdownMillisecondsMax: Int64 = 5000
 }

@@ -46,6 +46,8 @@ final class RESPTransaction {
     /// The database of the commands that are queued from here on, if one of them has selected it.
     var database: KeyDatabase? { queue.database }
     var queuedBytes: Int { queue.bytes }
+    /// About what the queued commands and the watched keys take. Each has a plan or a comparison beside its bytes.
+    var memoryBytes: Int { queue.bytes + 2 * watches.bytes + 256 * (queue.steps + watches.comparisons.count) }
 
     /// Queues or refuses a request. Returns nil for one that the connection has to handle itself.
     func intercept(_ request: RESPRequest, _ parser: RESPParser, in database: KeyDatabase) -> RESPReply? {

@@ -1,5 +1,6 @@
 // Seeded crowds of clients with large requests: each request ends, and the node's memory stays within its bound.
 import Base
+import Cluster
 import SuiteTraits
 import Synchronization
 import Testing
@@ -14,7 +15,7 @@ import Testing
     @Test(arguments: [100_000, 1_000_000, 17_000_000], [UInt64(1), 2])
     func everyRequestEndsWithinTheBound(sizeMax: Int, seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
-        let (budget, sleepers, chunk) = (InputBudget(bytesMax: 4 << 20), Sleepers(), 32 << 10)
+        let (budget, sleepers, chunk) = (InputBudget(memory: MemoryBudget(totalBytes: 32 << 20)), Sleepers(), 32 << 10)
         let sizes = (0..<50).map { _ in Int.random(in: sizeMax / 2...sizeMax, using: &random) }
         var (held, open, peak) = (sizes.map { _ in 0 }, Array(sizes.indices), 0)
         while !open.isEmpty {
@@ -34,14 +35,14 @@ import Testing
                 if verdict == .read { held[id] += chunk } else { sleepers.ids.withLock { _ = $0.insert(id) } }
             }
             budget.hold(held[id], for: UInt64(id))
-            peak = max(peak, budget.usedBytes)
+            peak = max(peak, budget.turnsBytes)
         }
         #expect(peak <= budget.bytesMax / 2 + sizes.count * chunk + sizeMax)
-        #expect(budget.usedBytes == 0 && budget.waitingCount == 0)
+        #expect(budget.turnsBytes == 0 && budget.waitingCount == 0)
     }
 
     @Test func aLongWaitForAnAnswerPassesTheTurnOn() {
-        let budget = InputBudget(bytesMax: 100_000)
+        let budget = InputBudget(memory: MemoryBudget(totalBytes: 800_000))
         var (first, second) = (InputShare(in: budget), InputShare(in: budget))
         first.hold(60_000, awaitsAnswer: false)
         second.hold(60_000, awaitsAnswer: false)
@@ -50,5 +51,28 @@ import Testing
         first.hold(60_000, awaitsAnswer: true)
         let (isBlamed, next) = (first.isBlockingOthers(), second.ask {})
         #expect(!isBlamed && next == .read)
+    }
+
+    @Test func onlyAClientThatIsInTheWayIsBlamed() {
+        let budget = InputBudget(memory: MemoryBudget(totalBytes: 800_000))
+        var shares = (0..<3).map { _ in InputShare(in: budget) }
+        for place in shares.indices { shares[place].hold(20_000, awaitsAnswer: false) }
+        let verdicts = [shares[0].ask {}, shares[1].ask {}]
+        #expect(verdicts == [.read, .wait])
+        let blamed = shares.indices.map { shares[$0].isBlockingOthers() }
+        #expect(blamed == [true, false, false])
+    }
+
+    @Test func turnsShrinkWhileOtherUsesBorrow() {
+        let memory = MemoryBudget(totalBytes: 800_000)
+        let budget = InputBudget(memory: memory)
+        var (first, second) = (InputShare(in: budget), InputShare(in: budget))
+        first.hold(20_000, awaitsAnswer: true, memoryBytes: 32_768)
+        second.hold(20_000, awaitsAnswer: true)
+        #expect(memory.usedBytes(of: .requests) == 52_768)
+        let before = first.ask {}
+        memory.change(.partitions, by: 800_000)
+        let after = first.ask {}
+        #expect(before == .read && after == .wait)
     }
 }

@@ -66,6 +66,19 @@ import Testing
         }
     }
 
+    /// Each direction has more bytes than the sockets' buffers. Hummingbird gets the bodies, because they are large.
+    @Test func aClientMayWriteAllRequestsBeforeItReads() async throws {
+        let (store, body) = (FakeStore(), #"{"key":"k"}"# + String(repeating: " ", count: 1 << 20))
+        store.set("k", [UInt8](repeating: 0x76, count: body.utf8.count))
+        try await withServer(store) { port in
+            let client = try LoopbackClient(port: port)
+            let request = "POST /get HTTP/1.1\r\nHost: x\r\nContent-Length: \(body.utf8.count)\r\n\r\n" + body
+            for _ in 0..<24 { try await client.send(request) }
+            client.closeSending()
+            #expect(try await client.receiveAll().utf8.count / body.utf8.count == 24)
+        }
+    }
+
     @Test func aClientThatClosesItsSideGetsALargeValueWhole() async throws {
         let (store, value) = (FakeStore(), String(repeating: "v", count: 12 << 20))
         store.set("k", Array(value.utf8))

@@ -334,6 +334,15 @@ import Testing
         }
     }
 
+    /// Each direction has more bytes than the sockets' buffers.
+    @Test func aClientMayWriteAllCommandsBeforeItReads() async throws {
+        try await withServer { port, _ in
+            let (client, text) = (try LoopbackClient(port: port), String(repeating: "e", count: 100_000))
+            for number in 100..<500 { try await client.send("*2\r\n$4\r\nECHO\r\n$100003\r\n\(number)\(text)\r\n") }
+            for number in 100..<500 { #expect(try await client.expect("$100003\r\n\(number)\(text)\r\n")) }
+        }
+    }
+
     @Test func valuesOfTheLargestSizeTravel() async throws {
         try await withServer { port, _ in
             let value = [UInt8](repeating: 7, count: KeyValueLimits.valueBytesMax)

@@ -31,6 +31,12 @@ package struct AnswerQueue<Request, Answer> {
     @inlinable package var next: UInt64 { oldest + UInt64(places.count) }
     @inlinable package var first: Request? { places.first?.request }
 
+    /// Gives back the places of a long pipeline that has ended.
+    @inlinable
+    package mutating func releaseCapacity() {
+        if places.isEmpty { places = CircularBuffer() }
+    }
+
     /// Reserves the place of a request's answer, and returns its number.
     @inlinable
     package mutating func expect(_ request: Request, bytes: Int) -> UInt64 {

@@ -26,6 +26,16 @@ package protocol FlowOwner: AnyObject {
 
     /// The socket has taken these bytes. It may be called inside a write.
     func didSend(_ bytes: Int)
+
+    /// The handler that gets the connection's bytes. A ``ReadAhead`` may be put in front of it.
+    var parsingHandler: (any ChannelHandler)? { get }
+
+    /// Frees what a connection without requests does not need. See ``ConnectionFlow/watchRequests()``.
+    func releaseBuffers()
+}
+
+extension FlowOwner {
+    package func releaseBuffers() {}
 }
 
 /// The state machine of one connection. It lives on the connection's event loop.
@@ -84,6 +94,7 @@ package final class ConnectionFlow {
     package private(set) var isInputClosed: Bool = false
     /// Whether the node has asked the connection to end.
     package private(set) var isStopping: Bool = false
+    /// Whether more answers may be made. While memory is short, the socket must first take the earlier ones.
     package private(set) var isWritable: Bool = true
     /// The context of the handler through which all reads and writes pass. Nil once closed.
     package private(set) var context: ChannelHandlerContext?
@@ -101,7 +112,11 @@ package final class ConnectionFlow {
     private var isAdvanceScheduled: Bool = false
 
     private var input: InputShare
+    /// Nil until the connection first waits for its client to read.
+    private var readAhead: ReadAhead?
     private let unsent: UnsentBytes
+    /// Answers that are not written yet.
+    private let unwritten: UnsentBytes
     private var uncountedBytes: Int = 0
     /// Only writes with a promise are counted in these two.
     private var openWrites: Int = 0
@@ -121,6 +136,7 @@ package final class ConnectionFlow {
         self.gate = gate
         input = InputShare(in: gate.input)
         unsent = UnsentBytes(in: gate.output)
+        unwritten = UnsentBytes(in: gate.output)
     }
 
     /// Whether answers can still be written.
@@ -129,6 +145,11 @@ package final class ConnectionFlow {
     package var unsentBytes: Int { unsent.count }
     /// Whether the socket has taken every write that was awaited.
     package var isFlushed: Bool { openWrites == 0 }
+    /// Whether so much is unsent that the protocol may stop reading.
+    private var hasBacklog: Bool { unsent.count >= UnsentBytes.stepBytes }
+    /// Whether input may be left unread until the client has read its answers.
+    var awaitsReader: Bool { hasBacklog || isReadWanted && openWrites > 0 }
+    var progress: OutputProgress { OutputProgress(of: channel, completedWrites: completedWrites) }
 
     /// Sets the protocol that the flow drives; nil once that has left the pipeline.
     package func drive(_ owner: (any FlowOwner)?) { self.owner = owner }
@@ -150,7 +171,9 @@ package final class ConnectionFlow {
         guard stage != .closed else { return }
         for timer in [deadline.take(), readerCheck.take(), requestCheck.take(), inputCheck.take()] { timer?.cancel() }
         input.hold(0, awaitsAnswer: false)
+        readAhead.take()?.close()
         unsent.change(by: -unsent.count)
+        unwritten.change(by: -unwritten.count)
         (context, channel, direct) = (nil, nil, nil)
         enter(.closed)
         owner = nil
@@ -198,15 +221,24 @@ extension ConnectionFlow {
     /// Passes a read on to the channel, or keeps it pending until the owner and the node's budget take input again.
     package func read() {
         isReadWanted = stage == .open && (owner?.takesInput == false || input.isCounted && !hasTurn())
-        if !isReadWanted { context?.read() }
+        if !isReadWanted { context?.read() } else if openWrites > 0 { watchStall() }
+    }
+
+    private func watchStall() {
+        guard stage != .closed else { return }
+        if readAhead == nil { readAhead = ReadAhead(of: self, in: gate.input) }
+        readAhead?.watch()
     }
 
     /// Counts the connection's unanswered requests, whole or not, against the node's ``InputBudget``.
-    /// - Parameter awaitsAnswer: some of them will end without further input.
-    package func holdInput(bytes: Int, awaitsAnswer: Bool) {
-        guard bytes > InputBudget.uncountedBytesMax || input.isCounted, stage != .closed else { return }
-        input.hold(bytes, awaitsAnswer: awaitsAnswer)
-        if inputCheck == nil { watchInput() }
+    /// - Parameters:
+    ///   - awaitsAnswer: some of them will end without further input.
+    ///   - memoryBytes: what the connection's own buffers take, if that is not `bytes`. The engine counts its writes.
+    package func holdInput(bytes: Int, awaitsAnswer: Bool, memoryBytes: Int? = nil) {
+        let isLarge = max(bytes, memoryBytes ?? 0) > InputBudget.uncountedBytesMax
+        guard isLarge || input.isCounted || input.holdsMemory, stage != .closed else { return }
+        input.hold(bytes, awaitsAnswer: awaitsAnswer, memoryBytes: memoryBytes)
+        if inputCheck == nil, input.isCounted { watchInput() }
         if isReadWanted { read() }
     }
 
@@ -230,6 +262,16 @@ extension ConnectionFlow {
         cut()
     }
 
+    func passTurn() { input.passTurn() }
+
+    /// Returns false if the protocol has left the pipeline.
+    func insertBeforeParser(_ handler: ReadAhead) -> Bool {
+        guard let parser = owner?.parsingHandler, let pipeline = channel?.pipeline.syncOperations else { return false }
+        return (try? pipeline.addHandler(handler, position: .before(parser))) != nil
+    }
+
+    func noteOverflow() { gate.count(.slowReader) }
+
     /// Counts input that comes too late to be served.
     package func discard(bytes: Int) {
         guard let context else { return }
@@ -245,9 +287,13 @@ extension ConnectionFlow {
 
     package func noteStop() { isStopping = true }
 
-    package func noteWritability() { isWritable = direct?.mayBeQueued == false || channel?.isWritable == true }
+    package func noteWritability() {
+        isWritable =
+            direct?.mayBeQueued == false || channel?.isWritable == true && !(hasBacklog && gate.output.isHalfSpent)
+    }
 
-    /// From now on, cuts a client that sends one request for too long, or that is idle for too long.
+    /// From now on, cuts a client that sends one request for too long, or that is idle for too long. A connection
+    /// that is idle for a whole period gives its buffers back.
     package func watchRequests() {
         requestCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: Self.watchPeriod) { self.checkRequests() }
     }
@@ -258,13 +304,28 @@ extension ConnectionFlow {
         if !isQuiet || idle?.next != next.number { idle = isQuiet ? (next.number, now) : nil }
         if unfinished.isOverdue(isQuiet && next.isUnfinished ? next.number : nil, now: now) { return cut() }
         if let idle, let limit = timeouts.idle, now - idle.since >= limit { return cut() }
+        if let idle, (Self.watchPeriod..<Self.watchPeriod * 2).contains(now - idle.since) { releaseBuffers() }
         watchRequests()
+    }
+
+    private func releaseBuffers() {
+        owner?.releaseBuffers()
+        // The channel keeps a receive buffer for each read of a turn. An option fails only on a closed channel.
+        guard let options = channel?.syncOptions, let reads = try? options.getOption(.maxMessagesPerRead) else {
+            return
+        }
+        for count in [1, reads] { try? options.setOption(.maxMessagesPerRead, value: count) }
     }
 }
 
 // MARK: - Output
 
 extension ConnectionFlow {
+    /// Sets the size of the answers that are made, or are being made, and are not written yet.
+    package func holdAnswers(bytes: Int) {
+        if bytes != unwritten.count, stage != .closed { unwritten.change(by: bytes - unwritten.count) }
+    }
+
     /// Writes without a flush.
     /// - Parameter isAwaited: whether ``end()`` and ``isFlushed`` wait for it. The last write must be.
     package func write(_ data: NIOAny, bytes: Int, isAwaited: Bool = false, promise: EventLoopPromise<Void>? = nil) {
@@ -290,13 +351,19 @@ extension ConnectionFlow {
         guard sent < bytes.readableBytes else { return }
         var rest = bytes
         rest.moveReaderIndex(forwardBy: sent)
-        write(NIOAny(rest), bytes: rest.readableBytes, isAwaited: isAwaited)
+        write(NIOAny(rest), bytes: rest.unsentBytes, isAwaited: isAwaited)
         flush()
     }
 
+    /// Sends what the socket takes now, and keeps nothing. Returns the bytes taken; nil without ``sendDirectly()``.
+    package func sendAtOnce(_ bytes: ByteBuffer) -> Int? { channel.flatMap { direct?.send(bytes, on: $0) } }
+
     package func flush() {
         context?.flush()
-        if openWrites > 0, readerCheck == nil { watchReader(waited: .zero) }
+        guard openWrites > 0 else { return }
+        if readerCheck == nil { watchReader(waited: .zero) }
+        if hasBacklog { noteWritability() }
+        if awaitsReader { watchStall() }
     }
 
     private func didSend(_ bytes: Int) {
@@ -305,25 +372,25 @@ extension ConnectionFlow {
         openWrites -= 1
         completedWrites += 1
         assert(openWrites > 0 || openWrites == 0 && unsent.count == 0, "unsent bytes belong to open writes")
-        if stage == .flushing, isFlushed { linger() } else { owner?.didSend(bytes) }
+        if stage == .flushing, isFlushed { return linger() }
+        // The channel reports only the changes of its own writability.
+        if !isWritable, !hasBacklog { proceedLater() }
+        owner?.didSend(bytes)
     }
 
     /// The timer is left to run out, because cancelling one searches all timers of the loop.
     private func watchReader(waited: TimeAmount) {
-        let (writes, buffered) = (completedWrites, bufferedBytes)
+        let before = progress
         readerCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: Self.readerPeriod) { [self] in
             readerCheck = nil
             guard openWrites > 0 else { return }
-            guard completedWrites == writes, bufferedBytes >= buffered else { return watchReader(waited: .zero) }
+            guard !progress.isBeyond(before) else { return watchReader(waited: .zero) }
             let waited = waited + Self.readerPeriod
             guard waited >= Self.unreadTimeMax || unsent.isOverBudget else { return watchReader(waited: waited) }
             gate.count(.slowReader)
             cut()
         }
     }
-
-    /// Shows progress within one large write.
-    private var bufferedBytes: Int { (try? context?.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0 }
 }
 
 // MARK: - The end

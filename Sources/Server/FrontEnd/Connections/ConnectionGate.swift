@@ -13,6 +13,9 @@ package import Telemetry
 
 /// Accepts the connections of all listeners, and finds the connection of a request.
 package final class ConnectionGate: Sendable {
+    /// What TLS adds to a connection: its keys, and a buffer for one record in each direction.
+    static let tlsBytes: Int = 48 << 10
+
     /// Nil without TLS.
     package let certificates: NodeCertificates?
     /// Whether a connection is an unauthenticated connection until it is marked as authenticated.
@@ -37,7 +40,7 @@ package final class ConnectionGate: Sendable {
     ) {
         self.memory = memory
         output = OutputBudget(memory: memory)
-        input = InputBudget(bytesMax: memory.ceilingBytes(of: .requests))
+        input = InputBudget(memory: memory)
         self.certificates = certificates
         self.isSecured = isSecured && certificates?.mode == .require
         table = Mutex(ConnectionTable(limits: limits))
@@ -56,7 +59,11 @@ package final class ConnectionGate: Sendable {
         if listener != .peers, memory.totalBytes <= ConnectionLimits.smallMemoryBytes { shrinkBuffers(of: channel) }
         // Where TLS is required the limits apply after the handshake, which tells peers from clients.
         let isRefused = certificates?.mode != .require && !admit(connection)
+        let state = MemoryGrant(stateBytes(on: listener), for: .connections, in: memory)
+        // Peers and refused connections have no meter.
+        try? channel.pipeline.syncOperations.handler(type: ConnectionMeter.self).countBuffer(in: state)
         connection.whenClosed { [self] in
+            state.resize(to: 0)
             index.withLock { $0[key] = nil }
             connection.forgetCaller()
             table.withLock { $0.remove(connection) }
@@ -69,6 +76,11 @@ package final class ConnectionGate: Sendable {
                 SocketGuard(connection, gate: self, certificates: certificates, barrier: barrier), position: .first)
         }
         return connection
+    }
+
+    /// What an idle connection holds: its channel and handlers, and for HTTP also Hummingbird's task.
+    private func stateBytes(on listener: Advertised.Listener) -> Int {
+        (listener == .http ? 16 << 10 : 8 << 10) + (certificates == nil ? 0 : Self.tlsBytes)
     }
 
     /// Bounds what a connection holds outside of the budgets. Linux would grow its socket's buffers to megabytes, and

@@ -1,5 +1,6 @@
 // Counts a front end's connections and their bytes, without changing the data. It sits next to the socket or to TLS,
 // where reads and writes are largest, so that counting needs the fewest additions.
+import Cluster
 package import NIOCore
 import Telemetry
 
@@ -8,6 +9,9 @@ package final class ConnectionMeter: ChannelDuplexHandler {
     package typealias OutboundIn = IOData
 
     private(set) var metrics: ConnectionMetrics
+    /// The connection's part of the memory budget, and how much of that is the buffer into which the channel reads.
+    private var state: MemoryGrant?
+    private var bufferBytes: Int = 0
 
     private init(_ metrics: ConnectionMetrics) {
         self.metrics = metrics
@@ -26,12 +30,19 @@ package final class ConnectionMeter: ChannelDuplexHandler {
         metrics.opened.increment()
     }
 
+    /// Adds the channel's receive buffer to a grant. It grows with the reads, and stays until the connection closes.
+    func countBuffer(in state: MemoryGrant) { self.state = state }
+
     package func handlerAdded(context: ChannelHandlerContext) { metrics.opened.increment() }
 
     package func handlerRemoved(context: ChannelHandlerContext) { metrics.closed.increment() }
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        metrics.receivedBytes.increment(by: UInt64(unwrapInboundIn(data).readableBytes))
+        let bytes = unwrapInboundIn(data)
+        metrics.receivedBytes.increment(by: UInt64(bytes.readableBytes))
+        if bytes.capacity > bufferBytes, let state {
+            state.resize(to: state.bytes + bytes.capacity - exchange(&bufferBytes, with: bytes.capacity))
+        }
         context.fireChannelRead(data)
     }
 

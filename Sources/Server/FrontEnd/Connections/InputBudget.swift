@@ -1,18 +1,20 @@
-// The node's one budget for large requests, over every protocol.
+// Decides who may fill the memory budget's part for requests, over every protocol.
 //
-// While half of it is in use, connections of RESP, HTTP and Kafka take turns: the others are not read, and TCP slows
+// While they use half of it, connections of RESP, HTTP and Kafka take turns: the others are not read, and TCP slows
 // their clients down. Unfinished requests alone could fill the budget for ever, so one connection at a time may
 // overdraw it to finish its request.
 //
 // gRPC can't pause one call, because the client may fill the window of each. So its calls are refused instead.
+import Cluster
 import NIOCore
 import Synchronization
 
-/// The bytes of requests that all connections hold. Any thread may use it.
+/// The turns of all connections. Any thread may use it.
 package final class InputBudget: Sendable {
+    /// More requests at once would make a large node no faster.
     package static let defaultBytesMax: Int = 512 << 20
     /// A connection or a call that holds no more is never delayed or refused, and takes no lock.
-    package static let uncountedBytesMax: Int = 16 << 10
+    package static let uncountedBytesMax: Int = MemoryBudget.smallBytesMax
     /// What a connection may read in one turn, or as much as it holds already if that is more.
     static let turnBytes: Int = 1 << 20
 
@@ -75,18 +77,20 @@ package final class InputBudget: Sendable {
         }
     }
 
-    package let bytesMax: Int
-    private let callBytesMax: Int
+    let memory: MemoryBudget
     private let ledger: Mutex<Ledger> = Mutex(Ledger())
     private let callBytes: Atomic<Int> = Atomic(0)
+    private let aheadBytes: Atomic<Int> = Atomic(0)
 
-    init(bytesMax: Int) {
-        self.bytesMax = min(bytesMax, Self.defaultBytesMax)
-        // A message stops counting when it is whole, while a connection's request counts until its answer.
-        callBytesMax = min(bytesMax / 2, Self.defaultBytesMax)
-    }
+    init(memory: MemoryBudget) { self.memory = memory }
 
-    package var usedBytes: Int { ledger.withLock { $0.usedBytes } + callBytes.load(ordering: .relaxed) }
+    /// What requests may hold while the node's other uses are within their shares.
+    package var bytesMax: Int { min(memory.ceilingBytes(of: .requests), Self.defaultBytesMax) }
+    package var usedBytes: Int { memory.usedBytes(of: .requests) }
+    /// What the connections hold, or may read in their turns.
+    var turnsBytes: Int { ledger.withLock { $0.usedBytes } }
+    /// What that may add up to now.
+    private var turnsBytesMax: Int { min(memory.limitBytes(of: .requests), Self.defaultBytesMax) / 2 }
     package var waitingCount: Int { ledger.withLock { $0.queue.count } }
 
     // MARK: Connections
@@ -106,6 +110,11 @@ package final class InputBudget: Sendable {
 
     func endTurn(of id: UInt64) { update { $0.endTurn(of: id) } }
 
+    /// Whether the end of this connection would let a waiting one go on.
+    func isInTheWay(_ id: UInt64) -> Bool {
+        ledger.withLock { !$0.queue.isEmpty && ($0.overdrawer == id || $0[id].countedBytes >= Self.turnBytes) }
+    }
+
     /// Decides whether a connection that holds some bytes may read more.
     /// - Parameters:
     ///   - awaitsAnswer: it asks again after its next answer, and so takes no place in the queue.
@@ -114,7 +123,7 @@ package final class InputBudget: Sendable {
         ledger.withLock { ledger in
             let share = ledger[id]
             assert(share.heldBytes > 0, "a connection without a share needs no permission")
-            if ledger.queue.isEmpty, ledger.usedBytes < bytesMax / 2 { return .read }
+            if ledger.queue.isEmpty, ledger.usedBytes < turnsBytesMax { return .read }
             if awaitsAnswer || share.wake != nil { return .wait }
             if share.heldBytes < share.allowedBytes { return .read }
             ledger.overdrawer = ledger.overdrawer ?? id
@@ -129,20 +138,38 @@ package final class InputBudget: Sendable {
     private func update(_ change: (inout Ledger) -> Void) {
         let woken = ledger.withLock { ledger in
             change(&ledger)
-            return ledger.beginTurns(within: bytesMax / 2)
+            return ledger.beginTurns(within: turnsBytesMax)
         }
         for share in woken { share.wake?() }
     }
 
+    // MARK: Input that is read ahead
+
+    /// Counts the chunks of a ``ReadAhead``. They take no turns, because only their own client can make them leave.
+    func changeAheadBytes(by bytes: Int) {
+        aheadBytes.add(bytes, ordering: .relaxed)
+        memory.change(.requests, by: bytes)
+    }
+
+    /// Clients that do not read get half of the memory for requests, so that they hold up nobody else.
+    var admitsReadAhead: Bool {
+        let limit = memory.limitBytes(of: .requests)
+        return aheadBytes.load(ordering: .relaxed) < limit / 2 && usedBytes < limit
+    }
+
     // MARK: gRPC's calls
 
-    /// Counts the bytes of unfinished messages. They have an account of their own, so that neither kind of client can
+    /// Counts the bytes of unfinished messages. They have a half of their own, so that neither kind of client can
     /// starve the other.
-    package func changeCallBytes(by bytes: Int) { callBytes.add(bytes, ordering: .relaxed) }
+    package func changeCallBytes(by bytes: Int) {
+        callBytes.add(bytes, ordering: .relaxed)
+        memory.change(.requests, by: bytes)
+    }
 
     /// Whether a large message may grow. New ones are refused first, so that those under way can end.
     package func admitsMessage(holding bytes: Int) -> Bool {
-        callBytes.load(ordering: .relaxed) - bytes <= callBytesMax / (bytes > Self.uncountedBytesMax ? 1 : 2)
+        let callBytesMax = min(memory.limitBytes(of: .requests) / 2, Self.defaultBytesMax)
+        return callBytes.load(ordering: .relaxed) - bytes <= callBytesMax / (bytes > Self.uncountedBytesMax ? 1 : 2)
     }
 }
 
@@ -155,6 +182,8 @@ struct InputShare {
     private let budget: InputBudget
     private let id: UInt64 = InputBudget.makeID()
     private var heldBytes: Int = 0
+    /// What counts in the memory budget.
+    private var memoryBytes: Int = 0
     private var awaitsAnswer: Bool = false
     private var isWaiting: Bool = false
     /// Since the last check: by how much the share has changed, and whether the node has held the client up.
@@ -164,8 +193,15 @@ struct InputShare {
     init(in budget: InputBudget) { self.budget = budget }
 
     var isCounted: Bool { heldBytes > 0 }
+    var holdsMemory: Bool { memoryBytes > 0 }
 
-    mutating func hold(_ bytes: Int, awaitsAnswer: Bool) {
+    /// See ``ConnectionFlow/holdInput(bytes:awaitsAnswer:memoryBytes:)``.
+    mutating func hold(_ bytes: Int, awaitsAnswer: Bool, memoryBytes: Int? = nil) {
+        var kept = memoryBytes ?? bytes
+        if kept <= InputBudget.uncountedBytesMax { kept = 0 }
+        if kept != self.memoryBytes {
+            budget.memory.change(.requests, by: kept - exchange(&self.memoryBytes, with: kept))
+        }
         let counted = bytes > InputBudget.uncountedBytesMax ? bytes : 0
         self.awaitsAnswer = awaitsAnswer
         wasDelayed = wasDelayed || awaitsAnswer || counted == 0
@@ -181,12 +217,17 @@ struct InputShare {
         return verdict
     }
 
+    /// Lets others read while this connection waits for an answer, or for its client to read one.
+    func passTurn() {
+        if isCounted, awaitsAnswer { budget.endTurn(of: id) }
+    }
+
     /// Call it once in each period. Returns whether the client keeps others waiting by its own fault.
     mutating func isBlockingOthers() -> Bool {
         defer { (movedBytes, wasDelayed) = (0, isWaiting || awaitsAnswer) }
         guard isCounted, movedBytes < Self.progressBytesMin, budget.waitingCount > 0 else { return false }
         // An answer may take minutes, as that of a lock does.
-        if awaitsAnswer { budget.endTurn(of: id) }
-        return !wasDelayed
+        passTurn()
+        return !wasDelayed && budget.isInTheWay(id)
     }
 }

@@ -9,6 +9,9 @@ where InboundIn == ByteBuffer, OutboundIn == ByteBuffer {
 
     /// Keeps input for ``FlowOwner/advance()``.
     func receive(_ bytes: ByteBuffer)
+
+    /// Ends the connection after an ``InputOverflow``, behind the answers to the requests that have started.
+    func refuseInput()
 }
 
 extension StreamHandler {
@@ -43,6 +46,7 @@ extension StreamHandler {
         case is ConnectionDrain:
             flow.noteStop()
             flow.finish()
+        case is InputOverflow: refuseInput()
         default: return context.fireUserInboundEventTriggered(event)
         }
         flow.proceed()
@@ -54,6 +58,10 @@ extension StreamHandler {
     package func read(context: ChannelHandlerContext) { flow.read() }
 
     package func didSend(_ bytes: Int) {}
+
+    package var parsingHandler: (any ChannelHandler)? { self }
+
+    package func refuseInput() { flow.finish() }
 }
 
 /// A concrete type, with which unwrapping needs no metadata at run time.
@@ -62,6 +70,9 @@ private final class Bytes: ChannelInboundHandler {
 }
 
 extension ByteBuffer {
+    /// What the buffer counts as until the socket has taken it. A large one keeps all of its memory so long.
+    package var unsentBytes: Int { writerIndex > 64 << 10 ? capacity : readableBytes }
+
     /// Frees a large request that has been read. The first bytes of the next would keep it alive, unknown to the
     /// ``InputBudget``.
     package mutating func dropReadStorage() {

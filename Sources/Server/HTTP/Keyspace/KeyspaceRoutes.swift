@@ -85,7 +85,7 @@ struct KeyspaceRoutes: Sendable {
     ) async throws -> KeyspaceAnswer {
         let answer = try await layer.perform(
             request, session: KeyRoute.session(query, nil), consistency: Self.consistency(query),
-            caller: context.caller, on: context.channel.eventLoop)
+            caller: context.caller, on: context.channel.eventLoop, hold: context.holdAnswer)
         if case .refused(let refusal) = answer.outcome { throw HTTPProblem(refusal) }
         return answer
     }

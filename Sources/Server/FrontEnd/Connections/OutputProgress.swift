@@ -1,0 +1,27 @@
+// Tells a client that reads slowly from one that does not read. The channel alone can't: Linux wakes a writer only when
+// a third of the socket's buffer is free, which may be megabytes.
+import Glibc
+import NIOCore
+
+/// How far a client has read, at one moment.
+struct OutputProgress {
+    private let completedWrites: UInt64
+    /// In the channel and in the socket.
+    private let queuedBytes: Int
+
+    /// Call it on the channel's event loop.
+    init(of channel: (any Channel)?, completedWrites: UInt64) {
+        var inSocket: CInt = 0
+        // Unsafe: the descriptor is used only during the call, which writes one `int`. A channel that is closed or has
+        // no socket has no bytes in one.
+        _ = try? channel?.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
+            ioctl($0, UInt(TIOCOUTQ), &inSocket)
+        }
+        self.completedWrites = completedWrites
+        queuedBytes = Int(inSocket) + ((try? channel?.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0)
+    }
+
+    func isBeyond(_ earlier: OutputProgress) -> Bool {
+        completedWrites != earlier.completedWrites || queuedBytes < earlier.queuedBytes
+    }
+}
