@@ -20,8 +20,17 @@ package struct KafkaCoder {
     /// The bytes that were measured.
     private(set) var size: Int = 0
     private(set) var error: KafkaCodingError?
+    /// Whether fields of bytes get only their length, because the caller sends their content.
+    private let leavesGaps: Bool
+    /// Where such content belongs in the buffer, and its measured size.
+    private(set) var gaps: [Int] = []
+    private(set) var gapBytes: Int = 0
 
-    init(_ mode: Mode, _ buffer: consuming ByteBuffer, version: Int16, isFlexible: Bool, elementsMax: Int = 0) {
+    init(
+        _ mode: Mode, _ buffer: consuming ByteBuffer, version: Int16, isFlexible: Bool, elementsMax: Int = 0,
+        leavesGaps: Bool = false
+    ) {
+        self.leavesGaps = leavesGaps
         self.mode = mode
         self.buffer = buffer
         self.version = version
@@ -115,6 +124,9 @@ package struct KafkaCoder {
         guard has(first, last) else { return }
         if mode == .read { return value = readLength(isShort: false).flatMap { buffer.readBytes(length: $0) } }
         writeLength(value?.count, isShort: false)
+        if leavesGaps, let count = value?.count, count > 0 {
+            return mode == .measure ? gapBytes += count : gaps.append(buffer.writerIndex)
+        }
         if mode == .measure { size += value?.count ?? 0 } else if let value { buffer.writeBytes(value) }
     }
 
@@ -241,6 +253,16 @@ package struct KafkaCoder {
         }
         if length < -1 { fail(.invalidLength) }
         return length >= 0 && error == nil ? length : nil
+    }
+
+    /// The length of bytes or of an array whose content has not arrived yet; 0 for null. Throws any earlier error too.
+    mutating func lengthAhead(atMost most: Int) throws(KafkaCodingError) -> Int {
+        var plain: Int32 = 0
+        if !isFlexible { field(&plain) }
+        let length = isFlexible ? readVarint() - 1 : Int(plain)
+        if let error { throw error }
+        guard (-1...most).contains(length) else { throw .invalidLength }
+        return max(length, 0)
     }
 
     private mutating func writeLength(_ length: Int?, isShort: Bool) {

@@ -51,7 +51,7 @@ package enum KafkaFrame {
         return try write(request, Request.self, version, hasHeaderTags: true, headerBytes: 10 + Int(length)) {
             $0.writeMultipleIntegers(Request.key.rawValue, version, correlationID, length)
             $0.writeString(clientID)
-        }
+        }.buffer
     }
 
     @_specialize(where Request == ProduceRequest)
@@ -60,7 +60,19 @@ package enum KafkaFrame {
     ) throws(KafkaCodingError) -> ByteBuffer {
         try write(response, Request.self, version, hasHeaderTags: Request.hasResponseHeaderTags, headerBytes: 4) {
             $0.writeInteger(correlationID)
-        }
+        }.buffer
+    }
+
+    /// Writes a response without the content of its fields of bytes. The frame's length includes that content.
+    /// - Returns: also the place in the frame of each such field that is not empty.
+    package static func responseWithGaps<Request: KafkaRequest>(
+        _ response: Request.Response, to _: Request.Type, version: Int16, correlationID: Int32
+    ) throws(KafkaCodingError) -> (frame: ByteBuffer, gaps: [Int]) {
+        let coder = try write(
+            response, Request.self, version, hasHeaderTags: Request.hasResponseHeaderTags, headerBytes: 4,
+            leavesGaps: true
+        ) { $0.writeInteger(correlationID) }
+        return (coder.buffer, coder.gaps)
     }
 
     private static func read<Body: KafkaStructure, Request: KafkaRequest>(
@@ -80,24 +92,25 @@ package enum KafkaFrame {
     /// Measures first, so that the buffer never grows and record batches are not copied again.
     private static func write<Body: KafkaStructure, Request: KafkaRequest>(
         _ body: Body, _: Request.Type, _ version: Int16, hasHeaderTags: Bool, headerBytes: Int,
-        header: (inout ByteBuffer) -> Void
-    ) throws(KafkaCodingError) -> ByteBuffer {
+        leavesGaps: Bool = false, header: (inout ByteBuffer) -> Void
+    ) throws(KafkaCodingError) -> KafkaCoder {
         guard Request.versions.contains(version) else { throw .unsupportedVersion }
         var body = body
         func pass(_ mode: KafkaCoder.Mode, _ buffer: consuming ByteBuffer) -> KafkaCoder {
             var coder = KafkaCoder(
-                mode, buffer, version: version, isFlexible: version >= Request.firstFlexibleVersion)
+                mode, buffer, version: version, isFlexible: version >= Request.firstFlexibleVersion,
+                leavesGaps: leavesGaps)
             if hasHeaderTags { coder.taggedFields() }
             coder.structure(&body)
             return coder
         }
         let measured = pass(.measure, ByteBuffer())
         if let error = measured.error { throw error }
-        guard let length = Int32(exactly: headerBytes + measured.size) else { throw .invalidLength }
-        var buffer = ByteBufferAllocator().buffer(capacity: lengthBytes + Int(length))
+        guard let length = Int32(exactly: headerBytes + measured.size + measured.gapBytes) else { throw .invalidLength }
+        var buffer = ByteBufferAllocator().buffer(capacity: lengthBytes + headerBytes + measured.size)
         buffer.writeInteger(length)
         header(&buffer)
-        return pass(.write, consume buffer).buffer
+        return pass(.write, consume buffer)
     }
 }
 

@@ -83,8 +83,14 @@ struct KafkaReply<Request: KafkaRequest>: Sendable {
         slot.fill { [context] in
             var response = response
             response.throttleTimeMs = context.throttleMilliseconds
-            let ending = context.ending
+            let (ending, records) = context.detachExtras()
             if let ending, !ending.sendsAnswer { return KafkaAnswer(closesBecause: ending.reason) }
+            if let records {
+                let (frame, gaps) = try KafkaFrame.responseWithGaps(
+                    response, to: Request.self, version: context.version, correlationID: context.correlationID)
+                return KafkaAnswer(
+                    pieces: FetchAnswer(frame: frame, gaps: gaps, records), closesBecause: ending?.reason)
+            }
             let frame = try KafkaFrame.response(
                 response, to: Request.self, version: context.version, correlationID: context.correlationID)
             return KafkaAnswer(frame: frame, closesBecause: ending?.reason)

@@ -36,6 +36,7 @@ final class KafkaContext: Sendable {
         var outcome: RequestOutcome = .ok
         var begun: UInt64 = MonotonicClock.now()
         var ending: Ending?
+        var records: FetchRecords?
     }
 
     let session: KafkaSession
@@ -46,12 +47,14 @@ final class KafkaContext: Sendable {
     /// Reached when the client has stopped sending, or the node drains.
     let end: StreamEnd = StreamEnd()
     let terms: KafkaThrottle.Terms
+    /// See ``KafkaSession/Admission/batches``.
+    let batches: [LargeProduceReader.Batch]
     private let state: Mutex<State>
 
     init(_ header: KafkaRequestHeader, _ session: KafkaSession, _ admission: KafkaSession.Admission) {
         self.session = session
         (version, correlationID, clientID) = (header.version, header.correlationID, header.clientID)
-        (caller, terms) = (admission.caller, admission.terms)
+        (caller, terms, batches) = (admission.caller, admission.terms, admission.batches)
         state = Mutex(State(refusal: admission.refusal))
     }
 
@@ -147,7 +150,13 @@ final class KafkaContext: Sendable {
         closeConnection(because: "this node is cut off from the others", sendingAnswer: true)
     }
 
-    var ending: Ending? { state.withLock { $0.ending } }
+    /// Has the response's batches sent piece by piece.
+    func sendInPieces(_ records: FetchRecords) { state.withLock { $0.records = records } }
+
+    /// Detaches what the handler has asked for beside its response.
+    func detachExtras() -> (ending: Ending?, records: FetchRecords?) {
+        state.withLock { ($0.ending, $0.records.take()) }
+    }
 
     /// How long the client should pause, so that its next request is within the rates.
     var throttleMilliseconds: Int32 {

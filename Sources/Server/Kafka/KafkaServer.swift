@@ -88,7 +88,7 @@ package final class KafkaServer: SharedPortProtocol {
     let entries: [Int16: Entry]
     /// Counts requests that end their connection before a handler sees them.
     let refused: OperationMetrics
-    /// The largest Produce request, which is smaller on a node with little memory.
+    /// The batches of one Produce request that the node can hold, with their copies for the log and the followers.
     let produceBytesMax: Int
     /// The Fetch requests that run or wait.
     let fetches: Atomic<Int> = Atomic(0)
@@ -112,7 +112,7 @@ package final class KafkaServer: SharedPortProtocol {
         }
         self.entries = entries
         refused = named["Other"] ?? services.metrics.operation("Other", of: .kafka)
-        let budget = authenticator.connections.input.bytesMax
+        let budget = authenticator.connections.memory.totalBytes / 6
         produceBytesMax = min(KafkaLimits.produceBytesMax, max(KafkaLimits.requestBytesMax, budget))
     }
 

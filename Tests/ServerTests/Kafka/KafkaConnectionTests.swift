@@ -1,4 +1,5 @@
 // One Kafka connection with handlers that the test ends: order, back-pressure, time limits and bad input.
+import Broker
 import Cluster
 import KafkaProtocol
 import Logging
@@ -6,6 +7,7 @@ import NIOCore
 import NIOEmbedded
 import NIOPosix
 import PeerNetworking
+import Records
 import ServerRuntime
 import SuiteTraits
 import Synchronization
@@ -44,14 +46,28 @@ private final class Socket: ChannelOutboundHandler {
     typealias OutboundIn = IOData
     var reads = 0
     var unfinished: [EventLoopPromise<Void>?]?
+    private var kept: [NIOAny] = []
+    private var context: ChannelHandlerContext?
 
     func read(context: ChannelHandlerContext) { reads += 1 }
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        if unfinished == nil { context.write(data, promise: promise) } else { unfinished?.append(promise) }
+        guard unfinished != nil else { return context.write(data, promise: promise) }
+        unfinished?.append(promise)
+        kept.append(data)
     }
 
+    /// Takes the unfinished writes, and all later ones.
+    func resume() {
+        for (data, promise) in zip(exchange(&kept, with: []), unfinished.take() ?? []) {
+            context?.writeAndFlush(data, promise: promise)
+        }
+    }
+
+    func handlerAdded(context: ChannelHandlerContext) { self.context = context }
+
     func handlerRemoved(context: ChannelHandlerContext) {
+        self.context = nil
         for promise in unfinished ?? [] { promise?.fail(ChannelError.ioOnClosedChannel) }
     }
 }
@@ -304,6 +320,124 @@ private struct Client {
     }
 
     @Test func everyAPIHasOneHandler() { #expect(KafkaAPI.all.map(\.key) == KafkaAPIKey.allCases) }
+}
+
+/// Two partitions with twelve batches of 50 kB each, and a Fetch that returns them all in pieces.
+private final class Backlog: Sendable {
+    let memory = MemoryBudget(totalBytes: 128 << 20)
+    let batches = Mutex(Backlog.batches(of: 1))
+    let readCount = Atomic(0)
+
+    static func batches(of byte: UInt8) -> [[UInt8]] {
+        (0..<12).map { offset in
+            var batch = RecordBatch()
+            batch.append(key: nil, value: [UInt8](repeating: byte + offset, count: 50_000), timestamp: 0)
+            var bytes = batch.encoded()
+            bytes[7] = offset
+            return bytes
+        }
+    }
+
+    var response: FetchResponse {
+        var (response, topic, partition) = (FetchResponse(), FetchResponse.Topic(), FetchResponse.Partition())
+        partition.records = Array(Self.batches(of: 1).joined())
+        topic.partitions = [partition, FetchResponse.Partition(), partition, FetchResponse.Partition()]
+        response.topics = [topic]
+        return response
+    }
+
+    func client() throws -> Client {
+        let fetch = KafkaAPI(pipelined: { [self] (_: consuming FetchRequest, context, reply) in
+            let response = response
+            let bytes = response.topics[0].partitions[0].records
+            var records = FetchRecords(grant: MemoryGrant(2 * bytes.capacity, for: .answers, in: memory)) {
+                [self] position, done in
+                readCount.add(1, ordering: .relaxed)
+                let rest = batches.withLock { $0[Int(position.offset)...].prefix(position.maxBytes / 50_000) }
+                done(.success((Array(rest.joined()), nil)))
+            }
+            records.parts = [0, 2].map { (FetchPosition(topic: "t", partition: $0, offset: 0, maxBytes: 0), bytes) }
+            context.sendInPieces(records)
+            reply.send(response)
+        })
+        let authenticator = Authenticator(AccessSettings(), connections: ConnectionGate(memory: memory))
+        return try Client(Stage().server(authenticator, apis: [fetch]))
+    }
+}
+
+@Suite(.exclusive) struct KafkaMemoryTests {
+    private let backlog = Backlog()
+
+    private func expectWholeAnswer(from client: Client, version: Int16) throws {
+        var whole = try KafkaFrame.response(backlog.response, to: FetchRequest.self, version: version, correlationID: 0)
+        whole.moveReaderIndex(forwardBy: KafkaFrame.lengthBytes)
+        let isWhole = try client.answers() == [whole]
+        #expect(isWhole && backlog.memory.usedBytes(of: .answers) == 0)
+    }
+
+    /// A consumer that has asked, and reads nothing.
+    private func stalledConsumer() throws -> Client {
+        let client = try backlog.client()
+        client.socket.unfinished = []
+        try client.channel.writeInbound(frame(FetchRequest(), 0, version: 11))
+        client.wait(seconds: 1)
+        #expect(backlog.memory.usedBytes(of: .answers) > 1_200_000)
+        return client
+    }
+
+    @Test(arguments: [Int16(4), 12]) func piecesMakeTheWholeAnswer(version: Int16) throws {
+        let client = try backlog.client()
+        try client.channel.writeInbound(frame(FetchRequest(), 0, version: version))
+        try expectWholeAnswer(from: client, version: version)
+        #expect(backlog.readCount.load(ordering: .relaxed) == 0)
+    }
+
+    @Test func aConsumerThatDoesNotReadGivesItsMemoryToOthersAndGetsItsAnswerLater() throws {
+        let client = try stalledConsumer()
+        let limit = backlog.memory.limitBytes(of: .answers)
+        let others = MemoryGrant(limit / 2, for: .answers, in: backlog.memory)
+        client.wait(seconds: 1)
+        others.resize(to: 0)
+        #expect(backlog.memory.usedBytes(of: .answers) <= 64 << 10)
+        client.wait(seconds: 60)
+        client.socket.resume()
+        try expectWholeAnswer(from: client, version: 11)
+        #expect(backlog.readCount.load(ordering: .relaxed) == 4 && client.channel.isActive)
+    }
+
+    @Test func batchesThatHaveChangedAreNeverSent() throws {
+        let client = try stalledConsumer()
+        client.wait(seconds: 6)
+        backlog.batches.withLock { $0 = Backlog.batches(of: 2) }
+        client.socket.resume()
+        #expect(try client.answers() == [])
+        #expect(!client.channel.isActive && backlog.memory.usedBytes(of: .answers) == 0)
+    }
+
+    @Test(arguments: [Int16(0), 1]) func aBatchBeyondTheNodesMemoryIsRefusedAndTheNextRequestRuns(acks: Int16) throws {
+        let memory = MemoryBudget(totalBytes: 64 << 20)
+        let authenticator = Authenticator(AccessSettings(), connections: ConnectionGate(memory: memory))
+        let client = try Client(Stage().server(authenticator, apis: [KafkaAPI(pipelined: ProduceHandler.start)]))
+        var (request, topic, partition) = (ProduceRequest(), ProduceRequest.Topic(), ProduceRequest.Partition())
+        partition.records = [UInt8](repeating: 2, count: 17 << 20)
+        (topic.name, topic.partitions) = ("t", [partition])
+        (request.acks, request.topics) = (acks, [topic])
+        var wire = try frame(request, 0, version: 9)
+        request.topics = []
+        request.acks = 1
+        wire.writeImmutableBuffer(try frame(request, 1))
+        while wire.readableBytes > 0, let part = wire.readSlice(length: min(wire.readableBytes, 1 << 20)) {
+            try client.channel.writeInbound(part)
+            #expect(memory.usedBytes(of: .requests) == 0)
+        }
+        var answers = try client.answers()
+        #expect(
+            answers.map { $0.peekInteger(as: Int32.self) } == (acks == 0 ? [1] : [0, 1]) && client.channel.isActive)
+        guard acks == 1 else { return }
+        answers[0].moveReaderIndex(forwardBy: 4)
+        let response = try KafkaFrame.readResponse(to: ProduceRequest.self, version: 9, from: answers[0])
+        #expect(response.topics.first?.partitions.map(\.errorCode) == [.messageTooLarge])
+    }
 }
 
 @Suite(.shared) struct KafkaBrokersTests {

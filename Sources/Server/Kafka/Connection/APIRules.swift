@@ -15,7 +15,7 @@ final class APIRules {
 
     /// - Parameter key: the request's API; nil if that has not arrived yet.
     func requestBytesMax(key: Int16?) -> Int {
-        key == nil || key == KafkaAPIKey.produce.rawValue ? session.server.produceBytesMax : KafkaLimits.requestBytesMax
+        key == nil || key == KafkaAPIKey.produce.rawValue ? KafkaLimits.produceBytesMax : KafkaLimits.requestBytesMax
     }
 
     func noteStart(of key: KafkaAPIKey, on connection: KafkaConnection) {

@@ -8,6 +8,8 @@ import Synchronization
 struct KafkaAnswer: Sendable {
     /// Nil if the client gets nothing.
     var frame: ByteBuffer?
+    /// In the place of `frame`, for a large answer to Fetch.
+    var pieces: FetchAnswer?
     /// Why the connection ends after this answer; nil if it goes on.
     var closesBecause: String?
 }

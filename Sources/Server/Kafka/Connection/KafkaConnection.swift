@@ -5,6 +5,7 @@
 // ones, for a rate, or for the client to read), the node stops reading, unless ``KafkaThrottle`` looks for heartbeats.
 // A request that can't be understood ends the connection, as in Kafka: the protocol has no answer for it.
 import Base
+import Broker
 import FrontEndKit
 import KafkaProtocol
 import Logging
@@ -47,6 +48,11 @@ final class KafkaConnection: StreamHandler {
 
     private var input: ByteBuffer = ByteBuffer()
     private var answers: AnswerQueue<StartedRequest, KafkaAnswer> = AnswerQueue()
+    /// Reads the next request while it arrives, if that is a large Produce. Once it is whole, the reader keeps its
+    /// batches, and `input` begins with a frame of the rest.
+    private var large: (reader: LargeProduceReader, isWhole: Bool)?
+    /// Made for the first large answer.
+    private var sender: FetchSender?
 
     init(_ session: KafkaSession, executor: EventLoopExecutor) {
         self.session = session
@@ -70,9 +76,16 @@ extension KafkaConnection {
     }
 
     var takesInput: Bool { !isStalled || throttle.readsAhead(of: input) }
-    var isAnswered: Bool { answers.count == 0 }
+    var isAnswered: Bool { answers.count == 0 && !isSending }
+    private var isSending: Bool { sender?.isSending == true }
 
-    var nextRequest: (number: UInt64, isUnfinished: Bool) { (answers.next, !isStalled && input.readableBytes > 0) }
+    var nextRequest: (number: UInt64, isUnfinished: Bool) {
+        (answers.next, !isStalled && (input.readableBytes > 0 || large != nil))
+    }
+
+    func didSend(_ bytes: Int) { if isSending { flow.proceed() } }
+
+    func releaseBuffers() { answers.releaseCapacity() }
 
     func flowChanged(to stage: ConnectionFlow.Stage) {
         if stage == .open, let loop = flow.context?.eventLoop {
@@ -81,11 +94,12 @@ extension KafkaConnection {
             mailbox = KafkaMailbox { handle.eventLoop.execute { handle.value.collectAnswers() } }
             return flow.sendDirectly()
         }
-        (isStalled, input) = (false, ByteBuffer())
+        (isStalled, input, large) = (false, ByteBuffer(), nil)
         answers.exclusive?.end.reach()
         rules.stopWatching()
         guard stage == .closed else { return }
         handle = nil
+        sender.take()?.abandon()
         if isAnswered { mailbox = nil }
     }
 
@@ -101,7 +115,11 @@ extension KafkaConnection {
             answers.exclusive?.end.reach()
             if !isStalled { flow.finish() }
         }
-        flow.holdInput(bytes: input.readableBytes + answers.openBytes, awaitsAnswer: isStalled || !isAnswered)
+        // The engine counts the batches of the requests that have started.
+        let batchBytes = large?.reader.heldBytes ?? 0
+        flow.holdInput(
+            bytes: input.readableBytes + batchBytes + answers.openBytes, awaitsAnswer: isStalled || !isAnswered,
+            memoryBytes: batchBytes + (input.writerIndex > 64 << 10 ? input.capacity : input.readableBytes))
     }
 }
 
@@ -110,21 +128,41 @@ extension KafkaConnection {
 extension KafkaConnection {
     /// Starts the requests that have arrived. Returns whether one is left that must wait.
     private func startRequests() throws -> Bool {
-        while flow.stage == .open, let length = try nextLength() {
-            let hasCapacity = answers.allowsRequest(isPipelined: true)
+        while flow.stage == .open, try readLarge(), let length = try nextLength() {
+            let hasCapacity = !isSending && answers.allowsRequest(isPipelined: true)
             if length > KafkaLimits.unauthenticatedRequestBytesMax {
                 // The rest of a large request is read only when it can start, and only from a client that may send it.
                 guard hasCapacity else { return true }
                 _ = try session.identify()
             }
             let first = input.readerIndex + KafkaFrame.lengthBytes
+            if length > KafkaLimits.requestBytesMax {
+                guard input.getInteger(at: first, as: Int16.self) != nil else { break }
+                input.moveReaderIndex(to: first)
+                let reader = LargeProduceReader(
+                    length: length, keptBytesMax: server.produceBytesMax,
+                    batchBytesMax: BrokerLimits.raisedBatchBytesMax)
+                large = (reader, isWhole: false)
+                continue
+            }
             guard let frame = input.getSlice(at: first, length: length) else { break }
             guard hasCapacity, flow.isWritable, try start(frame) else { return true }
             guard flow.stage == .open else { break }
+            large = nil
             input.moveReaderIndex(to: first + length)
             if input.readableBytes == 0 { input = ByteBuffer() } else { input.dropReadStorage() }
         }
         return false
+    }
+
+    /// Goes on with a large Produce request. Returns false while more of it must arrive.
+    private func readLarge() throws -> Bool {
+        guard large?.isWhole == false else { return true }
+        guard var frame = try large?.reader.read(from: &input) else { return false }
+        frame.writeBuffer(&input)
+        input = frame
+        large?.isWhole = true
+        return true
     }
 
     /// The length of the next request, once it has arrived.
@@ -138,7 +176,7 @@ extension KafkaConnection {
     /// Returns false if the request must wait.
     private func start(_ frame: ByteBuffer) throws -> Bool {
         guard let mailbox else { return false }
-        let bytes = frame.readableBytes
+        let bytes = frame.readableBytes + (large?.reader.heldBytes ?? 0)
         // After version 0 of SaslHandshake, the credentials come without a request header.
         if session.exchange == .inBareFrame {
             let slot = KafkaAnswerSlot(number: answers.expect(StartedRequest(), bytes: bytes), mailbox: mailbox)
@@ -153,8 +191,9 @@ extension KafkaConnection {
         guard let entry = server.entries[header.key], entry.api.versions.contains(header.version)
         else { return try refuse(header, mailbox) }
         guard answers.allowsRequest(isPipelined: entry.api.isPipelined),
-            let admission: KafkaSession.Admission = try admit(entry.api, bytes: bytes, body: rest)
+            var admission: KafkaSession.Admission = try admit(entry.api, bytes: bytes, body: rest)
         else { return false }
+        if let batches = large?.reader.batches { admission.batches = batches }
         let request = KafkaContext(header, session, admission)
         let started = StartedRequest(isPipelined: entry.api.isPipelined, handling: (request, entry))
         let slot = KafkaAnswerSlot(number: answers.expect(started, bytes: bytes), mailbox: mailbox)
@@ -238,7 +277,7 @@ extension KafkaConnection {
                 answer = KafkaAnswer(closesBecause: "an answer can't be written: \(error)")
             }
             guard let started = answers.openRequest(number) else { continue }
-            let bytes = answer.frame?.readableBytes ?? 0
+            let bytes = answer.frame?.readableBytes ?? answer.pieces?.byteCount ?? 0
             answers.hold(answer, bytes: bytes, for: number)
             guard let (request, entry) = started.handling else { continue }
             if request.terms.countsBytes, !request.terms.isDeclined { request.caller.count(bytes: bytes) }
@@ -255,8 +294,20 @@ extension KafkaConnection {
         var frames: ByteBuffer?
         while let answer = answers.popDue() {
             if let frame = answer.frame { frames.setOrWriteImmutableBuffer(frame) }
+            if let pieces = answer.pieces { beginSending(pieces) }
             if let reason = answer.closesBecause { finish(because: reason) }
         }
         if let frames { flow.send(frames, isAwaited: true) }
+        if isSending { sender?.advance() }
+    }
+
+    private func beginSending(_ pieces: FetchAnswer) {
+        sender =
+            sender
+            ?? FetchSender(flow, output: server.authenticator.connections.output) { [self] reason in
+                finish(because: reason)
+                flow.cut()
+            }
+        sender?.begin(pieces)
     }
 }

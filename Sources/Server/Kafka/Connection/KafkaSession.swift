@@ -4,6 +4,7 @@ import AccessControl
 import Base
 import FrontEndKit
 import GroupService
+import KafkaProtocol
 import NIOCore
 import ServerConfig
 import Synchronization
@@ -21,6 +22,8 @@ final class KafkaSession: Sendable {
         /// Set if the node could not confirm that the caller's permissions are up to date.
         var refusal: AccessRefusal?
         var terms: KafkaThrottle.Terms = KafkaThrottle.Terms()
+        /// The records of a large Produce request, whose frame has none; empty for any other request.
+        var batches: [LargeProduceReader.Batch] = []
     }
 
     /// The SASL message that comes next.

@@ -13,10 +13,8 @@ struct FetchHandler {
     private static let leaderCheckMilliseconds: Int64 = 1000
     /// A shorter wait has its own timer, because `PendingRequests` notices a deadline up to 50 ms late.
     private static let coarseWaitMillisecondsMin: Int64 = 500
-    /// What a read sets aside, because it returns a whole batch however little it asks for: the usual largest batch of
-    /// Kafka's clients, and its copy in the answer.
-    private static let reservedBytes: Int = 2 << 20
-    private static let memoryCheckPeriod: Duration = .milliseconds(10)
+    /// An answer with more bytes of records is sent piece by piece.
+    private static let wholeBytesMax: Int = 64 * 1024
 
     /// Some clients of older versions, such as kafka-python 2.0 and kafka-go, show a marker as a record.
     private static let markerVersionMin: Int16 = 11
@@ -95,11 +93,6 @@ struct FetchHandler {
 
     private func read() async -> FetchedPartitions {
         guard let engine else { return FetchedPartitions(failing: 0, with: .unavailable("no topic may be read")) }
-        let output = context.session.server.authenticator.connections.output
-        guard await reserve(in: output) else {
-            return FetchedPartitions(failing: positions.count, with: .unavailable("unread answers fill the memory"))
-        }
-        defer { output.endReservation(of: Self.reservedBytes) }
         let result = await engine.call(.read) { engine, done in
             engine.broker.fetch(positions, maxBytes: maxBytes, isolation: isolation) { done(.success($0)) }
         }
@@ -109,13 +102,18 @@ struct FetchHandler {
         }
     }
 
-    private func reserve(in output: OutputBudget) async -> Bool {
-        let deadline = NIODeadline.now() + .milliseconds(PendingRequests.defaultMilliseconds)
-        while !output.reserve(Self.reservedBytes) {
-            guard NIODeadline.now() < deadline, !context.end.isReached else { return false }
-            try? await Task.sleep(for: Self.memoryCheckPeriod)
+    /// Reads batches that a ``FetchAnswer`` has dropped.
+    private static func reader(_ engine: KafkaEngine.Handle) -> FetchRecords.Read {
+        { position, completion in
+            Task {
+                let result = await engine.call(.read) { engine, done in
+                    engine.broker.fetch([position], maxBytes: position.maxBytes, isolation: .uncommitted) {
+                        done(.success($0))
+                    }
+                }
+                completion(result.flatMap { fetched in fetched.parts[0].batches.map { ($0.bytes, fetched.grant) } })
+            }
         }
-        return true
     }
 
     /// A client must learn of an error at once, because it then looks for another leader.
@@ -167,6 +165,8 @@ struct FetchHandler {
     private func response(_ fetched: FetchedPartitions) -> FetchResponse {
         var response = FetchResponse()
         var next = 0
+        let isLarge = fetched.byteCount > Self.wholeBytesMax
+        var records = isLarge ? engine.map { FetchRecords(grant: fetched.grant, read: Self.reader($0)) } : nil
         for (asked, earlier) in zip(request.topics, refusals) {
             var topic = FetchResponse.Topic()
             topic.name = asked.name
@@ -175,10 +175,16 @@ struct FetchHandler {
                 let result =
                     refusal.map { .failure($0) } ?? batches(of: fetched.parts[next], leaderEpoch: leaderEpochs[next])
                 topic.partitions.append(self.partition(partition.index, result))
+                if isLarge, case .success(let batches) = result, !batches.bytes.isEmpty {
+                    var position = positions[next]
+                    position.repeatsReadOf = batches.partitionID
+                    records?.parts.append((position, batches.bytes))
+                }
                 if earlier == nil { next += 1 }
             }
             response.topics.append(topic)
         }
+        if let records { context.sendInPieces(records) }
         return response
     }
 

@@ -1,5 +1,6 @@
 // Produce: passes each partition's batch to the broker as it arrived, and answers when all have their results. It runs
 // on the event loop, without a task.
+import Base
 import Broker
 import Cluster
 import FrontEndKit
@@ -18,7 +19,8 @@ enum ProduceHandler {
 
     static func start(_ request: consuming ProduceRequest, _ context: KafkaContext, _ reply: KafkaReply<ProduceRequest>)
     {
-        let request = request
+        var request = request
+        let skipped = context.batches.isEmpty ? [:] : adopt(context.batches, into: &request, context.session.server)
         let queue = context.session.produceQueue.value
         guard let number = queue.begin(ProduceAnswer(request, reply, version: context.version)) else { return }
         let isTransactional = request.topics.contains { $0.partitions.contains(where: Self.isTransactional) }
@@ -40,11 +42,35 @@ enum ProduceHandler {
                 let batch = BatchRequest(
                     partition.records, to: name, UInt32(clamping: partition.index), acks: acks,
                     milliseconds: UInt32(clamping: request.timeoutMs))
-                queue.add(
-                    ProduceQueue.Batch(
-                        request: batch, place: place, engine: admitted.mapError { .unavailable($0.message) }))
+                let engine =
+                    skipped[topicPlace]?[partitionPlace].map { .failure($0) }
+                    ?? admitted.mapError { RequestError.unavailable($0.message) }
+                queue.add(ProduceQueue.Batch(request: batch, place: place, engine: engine))
             }
         }
+    }
+
+    /// Gives a large request its batches. Returns why some were skipped, by the place of their topic and partition.
+    private static func adopt(
+        _ batches: [LargeProduceReader.Batch], into request: inout ProduceRequest, _ server: KafkaServer
+    ) -> [Int: [Int: RequestError]] {
+        var (rest, skipped) = (batches[...], [Int: [Int: RequestError]]())
+        let most = min(server.produceBytesMax, BrokerLimits.raisedBatchBytesMax)
+        for topic in request.topics.indices {
+            for partition in request.topics[topic].partitions.indices {
+                guard let batch = rest.popFirst() else { break }
+                request.topics[topic].partitions[partition].records = batch.bytes
+                guard batch.isSkipped else { continue }
+                server.refused.record(since: MonotonicClock.now(), batch.byteCount > most ? .rejected : .unavailable)
+                skipped[topic, default: [:]][partition] =
+                    batch.byteCount > most
+                    ? .invalid(
+                        .batchTooLarge,
+                        "the batch has \(batch.byteCount) bytes; this node can hold \(most); send smaller ones")
+                    : .unavailable("the request's other batches fill this node's memory; send this one again")
+            }
+        }
+        return skipped
     }
 
     private static func isTransactional(_ partition: ProduceRequest.Partition) -> Bool {
@@ -157,9 +183,11 @@ struct ProduceAnswer {
 
     func send() {
         if wantsResponse { return reply.send(response) }
-        // Only a closed connection tells such a producer to look for another leader.
+        // Only a closed connection tells such a producer to look for another leader. That can't help a batch that is
+        // too large, and would lose the requests behind it.
         for topic in response.topics {
-            for partition in topic.partitions where partition.errorCode != .none {
+            for partition in topic.partitions
+            where partition.errorCode != .none && partition.errorCode != .messageTooLarge {
                 return reply.close(because: "a batch with acks=0 was refused: \(partition.errorMessage ?? "")")
             }
         }

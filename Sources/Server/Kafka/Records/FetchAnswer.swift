@@ -1,0 +1,149 @@
+// A large answer to Fetch, which is sent piece by piece. While its consumer does not read, it can drop its batches and
+// keep only their layout. It must never send other bytes than those whose length it has announced.
+import Base
+import Broker
+import Cluster
+import NIOCore
+import Records
+
+/// The batches of a response, with the way to read them again.
+struct FetchRecords: Sendable {
+    /// Batches from a position on. They are empty if the node had no memory for them in time.
+    typealias Found = (bytes: [UInt8], grant: MemoryGrant?)
+    typealias Read = @Sendable (FetchPosition, @escaping @Sendable (Result<Found, RequestError>) -> Void) -> Void
+
+    /// Those that are not empty, in the response's order.
+    var parts: [(position: FetchPosition, bytes: [UInt8])] = []
+    let grant: MemoryGrant?
+    let read: Read
+}
+
+/// What is left to send of one answer. It does no I/O.
+struct FetchAnswer: Sendable {
+    /// Dropped batches are read again in runs of about this size.
+    static let runBytes: Int = 256 * 1024
+    /// A read's limit also counts the header of each frame, and the bytes before the first batch in its block.
+    private static let limitBytesPerBatch: Int = 64
+    private static let limitBytesPerRun: Int = 32 * 1024
+
+    /// Whole batches of one partition.
+    private struct Run: Sendable {
+        /// Where the batches belong in `frame`.
+        let gap: Int
+        var position: FetchPosition
+        /// Nil while they are dropped.
+        var bytes: [UInt8]?
+        var byteCount: Int = 0
+        var sentBytes: Int = 0
+        /// Of the batches' headers, which hold the checksums of the records. Nil before the first drop.
+        var checksum: UInt32?
+
+        mutating func add(_ batch: SparseBatch) {
+            byteCount += batch.bytes.count
+            position.maxBytes += batch.bytes.count + FetchAnswer.limitBytesPerBatch
+            checksum = batch.bytes.prefix(RecordBatchView.headerBytes).checksum(after: checksum ?? 0)
+        }
+    }
+
+    let read: FetchRecords.Read
+    /// The bytes of the whole answer.
+    let byteCount: Int
+    private(set) var unsentBytes: Int
+    /// The answer without its batches.
+    private var frame: ByteBuffer
+    private var runs: CircularBuffer<Run>
+    private var grant: MemoryGrant?
+
+    /// - Parameter gaps: for each part, its place in `frame`.
+    init(frame: ByteBuffer, gaps: [Int], _ records: FetchRecords) {
+        assert(gaps.count == records.parts.count, "each part has its gap")
+        runs = CircularBuffer(initialCapacity: gaps.count + 1)
+        for (gap, part) in zip(gaps, records.parts) {
+            runs.append(Run(gap: gap, position: part.position, bytes: part.bytes, byteCount: part.bytes.count))
+        }
+        (self.frame, grant, read) = (frame, records.grant, records.read)
+        byteCount = runs.reduce(frame.readableBytes) { $0 + $1.byteCount }
+        unsentBytes = byteCount
+    }
+
+    var holdsBatches: Bool { runs.first?.bytes != nil }
+
+    /// Where the next batches must be read again; nil if the answer can go on without that.
+    var missing: FetchPosition? { holdsBatches ? nil : runs.first?.position }
+
+    /// A copy of the next bytes, up to the first batches that are ``missing``.
+    func piece(bytesMax: Int) -> ByteBuffer {
+        let size = min(bytesMax, unsentBytes)
+        var (piece, fields) = (ByteBufferAllocator().buffer(capacity: size), frame)
+        func addFields(before end: Int) {
+            let count = min(end - fields.readerIndex, size - piece.readableBytes)
+            if let slice = fields.readSlice(length: count) { piece.writeImmutableBuffer(slice) }
+        }
+        for run in runs {
+            addFields(before: run.gap)
+            guard piece.readableBytes < size, let bytes = run.bytes else { return piece }
+            piece.writeBytes(bytes[run.sentBytes..<run.byteCount].prefix(size - piece.readableBytes))
+        }
+        addFields(before: frame.writerIndex)
+        return piece
+    }
+
+    /// Moves past bytes of the last piece.
+    mutating func noteSent(_ count: Int) {
+        unsentBytes -= count
+        var left = count
+        while let run = runs.first {
+            let fields = min(run.gap - frame.readerIndex, left)
+            let records = min(run.byteCount - run.sentBytes, left - fields)
+            frame.moveReaderIndex(forwardBy: fields)
+            runs[runs.startIndex].sentBytes += records
+            left -= fields + records
+            guard run.sentBytes + records == run.byteCount else { return }
+            runs.removeFirst()
+            if let grant { grant.resize(to: max(grant.bytes - (run.bytes?.capacity ?? 0), 0)) }
+        }
+        frame.moveReaderIndex(forwardBy: left)
+    }
+
+    /// Frees the batches.
+    mutating func dropBatches() {
+        var dropped = CircularBuffer<Run>(initialCapacity: runs.count + 1)
+        for var run in runs {
+            guard let bytes = run.bytes.take(), run.checksum == nil else {
+                dropped.append(run)
+                continue
+            }
+            var (start, sent) = (0, run.sentBytes)
+            while start < bytes.count {
+                var part = Self.run(of: bytes[start...], bytesMin: Self.runBytes, like: run)
+                // Bytes that are no batch can't be recognised again, so the answer stays as it is.
+                guard part.byteCount > 0 else { return }
+                part.sentBytes = min(sent, part.byteCount)
+                (start, sent) = (start + part.byteCount, sent - part.sentBytes)
+                if part.sentBytes < part.byteCount { dropped.append(part) }
+            }
+        }
+        (runs, grant) = (dropped, nil)
+    }
+
+    /// Takes the batches that were read at ``missing``. Returns false if they are not those that were dropped.
+    mutating func restore(_ found: FetchRecords.Found) -> Bool {
+        guard let run = runs.first, run.bytes == nil else { return false }
+        let again = Self.run(of: found.bytes[...], bytesMin: run.byteCount, like: run)
+        guard again.byteCount == run.byteCount, again.checksum == run.checksum else { return false }
+        (runs[runs.startIndex].bytes, grant) = (found.bytes, found.grant)
+        return true
+    }
+
+    /// The layout of the first batches, until they have `bytesMin`.
+    private static func run(of bytes: ArraySlice<UInt8>, bytesMin: Int, like whole: Run) -> Run {
+        var run = Run(gap: whole.gap, position: whole.position)
+        run.position.maxBytes = limitBytesPerRun
+        while run.byteCount < bytesMin, let batch = SparseBatch(firstOf: bytes.dropFirst(run.byteCount)) {
+            // The first batch may begin below the offset that was asked for, and so below the log's start.
+            if run.byteCount == 0 { run.position.offset = max(batch.offsets.lowerBound, whole.position.offset) }
+            run.add(batch)
+        }
+        return run
+    }
+}
