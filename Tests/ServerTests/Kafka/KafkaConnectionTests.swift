@@ -329,9 +329,9 @@ private final class Backlog: Sendable {
     let readCount = Atomic(0)
 
     static func batches(of byte: UInt8) -> [[UInt8]] {
-        (0..<12).map { offset in
+        (0..<12).map { (offset: UInt8) in
             var batch = RecordBatch()
-            batch.append(key: nil, value: [UInt8](repeating: byte + offset, count: 50_000), timestamp: 0)
+            batch.append(key: nil, value: [UInt8](repeating: byte &+ offset, count: 50_000), timestamp: 0)
             var bytes = batch.encoded()
             bytes[7] = offset
             return bytes

@@ -30,15 +30,6 @@ package final class OutputBudget: Sendable {
     package var isHalfSpent: Bool { usedBytes >= bytesMax / 2 }
 
     package func change(by bytes: Int) { memory.change(.answers, by: bytes) }
-
-    /// Sets memory aside for an answer that is being read. Returns false if answers have exhausted their share.
-    package func reserve(_ bytes: Int) -> Bool {
-        guard usedBytes < exhaustedBytes else { return false }
-        change(by: bytes)
-        return true
-    }
-
-    package func endReservation(of bytes: Int) { change(by: -bytes) }
 }
 
 /// The unsent bytes of one connection, on its event loop. The node counts whole steps, so small answers share nothing.
