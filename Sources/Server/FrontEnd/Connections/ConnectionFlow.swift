@@ -310,10 +310,10 @@ extension ConnectionFlow {
 
     private func releaseBuffers() {
         owner?.releaseBuffers()
-        // The channel keeps a receive buffer for each read of a turn. An option fails only on a closed channel.
-        guard let options = channel?.syncOptions, let reads = try? options.getOption(.maxMessagesPerRead) else {
-            return
-        }
+        // An accepted socket keeps a receive buffer for each read of a turn. An option fails only once it is closed.
+        guard channel?.parent != nil, let options = channel?.syncOptions,
+            let reads = try? options.getOption(.maxMessagesPerRead)
+        else { return }
         for count in [1, reads] { try? options.setOption(.maxMessagesPerRead, value: count) }
     }
 }
