@@ -158,7 +158,10 @@ extension KafkaConnection {
     /// Goes on with a large Produce request. Returns false while more of it must arrive.
     private func readLarge() throws -> Bool {
         guard large?.isWhole == false else { return true }
-        guard var frame = try large?.reader.read(from: &input) else { return false }
+        guard var frame = try large?.reader.read(from: &input) else {
+            if input.readableBytes == 0 { input = ByteBuffer() }
+            return false
+        }
         frame.writeBuffer(&input)
         input = frame
         large?.isWhole = true
