@@ -44,6 +44,8 @@ final class SimulatedCluster {
     /// The time by which records age, in milliseconds since 1970.
     var date: Int64 { Int64(world.now * maintenanceSpeed / 1_000_000) + skippedMilliseconds }
     let cleaningLimits: LogCleaner.Limits
+    /// The size of each node's memory budget.
+    let memoryBytes: Int
 
     let leaseReads: Bool
     /// The highest level that the nodes support.
@@ -62,11 +64,12 @@ final class SimulatedCluster {
         seed: UInt64, size: Int = 3, leaseReads: Bool = false, snapshots: SnapshotSettings? = nil,
         featureLevel: UInt32 = FeatureLevel.supported, partitionsMax: Int? = nil, runsKeyUpkeep: Bool = false,
         diskBytes: [Int] = [], history: Bool? = nil, isShortOfProcessors: Bool = false,
-        cleaningLimits: LogCleaner.Limits = LogCleaner.Limits(),
+        cleaningLimits: LogCleaner.Limits = LogCleaner.Limits(), memoryBytes: Int = .max,
         configure: @escaping (inout Node.Options) -> Void = { _ in }
     ) throws {
         self.configure = configure
         self.cleaningLimits = cleaningLimits
+        self.memoryBytes = memoryBytes
         self.runsKeyUpkeep = runsKeyUpkeep
         self.history = history
         self.isShortOfProcessors = isShortOfProcessors
@@ -135,7 +138,7 @@ final class SimulatedCluster {
             if let chunk {
                 target.post(.receivedChunk(from: from, chunk), lane: lane)
             } else {
-                target.post(.received(from: from, messages: messages), lane: lane)
+                target.receive(.received(from: from, messages: messages), lane: lane)
             }
         }
     }

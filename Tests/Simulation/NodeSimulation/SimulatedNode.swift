@@ -82,6 +82,8 @@ final class SimulatedNode: HostEnvironment {
     /// Whether the node has learned of its removal.
     private(set) var hasDeparted = false
     private var inbox: HostInbox?
+    /// What waits in the sockets of the bulk lanes, because the node has too many messages of peers.
+    private var unread: [HostEvent] = []
     private(set) var executor = SimulatedExecutor()
     /// The journal's background work, which often waits for several turns.
     private var journaling = SimulatedExecutor()
@@ -143,8 +145,10 @@ final class SimulatedNode: HostEnvironment {
         epoch += 1
         let flag = WakeFlag()
         wakeFlag = flag
-        let inbox = HostInbox(diagnostics: Diagnostics { [reports] in reports.add($0, $1()) }) { flag.set() }
-        self.inbox = inbox
+        let inbox = HostInbox(
+            diagnostics: Diagnostics { [reports] in reports.add($0, $1()) },
+            memory: MemoryBudget(totalBytes: cluster.memoryBytes), wake: { flag.set() }, takeTurn: { flag.set() })
+        (self.inbox, unread) = (inbox, [])
         if cluster.isShortOfProcessors { inbox.shortOfProcessorsUntil.store(.max, ordering: .relaxed) }
         executor = SimulatedExecutor()
         storageQueue = []
@@ -239,7 +243,7 @@ final class SimulatedNode: HostEnvironment {
         let epoch = epoch
         cluster.world.after(cluster.delayMax) { [weak self] in
             guard let self, epoch == self.epoch else { return }
-            for other in cluster.nodes where other !== self { other.post(.disconnected(member.id), lane: .bulk) }
+            for other in cluster.nodes where other !== self { other.receive(.disconnected(member.id), lane: .bulk) }
         }
     }
 
@@ -264,6 +268,12 @@ final class SimulatedNode: HostEnvironment {
 
     func post(_ event: HostEvent, lane: PeerLane) {
         inbox?.post(event, lane: lane)
+    }
+
+    /// Posts what has come from a peer, as a transport does.
+    func receive(_ event: HostEvent, lane: PeerLane) {
+        guard lane == .bulk, !unread.isEmpty || inbox?.isBacklogged == true else { return post(event, lane: lane) }
+        unread.append(event)
     }
 
     /// Called after every event of the world: a woken host gets its turn a little later.
@@ -299,9 +309,12 @@ final class SimulatedNode: HostEnvironment {
             nextPoll = cluster.world.now + Self.pollInterval
             node.consumerGroups.poll()
             node.topics.expireWaiting(now: cluster.world.now)
+            node.broker.expireWaiting(now: cluster.world.now)
+            if cluster.memoryBytes < .max { node.census.take() }
             node.broker.maintainLogs(now: cluster.world.now * cluster.maintenanceSpeed, time: cluster.date)
             for work in executor.takeAll() { work() }
         }
+        while !unread.isEmpty, !inbox.isBacklogged { inbox.post(unread.removeFirst(), lane: .bulk) }
         if !holdsCleaner { stepCleaner() }
         let isIdle = due > cluster.world.now && inbox.prepareToSleep()
         scheduleTurn(after: isIdle ? due - cluster.world.now : 10_000)

@@ -61,6 +61,8 @@ struct ClusterPlan: CustomStringConvertible {
     let faultTime: UInt64
     /// Whether leaders delay the appends that no commit needs.
     let isShortOfProcessors: Bool
+    /// Each node's memory budget; nil for none. Some values and batches are then large enough to wait for it.
+    let memoryBytes: Int?
 
     init(seed: UInt64) {
         var random = SeededRandom(seed: SeededRandom.mix(seed))
@@ -90,7 +92,10 @@ struct ClusterPlan: CustomStringConvertible {
         pace = one(of: 10, 20, 50) * SimulatedTime.millisecond
         faultTime = one(of: 4, 6, 10) * SimulatedTime.second
         isShortOfProcessors = random.chance(0.3)
+        memoryBytes = random.chance(0.4) ? one(of: 512, 1024, 4096) << 10 : nil
     }
+
+    var hasLargeWrites: Bool { memoryBytes != nil && diskBytes == nil }
 
     var hasTopics: Bool { loads.contains { [.records, .compaction, .groups, .transactions].contains($0) } }
 
@@ -116,7 +121,8 @@ struct ClusterPlan: CustomStringConvertible {
     var description: String {
         func list(_ all: [some RawRepresentable<String>]) -> String { all.map(\.rawValue).joined(separator: " ") }
         return "seed \(seed): \(size) nodes, \(seed.isMultiple(of: 2) ? "lsm" : "hashlog"), "
-            + "\(logRetainedBytes >> 10) KiB of log\(diskBytes == nil ? "" : ", small disks"); loads: \(list(loads)); "
+            + "\(logRetainedBytes >> 10) KiB of log\(diskBytes == nil ? "" : ", small disks")"
+            + "\(memoryBytes.map { ", \($0 >> 10) KiB of memory" } ?? ""); loads: \(list(loads)); "
             + "faults: \(list(faults))\(damagesMajority ? " (of a majority)" : ""); "
             + "operator: \(list(steps)) \(ending?.rawValue ?? "")"
     }

@@ -20,7 +20,7 @@ final class ClusterSite {
             seed: plan.seed, size: size, leaseReads: plan.hasLeases, snapshots: plan.snapshots, runsKeyUpkeep: true,
             diskBytes: plan.diskBytes.map { Array(repeating: $0, count: size) } ?? [],
             history: plan.hasHistory ? true : nil, isShortOfProcessors: plan.isShortOfProcessors,
-            cleaningLimits: CompactionRun.tiny, configure: plan.configure)
+            cleaningLimits: CompactionRun.tiny, memoryBytes: plan.memoryBytes ?? .max, configure: plan.configure)
         cluster.resendDelay = plan.resends ? 20 * SimulatedTime.millisecond : 0
         cluster.skippedMilliseconds = 1_700_000_000_000
         servers = cluster.nodes.map(SimulatedServer.init)

@@ -7,7 +7,7 @@ final class ClusterStory {
     /// What nodes do to heal, and what the operator does because a message says so.
     enum Repair: String, CaseIterable {
         case election, tornTail, snapshot, rebuild, scrubFinding, trimPastDamage, roomForSnapshot, clockWarning
-        case rewrite, damagedTail, givenUp, acceptedLoss, replacement
+        case rewrite, shortOfMemory, damagedTail, givenUp, acceptedLoss, replacement
     }
 
     /// The name of each kind of event that 200 runs together must have. Four are too rare for that.

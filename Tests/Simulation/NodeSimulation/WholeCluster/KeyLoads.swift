@@ -126,8 +126,14 @@ final class BulkLoad: SimulatedLoad {
 
     func advance() {
         storedCount += stored.drain().count
-        let key = Array("bulk/\(site.world.random.below(20))".utf8)
-        site.pick(site.running)?.node.node?.keyValue.put(key: key, value: noise(1_600)) { [stored] in
+        let keys = site.pick(site.running)?.node.node?.keyValue
+        put(bytes: 1_600, through: keys)
+        guard site.plan.hasLargeWrites, site.chance(0.02) else { return }
+        for _ in 0..<24 { put(bytes: 20_000, through: keys) }
+    }
+
+    private func put(bytes: Int, through keys: ReplicatedKeyValue?) {
+        keys?.put(key: Array("bulk/\(site.world.random.below(20))".utf8), value: noise(bytes)) { [stored] in
             if case .success = $0 { stored.post(true) }
         }
     }

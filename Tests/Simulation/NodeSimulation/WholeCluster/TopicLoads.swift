@@ -29,7 +29,7 @@ final class TopicLoads: SimulatedLoad {
         var written = loads.contains(.records) ? [TransactionRun.left, TransactionRun.right] : []
         if loads.contains(.compaction) { written.append(TransactionRun.table) }
         for (number, partition) in written.enumerated() {
-            producers.append(PlainProducer(number, of: partition, in: run, pause: 3 * site.plan.pace))
+            producers.append(PlainProducer(number, of: partition, in: run, plan: site.plan))
             let style = site.pick(CommittedReader.Style.allCases) ?? .own
             tails.append(TailingReader(style, of: partition, in: run, pause: 10 * site.plan.pace))
             settled.append(SettledConsumer(of: partition, in: run))
@@ -85,13 +85,14 @@ private final class PlainProducer {
     let partition: NamedPartition
     private unowned let run: TransactionRun
     private let id: Int64
-    private let pause: UInt64
+    private let plan: ClusterPlan
+    private var pause: UInt64 { 3 * plan.pace }
     private(set) var storedCount: Int = 0
     private var isStopping: Bool = false
     private var hasStopped: Bool = false
 
-    init(_ number: Int, of partition: NamedPartition, in run: TransactionRun, pause: UInt64) {
-        (id, self.partition, self.run, self.pause) = (1 << 41 + Int64(number), partition, run, pause)
+    init(_ number: Int, of partition: NamedPartition, in run: TransactionRun, plan: ClusterPlan) {
+        (id, self.partition, self.run, self.plan) = (1 << 41 + Int64(number), partition, run, plan)
         send()
     }
 
@@ -102,8 +103,9 @@ private final class PlainProducer {
         transaction.mayCommit = true
         let producer = RecordBatch.Producer(id: id, epoch: 0, baseSequence: Int32(storedCount))
         let key = "k\(run.world.random.below(20))"
-        run.start(run.batch([key], to: partition, bytes: 200, by: producer, in: transaction, isTransactional: false)) {
-            [self] answer in
+        let bytes = plan.hasLargeWrites && storedCount % 8 == 7 ? 24_000 : 200
+        let batch = run.batch([key], to: partition, bytes: bytes, by: producer, in: transaction, isTransactional: false)
+        run.start(batch) { [self] answer in
             if case .failure(let error) = answer {
                 hasStopped = true
                 return run.oracle.report("wrong refusal: the producer of \(partition.name) got \(error)")

@@ -3,6 +3,7 @@
 // 1. The loads run while faults come and go, and the operator takes steps.
 // 2. A majority is repaired, and the other nodes stay broken. Each client must make progress.
 // 3. All nodes are repaired. The replicas must become whole and equal, and the oracles judge what the clients saw.
+//    The idle nodes must give their memory back.
 // 4. Some seeds then lose the cluster. The operator makes a new one by the manual, which must be as good.
 //
 // The second phase is that of TigerBeetle's simulator: while faults come and go, a later one often hides a standstill.
@@ -25,6 +26,7 @@ final class WholeClusterRun {
     private let nemesis: Nemesis
     private let keeper: SimulatedOperator
     private let health: HealthOracle
+    private let memory: MemoryOracle
     private var loads: [any SimulatedLoad] = []
     /// Also the loads that have stopped, because the world may still call them back.
     private var begunLoads: [any SimulatedLoad] = []
@@ -57,6 +59,7 @@ final class WholeClusterRun {
         nemesis = Nemesis(site)
         keeper = SimulatedOperator(site, nemesis: nemesis)
         health = HealthOracle(site)
+        memory = MemoryOracle(site)
     }
 
     private func go() throws {
@@ -78,7 +81,9 @@ final class WholeClusterRun {
         guard try demandService() else { return }
         if !mayHaveLostWrites { for load in running { try load.finish() } }
         loads = []
-        guard try demandWholeReplicas(), try demandCleanStarts(), let ending = plan.ending else { return }
+        guard try demandWholeReplicas(), try demand("an idle node gives its memory back", { memory.leftover }),
+            try demandCleanStarts(), let ending = plan.ending
+        else { return }
         try replaceCluster(by: ending)
     }
 
@@ -105,6 +110,7 @@ final class WholeClusterRun {
             }
             for load in loads { load.advance() }
             if probes { health.advance() }
+            memory.advance()
             world.run(for: plan.pace)
             for server in site.servers {
                 try readMessages(of: server)
