@@ -23,6 +23,9 @@ public struct RecordReader: Sendable {
         }
     }
 
+    /// The memory that the reader holds besides the batch.
+    package var decompressedBytes: Int { batch.compression == 0 ? 0 : content.count }
+
     /// An upper bound on the number of records.
     var countMax: Int { min(batch.count, content.count / RecordLimits.recordBytesMin) }
 

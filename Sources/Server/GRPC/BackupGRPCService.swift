@@ -1,4 +1,4 @@
-// Streams copies of a node's groups over gRPC. A chunk is read from disk only after the previous one was sent, so that
+// Streams copies of a node's groups over gRPC. A chunk is read from disk only when the connection can send it, so that
 // a slow reader delays only its own copy.
 import Cluster
 import ConsumerGroups
@@ -13,7 +13,8 @@ import SwiftProtobuf
 
 /// `strata.v1.Backup` over a node's groups.
 package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
-    /// How long a copy may take to begin: the store flushes its memory to files first.
+    /// How long a copy may take to begin: the store flushes its memory to files first. A chunk may
+    /// wait as long for memory.
     static let beginMilliseconds: Int64 = 60_000
 
     let backups: ServiceHandle<any CutBackupService>
@@ -39,7 +40,12 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
         }.orStatus()
         // Releasing the last reference deletes the copy's files, so release it on the I/O queue.
         defer { reading.async { withExtendedLifetime(copy) {} } }
-        while let chunk = try await next(of: copy) {
+        let turn = ReadTurn.current
+        defer { turn.end() }
+        while true {
+            let grant = try await reserveChunk(in: turn)
+            defer { withExtendedLifetime(grant) {} }
+            guard let chunk = try await next(of: copy) else { break }
             try await response.write(
                 .with {
                     $0.file = chunk.file
@@ -61,6 +67,22 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
         }
         let isNeeded = try result.orStatus()
         return .with { $0.isNeeded = isNeeded }
+    }
+
+    /// Waits until the connection and the node have room for a chunk, and for the two copies that encoding makes.
+    private func reserveChunk(in turn: ReadTurn) async throws -> MemoryGrant {
+        repeat {
+            guard await turn.begin(for: GroupBackup.chunkBytes) != nil else {
+                throw BrokerGRPCService.shuttingDown(nil, "copy")
+            }
+        } while !turn.keep(GroupBackup.chunkBytes)
+        let bytes = 3 * GroupBackup.chunkBytes
+        if let grant = turn.memory.acquire(bytes, for: .answers) { return grant }
+        var ticket: MemoryBudget.Ticket?
+        defer { if let ticket { turn.memory.cancel(ticket) } }
+        return try await PendingRequests.shared.run(.read, within: Self.beginMilliseconds) { answer in
+            ticket = turn.memory.wait(for: bytes, of: .answers) { answer(.success($0)) }
+        }.orStatus()
     }
 
     private func next(of copy: GroupBackup) async throws -> GroupBackup.Chunk? {

@@ -23,7 +23,7 @@ extension BrokerGRPCService {
     private func writeRecords(
         of request: Strata_V1_ConsumeRequest, to response: RPCWriter<Strata_V1_LogEntry>
     ) async throws {
-        try await pump(request) { fetched, offset in
+        try await pump(request) { fetched, offset, turn in
             let run = RecordBatchView.split(fetched.bytes)
             for batch in run.batches {
                 var reader: RecordReader
@@ -32,12 +32,19 @@ extension BrokerGRPCService {
                 } catch {
                     throw Self.unreadable(request, max(batch.baseOffset, 0), batch.endOffset, error)
                 }
+                // The decoded entries, and then the messages, are further copies.
+                let (decompressed, stored) = (reader.decompressedBytes, fetched.bytes.count)
+                let entries = min(max(decompressed, batch.bytes.count), Self.bytesPerWrite)
+                guard turn.keep(stored + decompressed, copiedBytes: decompressed + entries) else {
+                    return max(offset, UInt64(clamping: batch.baseOffset))
+                }
                 try await Self.write(&reader, from: offset, highWatermark: fetched.highWatermark, to: response)
             }
             if let error = run.error {
                 let start = run.batches.last?.endOffset ?? offset
                 throw Self.unreadable(request, Int64(clamping: start), fetched.nextOffset, error)
             }
+            return fetched.nextOffset
         }
     }
 
@@ -77,9 +84,11 @@ extension BrokerGRPCService {
                     $0.logStartOffset = offsets.logStartOffset
                     $0.partitionID = offsets.partitionID
                 })
-        } deliver: { fetched, _ in
+        } deliver: { fetched, _, turn in
+            // Encoding makes two copies. The turn has room for the batches already.
+            _ = turn.keep(fetched.bytes.count, copiedBytes: 2 * fetched.bytes.count)
             // Clients that don't ask for holes take a message without batches for a fault.
-            guard !fetched.bytes.isEmpty || request.reportHoles else { return }
+            guard !fetched.bytes.isEmpty || request.reportHoles else { return fetched.nextOffset }
             try await response.write(
                 .with {
                     $0.recordBatches = Data(fetched.bytes)
@@ -87,8 +96,12 @@ extension BrokerGRPCService {
                     $0.logStartOffset = fetched.logStartOffset
                     if request.reportHoles { $0.nextOffset = fetched.nextOffset }
                 })
+            return fetched.nextOffset
         }
     }
+
+    /// Writes the batches from an offset on. Returns the offset that it has reached within its turn.
+    private typealias Delivery = (FetchedBatches, UInt64, ReadTurn) async throws -> UInt64
 
     private static let entriesPerWrite = 512
     /// The memory of decoded entries at which they are written, however few they are.
@@ -106,7 +119,7 @@ extension BrokerGRPCService {
     /// With `follow`, ends only by throwing.
     private func pump(
         _ request: Strata_V1_ConsumeRequest, begin: (UInt64, PartitionOffsets) async throws -> Void = { _, _ in },
-        deliver: (FetchedBatches, UInt64) async throws -> Void
+        deliver: Delivery
     ) async throws {
         let observation = RequestObservation(operations.consume)
         observation.span?.name(topic: request.topic, partition: request.partition)
@@ -123,18 +136,12 @@ extension BrokerGRPCService {
     private func pump(
         _ request: Strata_V1_ConsumeRequest, _ observation: RequestObservation, _ end: StreamEnd,
         begin: (UInt64, PartitionOffsets) async throws -> Void,
-        deliver: (FetchedBatches, UInt64) async throws -> Void
+        deliver: Delivery
     ) async throws {
-        let replica: ReadReplica = request.allowFollower ? .any : .leader
+        let turn = ReadTurn.current
+        defer { turn.end() }
         try await withRPCCancellationHandler {
-            func currentOffsets() async throws -> PartitionOffsets {
-                try await whenReady(end) {
-                    await broker.call(.read, until: end) {
-                        $0.offsets(topic: request.topic, partition: request.partition, from: replica, completion: $1)
-                    }
-                }
-            }
-            let offsets = try await currentOffsets()
+            let offsets = try await currentOffsets(request, end)
             guard request.partitionID == 0 || request.partitionID == offsets.partitionID else {
                 throw Self.replaced(request)
             }
@@ -143,44 +150,80 @@ extension BrokerGRPCService {
             let goal = request.end(of: offsets)
             if offset >= goal { observation.end(.ok) }
             let asked = request.maxBytes == 0 ? Self.fetchBytesDefault : request.maxBytes
-            let bytesMax = min(Int(asked), BrokerLimits.fetchBytesMax)
-            let wait = request.follow ? Self.followMilliseconds : 0
+            let bytesMax = min(Int(asked), BrokerLimits.fetchBytesMax, turn.bytesMax)
+            // A stream at its partition's end reserves nothing while it waits for records.
+            var wanted = offset < goal ? bytesMax : 0
             while !end.isReached {
                 if !request.follow, offset >= goal { return }
+                guard let reserved = await turn.begin(for: wanted) else { break }
                 // A revoked permission ends the stream even while no records arrive.
                 try Caller.ofCall.require(.read, .topic(request.topic))
-                let (from, begun) = (offset, ContinuousClock.now)
-                let fetched: FetchedBatches
-                do {
-                    let first = try await whenReady(end) {
-                        await fetch(request, from: from, atMost: bytesMax, wait: wait, end)
-                    }
-                    fetched = await linger(request, behind: first, atMost: bytesMax, end)
-                } catch let error as RPCError where error.code == .outOfRange {
-                    let present = try await currentOffsets()
-                    // Another topic of that name may be shorter.
-                    guard present.partitionID == offsets.partitionID else { throw Self.replaced(request) }
-                    // Old records were removed faster than this consumer reads.
-                    throw Self.outOfRange(request, at: from, present)
+                let (from, begun, limit) = (
+                    offset, ContinuousClock.now, reserved > 0 ? min(reserved, bytesMax) : bytesMax
+                )
+                guard var fetched = try await read(request, in: offsets, from: from, atMost: limit, turn, end) else {
+                    wanted = bytesMax
+                    continue
                 }
-                guard fetched.partitionID == offsets.partitionID else { throw Self.replaced(request) }
-                if !fetched.bytes.isEmpty || fetched.nextOffset > from { try await deliver(fetched, from) }
+                let isKept = turn.keep(fetched.bytes.count)
+                if isKept { await linger(request, behind: &fetched, atMost: limit, turn, end) }
+                let hasNews = !fetched.bytes.isEmpty || fetched.nextOffset > from
+                if isKept, hasNews { offset = max(from, try await deliver(fetched, from, turn)) }
+                let isWhole = isKept && offset >= fetched.nextOffset
+                wanted = fetched.nextOffset < fetched.highWatermark ? bytesMax : isWhole ? 0 : fetched.bytes.count
+                // What the connection has no room for is dropped, and read again in a turn of its size.
+                guard isWhole else { continue }
                 operations.consume.count(received: 0, sent: fetched.bytes.count)
                 observation.end(.ok)
-                offset = max(from, fetched.nextOffset)
                 if fetched.mayHaveHoles, !request.follow, offset >= goal { try await begin(offset, offsets) }
                 guard offset == from else { continue }
                 guard request.follow else {
                     throw RequestError.storage("the log ends at \(offset), before the high watermark \(goal)").status
                 }
                 // An empty answer at once: see ``Partition/waitersMax``.
-                if ContinuousClock.now - begun < .milliseconds(Int64(wait / 2)) {
+                if ContinuousClock.now - begun < .milliseconds(Int64(Self.followMilliseconds / 2)) {
+                    turn.end()
                     try? await Task.sleep(for: Self.unwaitedPause)
                 }
             }
             throw Self.shuttingDown(offset)
         } onCancelRPC: {
             end.reach()
+        }
+    }
+
+    private func currentOffsets(_ request: Strata_V1_ConsumeRequest, _ end: StreamEnd) async throws -> PartitionOffsets
+    {
+        let replica: ReadReplica = request.allowFollower ? .any : .leader
+        return try await whenReady(end) {
+            await broker.call(.read, until: end) {
+                $0.offsets(topic: request.topic, partition: request.partition, from: replica, completion: $1)
+            }
+        }
+    }
+
+    /// Reads the next batches of the partition that `offsets` belongs to. Nil if the node has no memory for them.
+    private func read(
+        _ request: Strata_V1_ConsumeRequest, in offsets: PartitionOffsets, from offset: UInt64, atMost bytesMax: Int,
+        _ turn: ReadTurn, _ end: StreamEnd
+    ) async throws -> FetchedBatches? {
+        let wait = request.follow ? Self.followMilliseconds : 0
+        do {
+            let fetched = try await whenReady(end) { () -> Result<FetchedBatches?, RequestError> in
+                let result = await fetch(request, from: offset, atMost: bytesMax, wait: wait, end)
+                guard case .failure(let error) = result else { return result.map { $0 } }
+                // A partition that is not ready must not hold up the other streams.
+                turn.end()
+                return error == .noMemoryForReads ? .success(nil) : .failure(error)
+            }
+            if let fetched, fetched.partitionID != offsets.partitionID { throw Self.replaced(request) }
+            return fetched
+        } catch let error as RPCError where error.code == .outOfRange {
+            let present = try await currentOffsets(request, end)
+            // Another topic of that name may be shorter.
+            guard present.partitionID == offsets.partitionID else { throw Self.replaced(request) }
+            // Old records were removed faster than this consumer reads.
+            throw Self.outOfRange(request, at: offset, present)
         }
     }
 
@@ -202,30 +245,35 @@ extension BrokerGRPCService {
         }
     }
 
-    /// Lingers at a partition's end until the records reach the client's `minBytes` or its wait time expires. Ignores
-    /// errors, because the next fetch reports them.
+    /// Lingers at a partition's end until the records reach the client's `minBytes`, its wait time expires, or others
+    /// wait for the memory. Ignores errors, because the next fetch reports them.
     private func linger(
-        _ request: Strata_V1_ConsumeRequest, behind first: FetchedBatches, atMost bytesMax: Int, _ end: StreamEnd
-    ) async -> FetchedBatches {
+        _ request: Strata_V1_ConsumeRequest, behind found: inout FetchedBatches, atMost bytesMax: Int, _ turn: ReadTurn,
+        _ end: StreamEnd
+    ) async {
         let wanted = min(Int(request.minBytes), bytesMax)
-        guard request.follow, !first.bytes.isEmpty, first.bytes.count < wanted else { return first }
-        var found = first
+        guard request.follow, !found.bytes.isEmpty, found.bytes.count < wanted else { return }
         let timeout = request.maxWaitMs == 0 ? Self.followMilliseconds : request.maxWaitMs
         let deadline = ContinuousClock.now + .milliseconds(Int64(min(timeout, Self.lingerMillisecondsMax)))
-        while found.bytes.count < wanted, !end.isReached {
-            let left = (deadline - .now) / .milliseconds(1)
+        while found.bytes.count < wanted, !end.isReached, !turn.isAwaited {
+            let begun = ContinuousClock.now
+            let wait = min((deadline - begun) / .milliseconds(1), Double(Self.followMilliseconds))
             let capacity = bytesMax - found.bytes.count
-            // A result that does not advance means that the time is up, or that the partition has too many waiters.
-            guard left >= 1,
-                let more = try? await fetch(
-                    request, from: found.nextOffset, atMost: capacity, wait: UInt32(left), end
-                ).get(), more.partitionID == found.partitionID, more.nextOffset > found.nextOffset
-            else { break }
+            guard wait >= 1,
+                let more = try? await fetch(request, from: found.nextOffset, atMost: capacity, wait: UInt32(wait), end)
+                    .get(), more.partitionID == found.partitionID
+            else { return }
+            guard more.nextOffset > found.nextOffset else {
+                // An empty answer at once means that the partition has too many waiters.
+                if ContinuousClock.now - begun < .milliseconds(wait / 2) { return }
+                continue
+            }
+            guard turn.keep(found.bytes.count + more.bytes.count) else { return }
             found.bytes += more.bytes
+            found.grant = MemoryGrant(found.bytes.capacity, for: .answers, in: turn.memory)
             found.nextOffset = more.nextOffset
             found.highWatermark = more.highWatermark
         }
-        return found
     }
 
     /// Resolves the start position. "Latest" is the end in `offsets`, which is this node's. It must lead,

@@ -41,18 +41,6 @@ private final class LargeValues: PlainKeysOnly {
             isStranger: isStranger)
     }
 
-    @Test func aLargeMessageIsRefusedWhileOthersFillTheBudget() throws {
-        let gate = ConnectionGate(memory: MemoryBudget(totalBytes: 800_000))
-        let wire = try GRPCWire(RequestLayer { .success(LargeValues()) }, window: 1 << 30, gate: gate)
-        let part = ByteBuffer(bytes: [0, 0, 16, 0, 0] + [UInt8](repeating: 0, count: 60_000))
-        for stream in [1, 3] { try wire.call("KeyValue/Put", on: stream, part, isLast: false) }
-        try wire.write(part, on: 1)
-        try wire.call("KeyValue/Get", on: 5)
-        #expect(try wire.sent().filter { $0.contains("status") } == ["3 status 8", "5 status 0"])
-        try wire.finish()
-        #expect(gate.input.usedBytes == 0)
-    }
-
     @Test func aLargeReadWaitsUntilAnUnreadAnswerIsDropped() throws {
         let gate = ConnectionGate(memory: MemoryBudget(totalBytes: 800_000))
         let layer = RequestLayer(output: gate.output) { .success(LargeValues()) }
@@ -61,9 +49,10 @@ private final class LargeValues: PlainKeysOnly {
         reader.wait(seconds: 1)
         #expect(try reader.sent().isEmpty)
         deaf.wait(seconds: 10)
-        #expect(try deaf.sent().contains("1 reset 2") && gate.output.usedBytes == 0)
+        // The freed memory is granted to the waiting read at once.
+        #expect(try deaf.sent().contains("1 reset 2") && gate.output.usedBytes == LargeValues.value.count)
         reader.wait(seconds: 1)
-        #expect(try reader.sent() == ["1 200", "1 data", "1 status 0"])
+        #expect(try reader.sent() == ["1 200", "1 data", "1 status 0"] && gate.output.usedBytes == 0)
         for wire in [deaf, reader] { try wire.finish() }
     }
 
@@ -121,6 +110,27 @@ private final class LargeValues: PlainKeysOnly {
         #expect(wire.connection.session.streams[1].map { $0.unsentBytes >> 20 } == 4)
         try wire.grant(7 << 20, to: 1)
         #expect(try wire.sent() == Array(repeating: "1 data", count: 6) + ["1 status 0"])
+        try wire.finish()
+    }
+
+    @Test func anUnreadPipelineBlocksNoOtherCall() throws {
+        let wire = try connect(window: 0)
+        try wire.call("KeyValue/Pipeline", on: 1, pipeline(6, .get(.with { $0.key = Data([1]) })))
+        try wire.call("KeyValue/Get", on: 3)
+        try wire.grant(2 << 20, to: 3)
+        #expect(try wire.sent().last == "3 status 0")
+        try wire.finish()
+    }
+
+    @Test func aPipelineThatIsUnreadBeyondTheBudgetIsResetForAnotherCall() throws {
+        let gate = ConnectionGate(memory: MemoryBudget(totalBytes: 256 << 20))
+        let wire = try GRPCWire(RequestLayer { .success(LargeValues()) }, window: 0, gate: gate)
+        try wire.call("KeyValue/Pipeline", on: 1, pipeline(6, .get(.with { $0.key = Data([1]) })))
+        #expect(try wire.resets(in: 60) == [])
+        try wire.call("KeyValue/Get", on: 3)
+        #expect(try wire.resets(in: 10) == ["1 reset 2"])
+        try wire.grant(2 << 20, to: 3)
+        #expect(try wire.sent().last == "3 status 0")
         try wire.finish()
     }
 

@@ -45,6 +45,22 @@ import Testing
         try wire.finish()
     }
 
+    @Test func consumersThatDoNotReadAreResetOnlyForAStreamThatWaitsForThem() throws {
+        let wire = try connect()
+        var turns: [ReadTurn] = []
+        for id in [1, 3] { turns.append(try #require(open(id, on: wire).turn)) }
+        for turn in turns { turn.end() }
+        #expect(try wire.resets(in: 100) == [])
+        let limits = StallLimits(isShortOfMemory: false, isRead: true, hasBlockedReader: true, hasBlockedKeyCall: false)
+        let stream = try #require(wire.connection.session.streams[1])
+        #expect(limits.secondsMax(of: stream, in: wire.connection.session) == ReadTurns.blockSecondsMax)
+        // The sent half of a message stays in memory.
+        try wire.grant(1 << 19, to: 1)
+        #expect(gate.output.usedBytes == 2 << 20)
+        try wire.finish()
+        #expect(gate.output.usedBytes == 0)
+    }
+
     @Test func slowReadersAndPeersOutlastASpentBudget() throws {
         let wire = try connect()
         try open(1, on: wire, GRPCServerSettings.peerPath)

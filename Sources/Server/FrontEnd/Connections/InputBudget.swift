@@ -4,7 +4,7 @@
 // their clients down. Unfinished requests alone could fill the budget for ever, so one connection at a time may
 // overdraw it to finish its request.
 //
-// gRPC can't pause one call, because the client may fill the window of each. So its calls are refused instead.
+// gRPC's calls share a socket, so they are slowed down by their windows instead; see `MessageIntake`.
 import Cluster
 import NIOCore
 import Synchronization
@@ -78,11 +78,15 @@ package final class InputBudget: Sendable {
     }
 
     let memory: MemoryBudget
+    package let writeTurns: WriteTurns
     private let ledger: Mutex<Ledger> = Mutex(Ledger())
-    private let callBytes: Atomic<Int> = Atomic(0)
     private let aheadBytes: Atomic<Int> = Atomic(0)
 
-    init(memory: MemoryBudget) { self.memory = memory }
+    init(memory: MemoryBudget) {
+        self.memory = memory
+        // Record batches may take the other half.
+        writeTurns = WriteTurns(bytesMax: memory.shareBytes(of: .writes) / 2)
+    }
 
     /// What requests may hold while the node's other uses are within their shares.
     package var bytesMax: Int { min(memory.ceilingBytes(of: .requests), Self.defaultBytesMax) }
@@ -155,21 +159,6 @@ package final class InputBudget: Sendable {
     var admitsReadAhead: Bool {
         let limit = memory.limitBytes(of: .requests)
         return aheadBytes.load(ordering: .relaxed) < limit / 2 && usedBytes < limit
-    }
-
-    // MARK: gRPC's calls
-
-    /// Counts the bytes of unfinished messages. They have a half of their own, so that neither kind of client can
-    /// starve the other.
-    package func changeCallBytes(by bytes: Int) {
-        callBytes.add(bytes, ordering: .relaxed)
-        memory.change(.requests, by: bytes)
-    }
-
-    /// Whether a large message may grow. New ones are refused first, so that those under way can end.
-    package func admitsMessage(holding bytes: Int) -> Bool {
-        let callBytesMax = min(memory.limitBytes(of: .requests) / 2, Self.defaultBytesMax)
-        return callBytes.load(ordering: .relaxed) - bytes <= callBytesMax / (bytes > Self.uncountedBytesMax ? 1 : 2)
     }
 }
 

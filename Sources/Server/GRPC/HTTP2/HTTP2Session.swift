@@ -6,23 +6,6 @@
 import CNghttp2
 import NIOCore
 
-/// Is told what a session reads and writes, inside `receive` and `drainFrames`.
-protocol HTTP2SessionDelegate: AnyObject {
-    func streamOpened(_ stream: HTTP2Stream, with headers: HeaderBlock)
-    /// A part of a DATA frame.
-    func streamReceived(_ bytes: UnsafeRawBufferPointer, on stream: HTTP2Stream)
-    /// A DATA frame is complete, or the request has ended.
-    func frameEnded(on stream: HTTP2Stream)
-    /// Bytes have left the stream's outbox for the socket.
-    func streamSent(bytes: Int, on stream: HTTP2Stream)
-    /// The client has reset the stream, or has provoked that. `streamClosed` follows.
-    func streamCancelled(_ stream: HTTP2Stream)
-    /// What its outbox still holds is never sent. The delegate must drop that.
-    func streamClosed(_ stream: HTTP2Stream)
-    /// The library answers the client's pings.
-    func pingReceived(_ data: UInt64, isAnswer: Bool)
-}
-
 /// One request and its answer.
 final class HTTP2Stream {
     /// How far the answer has come. It has ended when the server has sent its last frame, or has reset the stream.
@@ -48,17 +31,14 @@ final class HTTP2Stream {
     var isSendingData: Bool { progress == .data }
 }
 
-/// The error codes that the server sends (RFC 9113 §7).
-enum HTTP2Code: UInt32 {
-    case noError = 0, protocolError = 1, internalError = 2, refusedStream = 7, cancel = 8, enhanceYourCalm = 11
-}
-
 /// A connection's frames, header tables and windows. It lives on the connection's event loop.
 final class HTTP2Session {
     /// Frames other than DATA that may wait for the socket, or four for each open call if that is more.
     static let waitingFramesMax: Int = 8192
     /// ``drainFrames(for:)`` returns once it has this much.
     private static let batchBytes: Int = 128 * 1024
+    /// The frame size that every client takes, and for which the library has a buffer from the start.
+    private static let usualFrameBytes: Int = 16 * 1024
     private static let needsIncrementalStreams: Bool = strata_nghttp2_needs_incremental_streams() != 0
 
     fileprivate enum Trailers {
@@ -77,6 +57,9 @@ final class HTTP2Session {
         case closed
     }
 
+    let limits: HTTP2Limits
+    /// The size of the library's buffer for frames.
+    private(set) var frameBufferBytes: Int = HTTP2Session.usualFrameBytes
     private(set) var streams: [Int32: HTTP2Stream] = [:]
     /// The last stream that the delegate was given.
     private var newestStream: Int32 = 0
@@ -92,13 +75,14 @@ final class HTTP2Session {
     private var pingAfterGoAway: UInt64?
 
     /// Queues the server's settings and the connection's window.
-    init() {
+    init(_ limits: HTTP2Limits) {
+        self.limits = limits
         // The library calls back only inside this object's methods, and is deleted with it.
         let this = Unmanaged.passUnretained(self).toOpaque()
         let result = nghttp2_session_server_new2(&session, Self.callbacks, this, Self.options)
         precondition(result == 0, "no memory for an HTTP/2 session")
         var settings: [nghttp2_settings_entry] = [
-            (NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, GRPCServerSettings.windowBytes),
+            (NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, limits.streamWindowBytes),
             (NGHTTP2_SETTINGS_MAX_FRAME_SIZE, GRPCServerSettings.frameBytesMax),
             (NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, HeaderBlock.bytesMax),
             (NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, GRPCServerSettings.callsMax),
@@ -162,7 +146,10 @@ final class HTTP2Session {
         return frames.readableBytes > 0 ? frames : drainRefusal()
     }
 
-    func advance(seconds: Int) { floods.advance(seconds: seconds) }
+    func advance(seconds: Int) {
+        floods.advance(seconds: seconds)
+        if streams.capacity > 4 * streams.count + 16 { streams = streams.filter { _ in true } }
+    }
 
     func countCancel(isCheap: Bool) {
         if !floods.allowsCancel(isCheap: isCheap) { refuse(.enhanceYourCalm, "too_many_resets") }
@@ -293,9 +280,27 @@ extension HTTP2Session {
         check(nghttp2_submit_rst_stream(session, 0, stream.id, code.rawValue))
     }
 
-    /// Gives received bytes back to the stream's window. The client is told once they add up to half of it.
-    func credit(_ bytes: Int, to stream: HTTP2Stream) {
-        if stream.isInputOpen { check(nghttp2_session_consume_stream(session, stream.id, bytes)) }
+    /// Lets the client send more on a stream.
+    func widenWindow(of stream: HTTP2Stream, by bytes: Int) {
+        guard streams[stream.id] != nil else { return }
+        check(nghttp2_submit_window_update(session, 0, stream.id, Int32(bytes)))
+    }
+
+    /// What the client lets the server send on a stream. Inside `streamSent`, it still includes those bytes.
+    func sendWindow(of stream: HTTP2Stream) -> Int {
+        Int(nghttp2_session_get_stream_remote_window_size(session, stream.id))
+    }
+
+    var initialSendWindow: Int {
+        Int(nghttp2_session_get_remote_settings(session, NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE))
+    }
+
+    /// Whether the window of the connection lets the server send.
+    var isSendWindowOpen: Bool { nghttp2_session_get_remote_window_size(session) > 0 }
+
+    /// Whether a stream has messages that the client does not let it send.
+    func waitsForWindow(_ stream: HTTP2Stream) -> Bool {
+        stream.unsentBytes > 0 && (sendWindow(of: stream) <= 0 || !isSendWindowOpen)
     }
 
     /// The library sends header fields ahead of all DATA that waits.
@@ -321,7 +326,7 @@ extension HTTP2Session {
 
 // MARK: - The library's callbacks
 
-/// The session whose library calls back. See ``HTTP2Session/init()``.
+/// The session whose library calls back. See ``HTTP2Session/init(_:)``.
 private func owner(_ pointer: UnsafeMutableRawPointer?) -> HTTP2Session {
     Unmanaged<HTTP2Session>.fromOpaque(pointer.unsafelyUnwrapped).takeUnretainedValue()
 }
@@ -330,19 +335,6 @@ extension HTTP2Session {
     // The library copies both into each session. They are never changed and never freed.
     nonisolated(unsafe) private static let options: OpaquePointer? = makeOptions()
     nonisolated(unsafe) private static let callbacks: OpaquePointer? = makeCallbacks()
-
-    private static func makeOptions() -> OpaquePointer? {
-        var options: OpaquePointer?
-        let result = nghttp2_option_new(&options)
-        precondition(result == 0, "no memory for HTTP/2's options")
-        nghttp2_option_set_no_auto_window_update(options, 1)
-        nghttp2_option_set_no_closed_streams(options, 1)
-        // Its rules for HTTP refuse the `:authority` that some of etcd's clients send, and calls without one.
-        nghttp2_option_set_no_http_messaging(options, 1)
-        strata_nghttp2_lift_reset_limit(options)
-        strata_nghttp2_lift_glitch_limit(options)
-        return options
-    }
 
     private static func makeCallbacks() -> OpaquePointer? {
         var table: OpaquePointer?
@@ -368,8 +360,8 @@ extension HTTP2Session {
             owner(this).run { if let frame { $0.endFrame(frame) } }
         }
         // Without it, a DATA frame has at most 16 KiB. The library lowers the result to what the client allows.
-        nghttp2_session_callbacks_set_data_source_read_length_callback(table) { _, _, _, _, _, _, _ in
-            GRPCServerSettings.frameBytesMax
+        nghttp2_session_callbacks_set_data_source_read_length_callback(table) { _, _, _, _, _, allowed, this in
+            owner(this).chooseFrameBytes(atMost: Int(allowed))
         }
         nghttp2_session_callbacks_set_send_data_callback(table) { _, frame, head, count, _, this in
             owner(this).writeData(count, of: frame?.pointee.hd.stream_id ?? 0, after: head)
@@ -417,6 +409,9 @@ extension HTTP2Session {
             guard let stream = streams[head.stream_id] else { return }
             stream.isInputOpen = !head.endsStream
             delegate?.frameEnded(on: stream)
+        case NGHTTP2_WINDOW_UPDATE.rawValue:
+            if let stream = streams[head.stream_id] { delegate?.windowChanged(of: stream) }
+        case NGHTTP2_SETTINGS.rawValue: delegate?.windowChanged(of: nil)
         case NGHTTP2_PING.rawValue:
             let data = withUnsafeBytes(of: frame.pointee.ping.opaque_data) { $0.loadUnaligned(as: UInt64.self) }
             delegate?.pingReceived(data.bigEndian, isAnswer: UInt32(head.flags) & NGHTTP2_FLAG_ACK.rawValue != 0)
@@ -435,6 +430,14 @@ extension HTTP2Session {
         let stream = HTTP2Stream(id: id)
         (streams[id], newestStream) = (stream, id)
         delegate?.streamOpened(stream, with: headers)
+    }
+
+    /// The library grows its buffer to this size, so a connection with small answers keeps the usual one.
+    private func chooseFrameBytes(atMost allowed: Int) -> Int {
+        if unsentBytes > frameBufferBytes {
+            frameBufferBytes = max(frameBufferBytes, min(allowed, limits.sentFrameBytesMax))
+        }
+        return frameBufferBytes
     }
 
     /// Says how long the stream's next DATA frame is. ``writeData(_:of:after:)`` follows at once.

@@ -16,6 +16,14 @@ enum CallRoute {
 
     var isPeer: Bool { if case .peer = self { true } else { false } }
 
+    /// Whether a large request of this call is a write of keys, as a rule.
+    var writesKeys: Bool {
+        switch self {
+        case .key, .etcd(.put), .etcd(.txn): true
+        default: false
+        }
+    }
+
     private typealias Entry = (path: [UInt8], route: CallRoute)
 
     /// The paths that are served on the event loop, by their length.

@@ -30,6 +30,7 @@ struct CallState {
         case service(ServiceCall)
     }
 
+    var input: CallInput = CallInput()
     private(set) var stage: Stage = .waiting
     /// It stays after the call's end, because it says whose limits the unsent bytes count against.
     private(set) var route: CallRoute = .service
@@ -43,13 +44,15 @@ struct CallState {
     private var unfinished: UnfinishedRequest = UnfinishedRequest()
 
     /// What the stream holds of the limits of its connection and of the node.
-    private var answerShare: AnyObject?
     private(set) var isUnauthenticated: Bool = false
     private(set) var isStreaming: Bool = false
-    private(set) var unfinishedBytes: Int = 0
+    private(set) var takesTurns: Bool = false
+    private(set) var hasTask: Bool = false
+    private var unfinishedBytes: Int = 0
+    private(set) var sentBytes: Int = 0
     /// Both count from the client's last progress with the answer.
     private var stalledSeconds: Int = 0
-    private var sentBytes: Int = 0
+    private var progressBytes: Int = 0
 
     var key: KeyCall? { if case .key(let call) = handler { call } else { nil } }
     var produce: ProduceCall? { if case .produce(let call) = handler { call } else { nil } }
@@ -66,6 +69,7 @@ struct CallState {
     mutating func begin(_ route: CallRoute, _ handler: consuming Handler?, messages: consuming MessageReader?) {
         assert(stage == .waiting && self.handler == nil, "a stream carries one call")
         (self.route, self.handler, self.messages) = (route, handler, messages)
+        if let service { (hasTask, takesTurns) = (true, service.turn != nil) }
     }
 
     /// The timer is cancelled when the call ends.
@@ -97,20 +101,29 @@ struct CallState {
 
     var hasMessage: Bool { messages?.hasMessage == true }
 
-    /// The received bytes that count against the node's budget. The whole messages of a known producer's stream are
-    /// left out: they wait there in normal operation, and the stream's window bounds them.
-    var heldBytes: Int {
-        if case .produce(.stream) = route, caller != nil { return messages?.unfinishedBytes ?? 0 }
-        return messages?.bufferedBytes ?? 0
+    /// - Parameter watchedFrom: see ``ServiceCall/buffer(watchedFrom:)``.
+    func buffer(watchedFrom: Int) -> MessageReader.Buffer {
+        messages?.buffer ?? service?.buffer(watchedFrom: watchedFrom) ?? MessageReader.Buffer()
+    }
+
+    /// The bytes of whole messages that wait or have no answer yet. The broker and ``EtcdCalls`` count what they take.
+    func requestBytes(in buffer: MessageReader.Buffer) -> Int {
+        switch route {
+        case .produce, .etcd: buffer.wholeBytes
+        case .key, .service, .peer: isStreaming ? buffer.wholeBytes : max(buffer.wholeBytes, buffer.longestBytes)
+        }
+    }
+
+    /// The received bytes that count against the limit of a secured node. The whole messages of a service and of a
+    /// known producer's stream are left out: they wait there in normal operation, and the stream's window bounds them.
+    func unfinishedBytes(in buffer: MessageReader.Buffer) -> Int {
+        if case .produce(.stream) = route, caller != nil { return buffer.partialBytes }
+        return buffer.partialBytes + (hasTask ? 0 : buffer.wholeBytes)
     }
 
     mutating func receive(_ bytes: UnsafeRawBufferPointer) throws(RPCError) { try messages?.append(bytes) }
 
     mutating func nextMessage() -> [UInt8]? { messages?.next() }
-
-    mutating func drainCredit(isAwaited: Bool) -> Int? {
-        stage == .reading ? messages?.drainCredit(isAwaited: isAwaited) : nil
-    }
 
     /// Call it when the client has closed its side, and the last whole message is taken.
     mutating func endInput() throws(RPCError) {
@@ -142,12 +155,11 @@ struct CallState {
 
     // MARK: The answer
 
-    /// Keeps a share of a budget for the answer. Nil returns it, once the answer is sent or dropped.
-    mutating func keep(_ share: AnyObject?) { answerShare = share }
-
     mutating func noteSent(_ bytes: Int, left: Int) {
-        sentBytes += bytes
-        if left == 0 || sentBytes >= max(Self.progressBytesMin, left / 64) { (stalledSeconds, sentBytes) = (0, 0) }
+        (sentBytes, progressBytes) = (sentBytes + bytes, progressBytes + bytes)
+        if left == 0 || progressBytes >= max(Self.progressBytesMin, left / 64) {
+            (stalledSeconds, progressBytes) = (0, 0)
+        }
     }
 
     /// Notes that bytes are unsent at a tick.

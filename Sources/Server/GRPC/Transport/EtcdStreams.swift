@@ -89,10 +89,7 @@ extension EtcdStreams {
             if stream.carriesWrite, refusesWrites { throw EtcdMethod.tooManyRequests }
             calls.receive(message, on: stream.id)
         }
-        guard stream.call.stage == .reading else { return }
-        if stream.isInputOpen, !isPaused(stream) { return connection.settleInput(of: stream, isAwaited: true) }
-        connection.hold(stream.call.heldBytes, for: stream)
-        guard !stream.isInputOpen, !stream.call.hasMessage else { return }
+        guard stream.call.stage == .reading, !stream.isInputOpen, !stream.call.hasMessage else { return }
         try stream.call.endInput()
         calls.endInput(of: stream.id)
     }

@@ -5,6 +5,7 @@
 // on this event loop, and a ``ServiceCall`` runs in a task. Budgets, timeouts and the ways to end are here, for all.
 //
 // The session calls back from inside a read or a write. Frames can be queued there, but are written only afterwards.
+import Cluster
 import EtcdFrontEnd
 import FrontEndKit
 import GRPCCore
@@ -25,11 +26,13 @@ final class GRPCConnection: ChannelInboundHandler {
     }
 
     let accepted: AcceptedConnection
-    let session: HTTP2Session = HTTP2Session()
+    let gate: ConnectionGate
+    let session: HTTP2Session
     let loop: any EventLoop
     /// The answers of all calls but those of peers, as the node's ``OutputBudget`` counts them.
     let unsent: UnsentBytes
-    private let gate: ConnectionGate
+    private(set) lazy var intake: MessageIntake = MessageIntake(of: self)
+    private var footprint: ConnectionFootprint
     private let keyMethods: KeyMethods
     private let etcdService: EtcdService?
     private let produceMethods: ProduceMethods?
@@ -39,6 +42,7 @@ final class GRPCConnection: ChannelInboundHandler {
     /// Each is made for its first call. They refer to this object until the channel is closed.
     private var keys: KeyStreams?
     private(set) var etcd: EtcdStreams?
+    private var turns: ReadTurns?
     /// Shared by the calls of `Produce`. Each `ProduceStream` has its own, so that it waits for no other.
     private var singleBatches: ProduceRequests?
     private var control = ConnectionControl()
@@ -54,12 +58,12 @@ final class GRPCConnection: ChannelInboundHandler {
         _ accepted: AcceptedConnection, gate: ConnectionGate, keys: KeyMethods, etcd: EtcdService? = nil,
         produce: ProduceMethods? = nil, on loop: any EventLoop, start: @escaping (ServiceCall) -> Void
     ) {
-        self.accepted = accepted
-        self.gate = gate
+        (self.accepted, self.gate) = (accepted, gate)
+        session = HTTP2Session(GRPCServerSettings.limits(within: gate.memory))
         unsent = UnsentBytes(in: gate.output)
+        footprint = ConnectionFootprint(in: gate.memory)
         (keyMethods, etcdService, produceMethods) = (keys, etcd, produce)
-        self.loop = loop
-        self.start = start
+        (self.loop, self.start) = (loop, start)
     }
 }
 
@@ -76,9 +80,7 @@ extension GRPCConnection {
     }
 
     func channelActive(context: ChannelHandlerContext) { flush() }
-
     func channelInactive(context: ChannelHandlerContext) { detach() }
-
     func handlerRemoved(context: ChannelHandlerContext) { detach() }
 
     private func detach() {
@@ -87,7 +89,8 @@ extension GRPCConnection {
         for stream in session.close() { streamClosed(stream) }
         keys = nil
         etcd.take()?.close()
-        assert(streamingCalls == 0 && unsent.count == 0, "closed streams hold nothing")
+        footprint.close()
+        assert(intake.connectionBytes == 0 && streamingCalls == 0 && unsent.count == 0, "closed streams hold nothing")
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -121,9 +124,11 @@ extension GRPCConnection {
         keys?.queueResults()
         while context.channel.isWritable || session.isRefused, let frames = session.drainFrames(for: self) {
             context.writeAndFlush(wrapOutboundOut(frames), promise: nil)
+            footprint.noteWritten(frames)
         }
         isFlushing = false
         guard self.context != nil else { return }
+        footprint.count(session, bufferedBytes: intake.connectionBytes, isWritable: context.channel.isWritable)
         if session.isRefused { return context.close(promise: nil) }
         guard session.isOver, exchange(&stage, with: .closing) != .closing else { return }
         // Closing would discard what the socket has not accepted yet.
@@ -150,22 +155,17 @@ extension GRPCConnection {
     private func tick() {
         session.advance(seconds: ConnectionControl.tickSeconds)
         perform(control.tick())
-        let holdSecondsMax = unsent.isOverBudget ? OutputBudget.holdSecondsMax : nil
+        let limits = StallLimits(
+            isShortOfMemory: unsent.isOverBudget,
+            isRead: context?.channel.isWritable == true && session.isSendWindowOpen,
+            hasBlockedReader: turns?.waitsForStuckStreams == true, hasBlockedKeyCall: keys?.hasBlockedCall == true)
         for stream in session.streams.values {
-            if stream.isInputOpen, stream.call.isOverdue(isPaused: etcd?.isPaused(stream) == true, now: loop.now) {
-                reset(stream, .cancel)
-            }
-            let secondsMax: Int? =
-                switch stream.call.route {
-                case .key, .produce, .service: holdSecondsMax
-                case .etcd: holdSecondsMax ?? EtcdStreams.stallSecondsMax
-                case .peer: nil
-                }
-            guard stream.unsentBytes > 0, let secondsMax, stream.call.noteStall() >= secondsMax else { continue }
+            if stream.isInputOpen { intake.tick(stream) }
+            let isPaused = etcd?.isPaused(stream) == true || intake.isWaiting(stream)
+            if stream.isInputOpen, stream.call.isOverdue(isPaused: isPaused, now: loop.now) { reset(stream, .cancel) }
+            guard stream.unsentBytes > 0, let secondsMax = limits.secondsMax(of: stream, in: session) else { continue }
             // Go's clients resume a watch after INTERNAL_ERROR, but not after CANCEL.
-            reset(stream, .internalError)
-            // The stream closes only when the socket takes the reset, which may be never.
-            release(session.dropOutbox(of: stream), of: stream)
+            if stream.call.noteStall() >= secondsMax { abandon(stream, .internalError) }
         }
         etcd?.resumeStreamsIfPossible()
         flush()
@@ -193,6 +193,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
     func streamOpened(_ stream: HTTP2Stream, with headers: HeaderBlock) {
         let fields = CallHeaders(headers)
         stream.call.noteOpened(at: lastRead, isUnauthenticated: gate.beginStream(on: accepted))
+        stream.call.input = CallInput(windowBytes: session.limits.streamWindowBytes)
         if let rejection = fields.rejection {
             guard fields.needsExplanation else { return finish(stream, with: rejection) }
             endCall(of: stream)
@@ -246,11 +247,18 @@ extension GRPCConnection: HTTP2SessionDelegate {
             path == GRPCServerSettings.peerPath && !gate.limitsMessages(of: accepted)
             ? GRPCServerSettings.peerBytesMax : requestBytesMax(isBulk: false)
         let bound = NIOLoopBound(self, eventLoop: loop)
-        let service = ServiceCall(path: path, metadata: Metadata(headers), bytesMax: bytesMax, on: accepted) {
+        let turn = ReadTurn.Writes(path: path).flatMap { writes in
+            turns = turns ?? ReadTurns(in: gate.memory)
+            return turns?.add(id, window: ReadSchedule.Window(of: stream, in: session), writes: writes)
+        }
+        let service = ServiceCall(
+            path: path, metadata: Metadata(headers), bytesMax: bytesMax, on: accepted, turn: turn
+        ) {
             bound.eventLoop.execute { bound.value.sendOutput(of: id) }
         }
         stream.call.begin(path.hasPrefix("/strata.v1.Peer/") ? .peer : .service, .service(service), messages: nil)
         stream.call.startReading()
+        footprint.tasks += 1
         start(service)
         interrupt(stream, afterNanoseconds: fields.timeout)
     }
@@ -301,35 +309,24 @@ extension GRPCConnection: HTTP2SessionDelegate {
 
 extension GRPCConnection {
     func streamReceived(_ bytes: UnsafeRawBufferPointer, on stream: HTTP2Stream) {
+        stream.call.input.noteReceived(bytes.count)
         guard stream.call.stage != .ended else { return }
         do throws(RPCError) {
-            try admit(bytes.count, on: stream)
             switch stream.call.route {
             case .key, .produce: try stream.call.receive(bytes)
             case .etcd(let method): try etcd?.receive(bytes, of: method, on: stream)
-            case .service, .peer: hold(try stream.call.service?.receive(bytes) ?? 0, for: stream)
+            case .service, .peer: try stream.call.service?.receive(bytes)
             }
         } catch {
             fail(stream, error)
         }
     }
 
-    /// Counts a part of a large message, or refuses its call if the node has no memory for it.
-    private func admit(_ bytes: Int, on stream: HTTP2Stream) throws(RPCError) {
-        let held = stream.call.unfinishedBytes
-        guard held + bytes > InputBudget.uncountedBytesMax, !stream.call.route.isPeer else { return }
-        if gate.input.admitsMessage(holding: held) { return hold(held + bytes, for: stream) }
-        let reason = "too many large requests are arriving for this node's memory"
-        // The earlier messages of a stream may be stored.
-        if stream.call.isStreaming { throw RPCError(code: .unavailable, message: reason + "; open a new stream") }
-        if case .etcd = stream.call.route { throw EtcdMethod.tooManyRequests }
-        throw RPCError(AccessRefusal(.limited, reason + "; nothing was stored; try again"))
-    }
-
     func frameEnded(on stream: HTTP2Stream) { advance(stream) }
 
     /// Lets a call take the messages that have arrived, and then the end of its request.
     func advance(_ stream: HTTP2Stream) {
+        defer { intake.settle(stream) }
         guard stream.call.stage != .ended else { return }
         do throws(RPCError) {
             switch stream.call.route {
@@ -344,21 +341,6 @@ extension GRPCConnection {
         } catch {
             fail(stream, error)
         }
-    }
-
-    /// Counts the input that a call has not taken, and refills the client's window by what it has taken.
-    /// - Parameter isAwaited: the call waits for a message, which may be larger than the window.
-    func settleInput(of stream: HTTP2Stream, isAwaited: Bool) {
-        hold(stream.call.heldBytes, for: stream)
-        if let credit = stream.call.drainCredit(isAwaited: isAwaited) { session.credit(credit, to: stream) }
-    }
-
-    /// Sets a stream's part of the budget for unfinished messages. A small message in one frame takes no lock.
-    func hold(_ bytes: Int, for stream: HTTP2Stream) {
-        let change = stream.call.setUnfinishedBytes(bytes)
-        guard change != 0 else { return }
-        gate.input.changeCallBytes(by: change)
-        gate.changeUnfinishedBytes(by: change, of: accepted)
     }
 }
 
@@ -377,15 +359,21 @@ extension GRPCConnection {
     func streamSent(bytes: Int, on stream: HTTP2Stream) {
         control.noteAnswer()
         stream.call.noteSent(bytes, left: stream.unsentBytes)
+        turns?.noteWindow(of: stream, in: session, sending: bytes)
+        // Both sides may wait for each other now.
+        if stream.isInputOpen, stream.call.input.windowBytes <= 0 { later { self.intake.settle(stream) } }
         release(bytes, of: stream)
+    }
+
+    func windowChanged(of stream: HTTP2Stream?) {
+        if let stream { turns?.noteWindow(of: stream, in: session) } else { turns?.noteWindows(in: session) }
     }
 
     /// Counts bytes that have left a stream's outbox, sent or dropped, and resumes what has waited for that.
     func release(_ bytes: Int, of stream: HTTP2Stream) {
         if !stream.call.route.isPeer { unsent.change(by: -bytes) }
-        if stream.unsentBytes == 0 { stream.call.keep(nil) }
         switch stream.call.route {
-        case .key: keys?.release(bytes)
+        case .key(let method): keys?.release(bytes, isOfPipeline: method == .pipeline)
         case .etcd: etcd?.release(bytes, of: stream)
         case .produce: stream.call.produce?.noteSent()
         case .service, .peer: stream.call.service?.noteSent(bytes: bytes)
@@ -403,7 +391,7 @@ extension GRPCConnection {
             case .message(let message): send(message, on: stream)
             case .status(let status, let metadata):
                 finish(stream, with: .beforeStatus(on: stream).adding(status).adding(metadata))
-            case .credit(let bytes): session.credit(bytes, to: stream)
+            case .messagesTaken: intake.settle(stream)
             case .end: reset(stream, .internalError)
             }
         }
@@ -448,7 +436,7 @@ extension GRPCConnection {
     }
 
     /// Ends a call that has not reached the request layer, or whose messages can't be read.
-    private func fail(_ stream: HTTP2Stream, _ error: RPCError) {
+    func fail(_ stream: HTTP2Stream, _ error: RPCError) {
         var error = error
         if let call = stream.call.key, let operation = call.method.metrics(in: keyMethods.operations) {
             operation.record(since: call.begun, RequestOutcome(error))
@@ -468,8 +456,15 @@ extension GRPCConnection {
         session.reset(stream, code)
     }
 
+    /// Resets a stream whose client does not read. It closes only when the socket takes the reset, which may be never.
+    func abandon(_ stream: HTTP2Stream, _ code: HTTP2Code) {
+        reset(stream, code)
+        if stream.call.takesTurns { turns?.remove(stream.id) }
+        release(session.dropOutbox(of: stream), of: stream)
+    }
+
     private func endCall(of stream: HTTP2Stream) {
-        hold(0, for: stream)
+        defer { intake.settle(stream) }
         guard stream.call.stage != .ended else { return }
         let service = stream.call.service
         stream.call.end()
@@ -491,6 +486,8 @@ extension GRPCConnection {
         if case .key = stream.call.route, stream.call.stage != .ended { keys?.noteCancelled() }
         endCall(of: stream)
         release(session.dropOutbox(of: stream), of: stream)
+        if stream.call.takesTurns { turns?.remove(stream.id) }
+        if stream.call.hasTask { footprint.tasks -= 1 }
         if stream.call.isStreaming { streamingCalls -= 1 }
         if stream.call.isUnauthenticated { gate.endStream(on: accepted) }
     }

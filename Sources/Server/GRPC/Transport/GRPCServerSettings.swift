@@ -1,15 +1,19 @@
 // The bounds and the tuning of the gRPC listener.
+import Cluster
 import FrontEndKit
 import GRPCCore
 import KeyValue
 import NIOCore
 import NIOPosix
+import ServerConfig
 import StrataProtocol
 
 /// The settings of the gRPC listener.
 enum GRPCServerSettings {
     /// Bytes that a client may send ahead of the server's reading.
     static let windowBytes = 8 * 1024 * 1024
+    /// The window of a stream on a node with little memory. It holds a small message; see ``MessageIntake``.
+    static let smallWindowBytes: Int = MemoryBudget.smallBytesMax + 1024
     /// The largest HTTP/2 frame. With the usual 16 KiB a batch of records passes every handler in many parts.
     static let frameBytesMax = 256 * 1024
     /// The largest message: the largest value, its key, and room for a batch's framing. A larger one ends its call as
@@ -34,6 +38,17 @@ enum GRPCServerSettings {
     static let keepaliveTimeoutSeconds = 5
     /// The shortest allowed interval of the pings by which a client detects a dead node, with or without calls.
     static let clientPingSecondsMin = 1
+
+    /// What a connection holds: its HTTP/2 session without the frame buffer, each call, and each call's task.
+    static let sessionStateBytes: Int = 16 * 1024
+    static let callStateBytes: Int = 1536
+    static let taskStateBytes: Int = 12 * 1024
+
+    static func limits(within memory: MemoryBudget) -> HTTP2Limits {
+        memory.totalBytes <= ConnectionLimits.smallMemoryBytes
+            ? HTTP2Limits(streamWindowBytes: smallWindowBytes, sentFrameBytesMax: frameBytesMax / 4)
+            : HTTP2Limits(streamWindowBytes: windowBytes, sentFrameBytesMax: frameBytesMax)
+    }
 
     /// Runs the listener's connections and calls. The TCP peer transport uses other event loops, so that its heartbeats
     /// don't queue behind a gRPC client's large batch.

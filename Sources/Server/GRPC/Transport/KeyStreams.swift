@@ -20,6 +20,8 @@ struct KeyCall {
 final class KeyStreams {
     /// Bytes of answers that may wait for the client's window or the socket. Further reads wait.
     static let unsentBytesMax = 4 * 1024 * 1024
+    /// The same while a client leaves a pipeline unread and has other calls, unless the node's budget sets less.
+    static let pipelineBytesMax: Int = 256 * 1024 * 1024
     /// Cancelled calls whose reads may still wait for room.
     static let cancelledCallsMax: Int = 16
 
@@ -30,6 +32,8 @@ final class KeyStreams {
 
     /// The queued answers, and the pipelines' results that are still to be encoded.
     private var unsentBytes: Int = 0
+    /// The part of that which belongs to pipelines.
+    private var pipelineBytes: Int = 0
     private var isBackedUp = false
     private var cancelledCalls = 0
     /// The calls of `Pipeline` whose operations are submitted.
@@ -49,10 +53,9 @@ final class KeyStreams {
     func advance(_ stream: HTTP2Stream) throws(RPCError) {
         guard !stream.isInputOpen, stream.call.stage == .reading, let caller = stream.call.caller,
             let call = stream.call.key
-        else {
-            return connection.settleInput(of: stream, isAwaited: true)
-        }
-        connection.hold(0, for: stream)
+        else { return }
+        // The new call may raise the limit.
+        release(0)
         let (id, message) = (stream.id, stream.call.nextMessage())
         try stream.call.endInput()
         switch try call.method.request(message ?? []) {
@@ -88,11 +91,27 @@ final class KeyStreams {
     }
 
     /// Bytes of answers were sent or dropped, so reads that wait may go on.
-    func release(_ bytes: Int) {
+    func release(_ bytes: Int, isOfPipeline: Bool = false) {
         unsentBytes -= bytes
-        guard isBackedUp, unsentBytes < Self.unsentBytesMax else { return }
+        if isOfPipeline { pipelineBytes -= bytes }
+        guard isBackedUp, hasCapacity else { return }
         isBackedUp = false
         resumeLater()
+    }
+
+    /// A client reads the answer to a unary call at once. But it may read its pipelines in any order.
+    private var hasCapacity: Bool {
+        if unsentBytes < Self.unsentBytesMax { return true }
+        return pipelineBytes > 0 && session.streams.count > 1
+            && connection.gate.memory.mayQueue(unread: unsentBytes / 2, atMost: Self.pipelineBytesMax / 2)
+    }
+
+    /// Whether a call waits for its first answer, because the answers of other calls are not read.
+    var hasBlockedCall: Bool {
+        isBackedUp
+            && session.streams.values.contains {
+                $0.call.key != nil && $0.call.stage == .answering && !$0.hasSentHeaders
+            }
     }
 
     /// Reads wait for room without a deadline, also after their call has ended. Resuming them drops those.
@@ -122,7 +141,7 @@ extension KeyStreams: KeyClient {
 
     func capacity(for tag: UInt64) -> AnswerCapacity {
         guard session.streams[Tag(tag).id]?.call.stage == .answering else { return .gone }
-        guard unsentBytes >= Self.unsentBytesMax else { return .free }
+        if hasCapacity { return .free }
         isBackedUp = true
         return .full
     }
@@ -157,7 +176,7 @@ extension KeyStreams: KeyClient {
     /// A pipeline's results count as unsent before they are encoded.
     private func countResults(bytes: Int) {
         connection.unsent.change(by: bytes)
-        release(-bytes)
+        release(-bytes, isOfPipeline: true)
     }
 
     /// Queues the results that the pipelines have so far, and ends each call after its last.
@@ -165,7 +184,7 @@ extension KeyStreams: KeyClient {
         while let id = answeredPipelines.popLast() {
             guard let stream = session.streams[id], let messages = pipelines[id]?.drainMessages() else { continue }
             for (message, estimate) in messages {
-                unsentBytes += connection.send(message, on: stream)
+                release(-connection.send(message, on: stream), isOfPipeline: true)
                 countResults(bytes: -estimate)
             }
             if pipelines[id]?.openCount == 0 { connection.succeed(stream) }

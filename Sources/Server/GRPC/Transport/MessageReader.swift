@@ -1,5 +1,5 @@
-// Cuts the DATA frames of one stream into gRPC messages, and keeps the stream's flow-control account. A length is
-// checked before a byte of its message is kept, and memory grows with the bytes that arrive, not with that length.
+// Cuts the DATA frames of one stream into gRPC messages. A length is checked before a byte of its message is kept, and
+// memory grows with the bytes that arrive, not with that length.
 import GRPCCore
 import NIOCore
 import StrataProtocol
@@ -8,6 +8,24 @@ import StrataProtocol
 struct MessageReader {
     /// A message's prefix: one byte for the compression flag, four for the length.
     static let prefixBytes = 5
+
+    /// What a message in the queue takes besides its bytes.
+    private static let queuedOverheadBytes: Int = 48
+
+    /// An empty queue with more places is freed.
+    private static let keptPlacesMax: Int = 256
+
+    /// What a reader holds.
+    struct Buffer {
+        /// The memory of the whole messages.
+        var wholeBytes: Int = 0
+        /// Of the unfinished message: what has arrived, and its length once that is known.
+        var partialBytes: Int = 0
+        var announcedBytes: Int = 0
+        /// Of the messages that were complete so far.
+        var messageCount: UInt64 = 0
+        var longestBytes: Int = 0
+    }
 
     private let bytesMax: Int
     /// Whether the method takes exactly one message.
@@ -19,8 +37,7 @@ struct MessageReader {
     private var oldest: [UInt8]?
     private var later: CircularBuffer<[UInt8]>?
     private var wholeBytes = 0
-    /// Bytes by which the client's window has shrunk.
-    private var owedBytes = 0
+    private var longestBytes: Int = 0
     /// The messages that were complete so far.
     private(set) var messageCount: UInt64 = 0
 
@@ -28,14 +45,17 @@ struct MessageReader {
 
     private var isInMessage: Bool { prefixSeen > 0 }
     var hasMessage: Bool { oldest != nil }
-    var unfinishedBytes: Int { partial.count }
-    var bufferedBytes: Int { wholeBytes + partial.count }
+    var buffer: Buffer {
+        Buffer(
+            wholeBytes: wholeBytes + (later?.count ?? 0) * Self.queuedOverheadBytes, partialBytes: partial.count,
+            announcedBytes: prefixSeen == Self.prefixBytes ? length : 0, messageCount: messageCount,
+            longestBytes: longestBytes)
+    }
     /// The number of the next message to be taken, if only a part of it has arrived.
     var unfinishedMessage: UInt64? { isInMessage && !hasMessage ? messageCount : nil }
 
     /// Copies a frame, or a part of one. After a failure the reader must not be used again.
     mutating func append(_ bytes: UnsafeRawBufferPointer) throws(RPCError) {
-        owedBytes += bytes.count
         try read(bytes)
         if isSingle, messageCount + (isInMessage ? 1 : 0) > 1 { throw Self.notOneMessage }
     }
@@ -49,18 +69,10 @@ struct MessageReader {
     mutating func next() -> [UInt8]? {
         guard let message = oldest.take() else { return nil }
         oldest = later?.popFirst()
+        if oldest == nil, later?.capacity ?? 0 > Self.keptPlacesMax { later = nil }
         wholeBytes -= Self.prefixBytes + message.count
         assert(hasMessage == (wholeBytes > 0), "the count follows the queue")
         return message
-    }
-
-    /// The bytes to give back to the stream's window, if enough are due.
-    /// - Parameter isAwaited: the call waits for a message, which may be larger than the window.
-    mutating func drainCredit(isAwaited: Bool) -> Int? {
-        let credit = isAwaited ? owedBytes : owedBytes - bufferedBytes
-        guard credit >= GRPCServerSettings.windowBytes / 4 else { return nil }
-        owedBytes -= credit
-        return credit
     }
 
     private mutating func read(_ bytes: UnsafeRawBufferPointer) throws(RPCError) {
@@ -81,6 +93,7 @@ struct MessageReader {
             position += count
             guard partial.count == length else { break }
             wholeBytes += Self.prefixBytes + length
+            longestBytes = max(longestBytes, length)
             enqueue(exchange(&partial, with: []))
             (prefixSeen, length) = (0, 0)
             messageCount += 1

@@ -14,6 +14,9 @@ final class ProduceCall: ProduceClient {
     static let requestsMax: Int = 1024
     static let bytesMax: Int = 64 * 1024 * 1024
 
+    /// Answers that the client has not read, unless the node's budget sets less. Further messages wait.
+    static let unreadBytesMax: Int = 64 * 1024 * 1024
+
     private let method: ProduceMethod
     private let connection: GRPCConnection
     /// It refers to this call until the call ends.
@@ -24,6 +27,8 @@ final class ProduceCall: ProduceClient {
     /// The status that follows the last answer; nil for OK.
     private var failure: RPCError?
     private var inFlight: (count: Int, bytes: Int) = (0, 0)
+    /// Answers with their prefixes, joined while the client does not read. Alone, each would take four times its size.
+    private var joinedAnswers: [UInt8] = []
     private var isAdvanceDue: Bool = false
 
     init(
@@ -68,16 +73,18 @@ final class ProduceCall: ProduceClient {
         if stream.call.stage == .reading, let caller = stream.call.caller {
             do throws(RPCError) { try start(from: caller, isConfirmed: isConfirmed) } catch { stop(with: error) }
         }
-        guard stream.call.stage == .answering, inFlight.count == 0 else {
-            return connection.settleInput(of: stream, isAwaited: !stream.call.hasMessage)
-        }
+        guard stream.call.stage != .ended else { return }
+        if !isUnread || stream.call.stage == .answering { sendJoinedAnswers() }
+        guard stream.call.stage == .answering, inFlight.count == 0 else { return connection.intake.settle(stream) }
         if let failure { connection.finish(stream, with: failure) } else { connection.succeed(stream) }
     }
 
     private var hasCapacity: Bool {
         inFlight.count < Self.requestsMax && inFlight.bytes < Self.bytesMax
-            && stream.unsentBytes < ServiceCall.unsentBytesMax
+            && (!isUnread || connection.gate.memory.mayQueue(unread: stream.unsentBytes, atMost: Self.unreadBytesMax))
     }
+
+    private var isUnread: Bool { stream.unsentBytes >= ServiceCall.unsentBytesMax }
 
     private func start(from caller: Caller, isConfirmed: Bool) throws(RPCError) {
         guard method == .stream || !stream.isInputOpen else { return }
@@ -129,7 +136,8 @@ final class ProduceCall: ProduceClient {
 
     /// Answers have left for the socket, so waiting messages may start.
     func noteSent() {
-        guard stream.call.hasMessage, hasCapacity, !exchange(&isAdvanceDue, with: true) else { return }
+        let mayGoOn = stream.call.hasMessage && hasCapacity || !joinedAnswers.isEmpty && !isUnread
+        guard mayGoOn, !exchange(&isAdvanceDue, with: true) else { return }
         connection.later { [self] in
             isAdvanceDue = false
             advance()
@@ -139,6 +147,20 @@ final class ProduceCall: ProduceClient {
     private func send(
         _ result: Result<ProduceReceipt, RequestError>, id: String? = nil, to requestID: UInt64
     ) throws(RPCError) {
-        connection.send(try ProduceMessage.response(to: requestID, result, id: id), on: stream)
+        let answer = try ProduceMessage.response(to: requestID, result, id: id)
+        guard isUnread || !joinedAnswers.isEmpty else { return _ = connection.send(answer, on: stream) }
+        if joinedAnswers.count + MessageReader.prefixBytes + answer.count > joinedAnswers.capacity {
+            sendJoinedAnswers()
+            joinedAnswers.reserveCapacity(MemoryBudget.smallBytesMax - 64)
+        }
+        // The closure copies the flag for compression, which is 0, and the length.
+        withUnsafeBytes(of: (UInt64(answer.count) << 24).bigEndian) {
+            joinedAnswers += $0[..<MessageReader.prefixBytes]
+        }
+        joinedAnswers += answer
+    }
+
+    private func sendJoinedAnswers() {
+        if !joinedAnswers.isEmpty { connection.send(exchange(&joinedAnswers, with: []), as: .further, on: stream) }
     }
 }

@@ -11,7 +11,8 @@ final class ServiceCall: Sendable {
         case headers(Metadata)
         case message([UInt8])
         case status(Status, Metadata)
-        case credit(Int)
+        /// The service has taken messages; see ``ServiceCall/buffer(watchedFrom:)``.
+        case messagesTaken
         /// Resets the stream, unless it has a status.
         case end
     }
@@ -25,6 +26,8 @@ final class ServiceCall: Sendable {
         /// Nil once the service has read it.
         var metadata: Metadata?
         var messages: MessageReader
+        /// The connection is told once the whole messages take no more than this.
+        var watchedBytes: Int?
         /// What follows the last message.
         var end: Result<Void, RPCError>?
         var reader: CheckedContinuation<Part?, any Error>?
@@ -37,16 +40,18 @@ final class ServiceCall: Sendable {
     }
 
     let path: String
+    /// Set for a method that reads records or files.
+    let turn: ReadTurn?
     private let connection: AcceptedConnection
     private let wake: @Sendable () -> Void
     private let state: Mutex<State>
 
     /// - Parameter wake: makes the connection call ``drainOutput()`` soon. Any thread calls it.
     init(
-        path: String, metadata: Metadata, bytesMax: Int, on connection: AcceptedConnection,
+        path: String, metadata: Metadata, bytesMax: Int, on connection: AcceptedConnection, turn: ReadTurn? = nil,
         wake: @escaping @Sendable () -> Void
     ) {
-        self.path = path
+        (self.path, self.turn) = (path, turn)
         self.connection = connection
         self.wake = wake
         state = Mutex(State(metadata: metadata, messages: MessageReader(bytesMax: bytesMax)))
@@ -67,7 +72,8 @@ final class ServiceCall: Sendable {
             let stream = RPCStream(
                 descriptor: method, inbound: GRPCTransport.Inbound(wrapping: Requests(call: self)),
                 outbound: GRPCTransport.Outbound(wrapping: Responses(call: self)))
-            await handler(stream, context)
+            guard let turn else { return await handler(stream, context) }
+            await ReadTurn.$ofCall.withValue(turn) { await handler(stream, context) }
         }
     }
 
@@ -83,8 +89,9 @@ final class ServiceCall: Sendable {
             if let reader = state.reader, let part = Self.nextPart(&state) {
                 (reading, state.reader) = ((reader, part), nil)
             }
-            if state.end == nil, let credit = state.messages.drainCredit(isAwaited: state.reader != nil) {
-                state.outbox.append(.credit(credit))
+            if let watched = state.watchedBytes, state.messages.buffer.wholeBytes <= watched {
+                state.watchedBytes = nil
+                state.outbox.append(.messagesTaken)
             }
             if state.isClosed || state.unsentBytes < Self.unsentBytesMax { swap(&writers, &state.writers) }
             mustWake = wasEmpty && !state.outbox.isEmpty
@@ -107,11 +114,17 @@ final class ServiceCall: Sendable {
 // MARK: - For the connection
 
 extension ServiceCall {
-    /// - Returns: the bytes of the message that is not complete yet.
-    func receive(_ bytes: UnsafeRawBufferPointer) throws(RPCError) -> Int {
-        try change { state throws(RPCError) in
-            try state.messages.append(bytes)
-            return state.messages.unfinishedBytes
+    func receive(_ bytes: UnsafeRawBufferPointer) throws(RPCError) {
+        try change { state throws(RPCError) in try state.messages.append(bytes) }
+    }
+
+    /// What the call holds of its request.
+    /// - Parameter watchedFrom: if the whole messages take this much, the connection is told when half of it is taken.
+    func buffer(watchedFrom: Int) -> MessageReader.Buffer {
+        state.withLock { state in
+            let buffer = state.messages.buffer
+            state.watchedBytes = buffer.wholeBytes >= watchedFrom ? buffer.wholeBytes / 2 : nil
+            return buffer
         }
     }
 
@@ -140,6 +153,7 @@ extension ServiceCall {
             return state.cancellation
         }
         handle?.cancel()
+        turn?.cancel()
     }
 
     /// Nothing arrives or leaves any more.
@@ -174,7 +188,7 @@ extension ServiceCall {
         let call: ServiceCall
 
         func write(_ part: RPCResponsePart<[UInt8]>) async throws {
-            if try call.enqueue(part) { try await call.waitUntilSent() }
+            if try call.enqueue(part), call.turn?.writes != .oneMessage { try await call.waitUntilSent() }
         }
 
         func write(contentsOf parts: some Sequence<RPCResponsePart<[UInt8]>>) async throws {
@@ -221,7 +235,9 @@ extension ServiceCall {
             return state.unsentBytes
         }
         guard let unsent else { throw Self.closed }
-        return bytes > 0 && unsent >= Self.unsentBytesMax
+        guard bytes > 0 else { return false }
+        turn?.noteWritten(bytes: bytes)
+        return unsent >= Self.unsentBytesMax
     }
 
     private func waitUntilSent() async throws {
