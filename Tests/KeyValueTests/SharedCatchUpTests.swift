@@ -182,4 +182,22 @@ private final class Reader: Sendable {
         tasks.runAll()
         #expect(memory.usedBytes(of: .connections) == 0 && memory.usedBytes(of: .changes) <= share)
     }
+
+    @Test func oneWriteBeyondTheBudgetWaitsForTheMatching() {
+        let memory = MemoryBudget(totalBytes: 2 << 20)
+        let ring = ChangeRing(memory: memory)
+        func append(_ bytes: Int) {
+            let revision = ring.bounds.newest + 1
+            var list = ChangeList(after: revision - 1, reserving: 0)
+            let value = [UInt8](repeating: 1, count: bytes)
+            list.put(KeyRecord(key: "k".asKey, value: value, modRevision: revision), previous: nil)
+            ring.append(list, through: revision)
+        }
+        ring.hold(after: 0)
+        for bytes in [1, 4 * memory.ceilingBytes(of: .changes), 1] { append(bytes) }
+        #expect(ring.bounds.start == 0)
+        ring.hold(after: 3)
+        append(1)
+        #expect(ring.bounds.start == 2 && ring.byteCount <= memory.shareBytes(of: .changes))
+    }
 }

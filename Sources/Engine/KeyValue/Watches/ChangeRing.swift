@@ -54,19 +54,25 @@ package final class ChangeRing: Sendable {
         /// The revision through which changes are matched; nil without watchers.
         var matched: UInt64?
         var wake: (@Sendable () -> Void)?
+        /// An entry that is larger than the ring's size.
+        var outsized: (through: UInt64, byteCount: Int) = (0, 0)
+
+        /// One such entry may exceed the budget until it is matched. Otherwise one large write among small ones would
+        /// end all watches of a store without history.
+        var sparedBytes: Int { outsized.through > max(start, matched ?? .max) ? outsized.byteCount : 0 }
 
         mutating func empty(at revision: UInt64) {
-            (entries, head, byteCount) = ([], 0, 0)
+            (entries, head, byteCount, outsized) = ([], 0, 0, (0, 0))
             (start, newest) = (revision, revision)
         }
 
         /// Always keeps the newest entry.
-        mutating func trim(to bytesMax: Int, within memory: MemoryBudget) {
+        mutating func trim(to bytesMax: Int, wanting wantedBytes: Int, within memory: MemoryBudget) {
             while byteCount > bytesMax, head < entries.count - 1 {
                 let isMatched = entries[head].through <= matched ?? .max
                 guard
-                    isMatched || byteCount / WatchLimits.ringGrowthMax > bytesMax
-                        || byteCount > memory.limitBytes(of: .changes)
+                    isMatched || byteCount / WatchLimits.ringGrowthMax > wantedBytes
+                        || byteCount - sparedBytes > memory.limitBytes(of: .changes)
                 else { break }
                 byteCount -= entries[head].byteCount
                 assert(entries[head].through > start, "the ring's entries are in the order of their revisions")
@@ -88,12 +94,14 @@ package final class ChangeRing: Sendable {
     /// The keys of past changes, both of the ring and of the stored history.
     let index: ChangeIndex
     private let bytesMax: Int
+    /// The size that the ring would have without a budget.
+    private let wantedBytes: Int
     private let grant: MemoryGrant
     private let state: Mutex<State> = Mutex(State())
 
     package init(bytesMax: Int = WatchLimits.ringBytes, memory: MemoryBudget = .unlimited) {
         let quarter = memory.shareBytes(of: .changes) / 4
-        (self.bytesMax, self.memory) = (min(bytesMax, 3 * quarter), memory)
+        (self.bytesMax, wantedBytes, self.memory) = (min(bytesMax, 3 * quarter), bytesMax, memory)
         index = ChangeIndex(bytesMax: min(WatchLimits.indexBytesMax, quarter), memory: memory)
         grant = MemoryGrant(for: .changes, in: memory)
     }
@@ -115,7 +123,10 @@ package final class ChangeRing: Sendable {
                 let entry = Entry(changes: changes, through: revision)
                 state.byteCount += entry.byteCount
                 state.entries.append(entry)
-                state.trim(to: bytesMax, within: memory)
+                if entry.byteCount > bytesMax, entry.byteCount > state.sparedBytes {
+                    state.outsized = (revision, entry.byteCount)
+                }
+                state.trim(to: bytesMax, wanting: wantedBytes, within: memory)
             }
             count(state.byteCount)
             return state.wake.take()
@@ -138,7 +149,7 @@ package final class ChangeRing: Sendable {
         let start = state.withLock { $0.byteCount > bytesMax && $0.head < $0.entries.count - 1 ? $0.start : nil }
         guard let start, !isNeeded(start) else { return }
         state.withLock { state in
-            state.trim(to: bytesMax, within: memory)
+            state.trim(to: bytesMax, wanting: wantedBytes, within: memory)
             count(state.byteCount)
         }
     }
