@@ -306,8 +306,8 @@ extension Partition {
     /// Producers that are remembered; 0 until the table was read.
     var producerCount: Int { state.withLock { $0.producers.table?.count ?? 0 } }
 
-    /// About the memory that the tables of producers and transactions take.
-    package var tableBytes: Int { state.withLock { $0.producers.table?.memoryBytes ?? 0 } }
+    /// About the memory that the log's indexes and the tables of producers and transactions take.
+    package var tableBytes: Int { log.indexBytes + state.withLock { $0.producers.table?.memoryBytes ?? 0 } }
 
     /// The table of producers and the newest entry in it; nil until it was read.
     var producers: (table: ProducerTable, point: SnapshotPoint)? {

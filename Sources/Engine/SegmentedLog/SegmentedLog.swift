@@ -160,6 +160,11 @@ public final class SegmentedLog: Sendable {
     public var durableIndex: UInt64 { state.withLock { $0.durableIndex } }
     /// The size of all frames and sync markers, without the zeros written ahead.
     public var byteCount: UInt64 { state.withLock { $0.segments.reduce(0) { $0 + $1.byteCount } } }
+    /// The memory of the segments' indexes. It is computed from their counts, so it is the same with every allocator.
+    package var indexBytes: Int {
+        state.withLock { $0.segments.reduce(0) { $0 + $1.index.entries.count } }
+            * MemoryLayout<SegmentIndex.Entry>.stride
+    }
 
     /// The end of the log's durable part, for ``HardStateRecord/floor``.
     public var durableEnd: LogFloor { state.withLock { $0.durableEnd } }
