@@ -286,6 +286,8 @@ void strata_lua_close(strata_lua *lua) {
     free(lua);
 }
 
+size_t strata_lua_memory(const strata_lua *lua) { return lua->used + lua->reply.capacity; }
+
 bool strata_lua_is_reusable(const strata_lua *lua) {
-    return !lua->is_spent && lua->used + lua->reply.capacity <= kept_bytes_max;
+    return !lua->is_spent && strata_lua_memory(lua) <= kept_bytes_max;
 }

@@ -64,5 +64,8 @@ void strata_lua_close(strata_lua *_Nonnull);
 strata_lua_end strata_lua_run(
     strata_lua *_Nonnull, const strata_lua_script *_Nonnull, strata_lua_bytes *_Nonnull reply);
 
+/// The memory that the interpreter holds. The host may also ask during a run.
+size_t strata_lua_memory(const strata_lua *_Nonnull);
+
 /// False if a script was cut off, or has left settings or much memory behind. Such an interpreter can only be closed.
 bool strata_lua_is_reusable(const strata_lua *_Nonnull);

@@ -98,7 +98,7 @@ final class LuaInterpreter: @unchecked Sendable {
     }
 
     private func countMemory() {
-        let bytes = answer.capacity + command.capacityBytes
+        let bytes = strata_lua_memory(handle) + answer.capacity + command.capacityBytes
         if abs(bytes - grant.bytes) >= MemoryBudget.smallBytesMax { grant.resize(to: bytes) }
     }
 
