@@ -134,7 +134,7 @@ package final class MemoryBudget: Sendable {
 
     package func waitingCount(for use: Use) -> Int { accounts[use.rawValue].waiting.load(ordering: .relaxed) }
 
-    /// Counts bytes that are in memory already, or that have left it. Prefer a ``MemoryGrant``, which can't be forgotten.
+    /// Counts bytes that are in memory already, or that have left it. A ``MemoryGrant`` can't forget the second.
     ///
     /// Bytes that return may be granted to waiters inside this call.
     package func change(_ use: Use, by bytes: Int) {
@@ -152,8 +152,8 @@ package final class MemoryBudget: Sendable {
 
     // MARK: Granting
 
-    /// Whether the use has room for so many bytes, and nobody waits for it. Small amounts always fit. So does any amount
-    /// while the use holds less than half of its share, because the largest request must be served in the end.
+    /// Whether the use has room for so many bytes, and nobody waits for it. Small amounts always fit. So does any
+    /// amount while the use holds less than half of its share, because the largest request must be served in the end.
     package func admits(_ bytes: Int, for use: Use) -> Bool {
         bytes <= Self.smallBytesMax || waitingCount(for: use) == 0 && fits(bytes, for: use)
     }
@@ -227,7 +227,7 @@ package final class MemoryBudget: Sendable {
 }
 
 /// Bytes that count against a ``MemoryBudget`` for as long as this object lives. Keep it beside the memory that it
-/// stands for. Any thread may use it.
+/// stands for. Any thread may resize it, but one at a time.
 package final class MemoryGrant: Sendable {
     private let budget: MemoryBudget
     private let use: MemoryBudget.Use

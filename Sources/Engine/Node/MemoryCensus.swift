@@ -4,6 +4,7 @@ import Broker
 import Cluster
 import GroupService
 import Storage
+import Synchronization
 
 /// Counts the stores and groups of one node. Any thread may use it.
 package final class MemoryCensus: Sendable {
@@ -14,23 +15,26 @@ package final class MemoryCensus: Sendable {
     private let coordinators: ReplicatedGroups
     private let statuses: StatusTable
     private let topics: TopicTable
-    private let stores: MemoryGrant
-    private let groups: MemoryGrant
+    private let counted: Mutex<(stores: MemoryGrant, groups: MemoryGrant)>
 
     init(
         store: (any KeyValueStore)?, coordinators: ReplicatedGroups, statuses: StatusTable, topics: TopicTable,
         memory: MemoryBudget
     ) {
         (self.store, self.coordinators, self.statuses, self.topics) = (store, coordinators, statuses, topics)
-        (stores, groups) = (MemoryGrant(for: .store, in: memory), MemoryGrant(for: .partitions, in: memory))
+        counted = Mutex((MemoryGrant(for: .store, in: memory), MemoryGrant(for: .partitions, in: memory)))
     }
 
     /// Counts again. Returns the bytes of the stores' entries that are only in memory.
     @discardableResult
     package func take() -> Int {
         let all = coordinators.storeMemories + (store.map { [$0.memory] } ?? [])
-        stores.resize(to: all.reduce(0) { $0 + $1.usedBytes })
-        groups.resize(to: topics.partitions.reduce(statuses.count * Self.groupBytes) { $0 + $1.tableBytes })
+        let storeBytes = all.reduce(0) { $0 + $1.usedBytes }
+        let groupBytes = topics.partitions.reduce(statuses.count * Self.groupBytes) { $0 + $1.tableBytes }
+        counted.withLock { counted in
+            counted.stores.resize(to: storeBytes)
+            counted.groups.resize(to: groupBytes)
+        }
         return all.reduce(0) { $0 + $1.unwrittenBytes }
     }
 }

@@ -115,8 +115,7 @@ public final class Node {
         try GroupOpener.prepare(options.directory, fileSystem)
         let (options, opening) = (options.fitted(to: fileSystem, budget: inbox.diskBudget), opening ?? blocking)
         let budget = GroupBudget(groupsMax: options.partitionsMax)
-        let statuses = StatusTable()
-        let topics = TopicTable()
+        let (statuses, topics) = (StatusTable(), TopicTable())
         let host = ClusterHost(
             member: member, members: MembershipTable(cluster.membership, own: member), founders: cluster.founders,
             settings: options.hostSettings, seed: options.seed, inbox: inbox, environment: environment

@@ -70,7 +70,7 @@ extension RaftCore {
             if !isProbe, open <= 0, progress[slot].window.bytes + bytes > Self.unheldBytesMax {
                 (entries, bytes, progress[slot].awaitsEntries) = ([], 0, true)
             }
-            // While entries are held back, an empty append is only needed to reveal the loss of earlier ones.
+            // While entries are throttled, an empty append is only needed to reveal the loss of earlier ones.
             if progress[slot].awaitsEntries, progress[slot].window.sent.isEmpty { return false }
         }
         if entries.isEmpty && !evenIfEmpty && !(isProbe && previous < lastIndex) { return false }

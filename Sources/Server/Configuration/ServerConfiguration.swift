@@ -200,6 +200,9 @@ package struct ServerConfiguration: Sendable {
 // MARK: - Limits of a running node
 
 extension ServerConfiguration {
+    /// A new budget of the configured size. A node has one.
+    package func makeMemoryBudget() -> MemoryBudget { MemoryBudget(totalBytes: memoryBytes, storeBytes: storeBytes) }
+
     /// Whether `--memory` is more than the kernel would let the node take.
     package var exceedsMemoryLimit: Bool {
         memoryBytes > ResourceLimits.own.memoryLimitBytes ?? ResourceLimits.own.machineBytes

@@ -89,7 +89,7 @@ struct KafkaReply<Request: KafkaRequest>: Sendable {
                 let (frame, gaps) = try KafkaFrame.responseWithGaps(
                     response, to: Request.self, version: context.version, correlationID: context.correlationID)
                 return KafkaAnswer(
-                    pieces: FetchAnswer(frame: frame, gaps: gaps, records), closesBecause: ending?.reason)
+                    chunks: FetchAnswer(frame: frame, gaps: gaps, records), closesBecause: ending?.reason)
             }
             let frame = try KafkaFrame.response(
                 response, to: Request.self, version: context.version, correlationID: context.correlationID)

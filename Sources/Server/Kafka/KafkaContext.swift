@@ -150,8 +150,8 @@ final class KafkaContext: Sendable {
         closeConnection(because: "this node is cut off from the others", sendingAnswer: true)
     }
 
-    /// Has the response's batches sent piece by piece.
-    func sendInPieces(_ records: FetchRecords) { state.withLock { $0.records = records } }
+    /// Has the response's batches sent in chunks.
+    func sendInChunks(_ records: FetchRecords) { state.withLock { $0.records = records } }
 
     /// Detaches what the handler has asked for beside its response.
     func detachExtras() -> (ending: Ending?, records: FetchRecords?) {

@@ -24,8 +24,7 @@ struct NodeStack {
         configuration: ServerConfiguration, folder: DataFolder, starts: StartRecord, member: Member,
         fileSystem: any FileSystem, certificates: NodeCertificates? = nil, tracer: TraceFile? = nil, logger: Logger
     ) async throws {
-        let runtimeOptions = configuration.runtimeOptions
-        let memory = MemoryBudget(totalBytes: configuration.memoryBytes, storeBytes: configuration.storeBytes)
+        let (runtimeOptions, memory) = (configuration.runtimeOptions, configuration.makeMemoryBudget())
         let connections = ConnectionGate(
             certificates: certificates, isSecured: configuration.isSecured, limits: configuration.connectionLimits,
             memory: memory)

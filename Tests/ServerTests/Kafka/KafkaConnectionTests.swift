@@ -322,7 +322,7 @@ private struct Client {
     @Test func everyAPIHasOneHandler() { #expect(KafkaAPI.all.map(\.key) == KafkaAPIKey.allCases) }
 }
 
-/// Two partitions with twelve batches of 50 kB each, and a Fetch that returns them all in pieces.
+/// Two partitions with twelve batches of 50 kB each, and a Fetch that returns them all in chunks.
 private final class Backlog: Sendable {
     let memory = MemoryBudget(totalBytes: 128 << 20)
     let batches = Mutex(Backlog.batches(of: 1))
@@ -357,7 +357,7 @@ private final class Backlog: Sendable {
                 done(.success((Array(rest.joined()), nil)))
             }
             records.parts = [0, 2].map { (FetchPosition(topic: "t", partition: $0, offset: 0, maxBytes: 0), bytes) }
-            context.sendInPieces(records)
+            context.sendInChunks(records)
             reply.send(response)
         })
         let authenticator = Authenticator(AccessSettings(), connections: ConnectionGate(memory: memory))
@@ -385,7 +385,7 @@ private final class Backlog: Sendable {
         return client
     }
 
-    @Test(arguments: [Int16(4), 12]) func piecesMakeTheWholeAnswer(version: Int16) throws {
+    @Test(arguments: [Int16(4), 12]) func chunksMakeTheWholeAnswer(version: Int16) throws {
         let client = try backlog.client()
         try client.channel.writeInbound(frame(FetchRequest(), 0, version: version))
         try expectWholeAnswer(from: client, version: version)

@@ -1,5 +1,5 @@
 // Sends a connection's large answers to Fetch as fast as its socket takes them. A consumer may work for a long time
-// between two reads. It then holds one piece of the node's memory, and must not keep other consumers waiting.
+// between two reads. It then holds one chunk of the node's memory, and must not keep other consumers waiting.
 import Cluster
 import FrontEndKit
 import NIOCore
@@ -12,10 +12,10 @@ final class FetchSender {
     static let holdTimeMax: TimeAmount = .seconds(5)
     /// How often in a row the node may have no memory to read dropped batches again.
     static let attemptsMax: Int = 10
-    /// A piece takes 1/512 of the available memory, within these bounds.
-    private static let pieceRange: ClosedRange<Int> = (16 << 10)...(256 << 10)
-    /// The piece that is left to the channel of a full socket, to learn when the socket takes more. With TLS, the
-    /// channel gets every piece.
+    /// A chunk takes 1/512 of the available memory, within these bounds.
+    private static let chunkRange: ClosedRange<Int> = (16 << 10)...(256 << 10)
+    /// The chunk that is left to the channel of a full socket, to learn when the socket takes more. With TLS, the
+    /// channel gets every chunk.
     private static let waitingBytes: Int = 4096
 
     private let flow: ConnectionFlow
@@ -25,7 +25,7 @@ final class FetchSender {
     private var isReading: Bool = false
     private var attempts: Int = 0
     private var hasCheck: Bool = false
-    /// The checks since the last piece.
+    /// The checks since the last chunk.
     private var stalledChecks: Int64 = 0
 
     /// - Parameter cut: closes the connection, because the answer can't be completed.
@@ -42,25 +42,25 @@ final class FetchSender {
 
     func abandon() { answer = nil }
 
-    /// Sends pieces until the socket is full. Call it again when the flow has flushed.
+    /// Sends chunks until the socket is full. Call it again when the flow has flushed.
     func advance() {
         var isFull = false
         while flow.isFlushed, let missing = answer.map(\.missing) {
             if missing != nil { return readAgain() }
-            guard let piece = answer?.piece(bytesMax: isFull ? Self.waitingBytes : pieceBytes) else { return }
-            let sent = isFull ? nil : flow.sendAtOnce(piece)
-            answer?.noteSent(sent ?? piece.readableBytes)
+            guard let chunk = answer?.chunk(bytesMax: isFull ? Self.waitingBytes : chunkBytes) else { return }
+            let sent = isFull ? nil : flow.sendAtOnce(chunk)
+            answer?.noteSent(sent ?? chunk.readableBytes)
             if answer?.unsentBytes == 0 { answer = nil }
             stalledChecks = 0
-            isFull = sent ?? .max < piece.readableBytes
-            if sent == nil { flow.send(piece, isAwaited: true) }
+            isFull = sent ?? .max < chunk.readableBytes
+            if sent == nil { flow.send(chunk, isAwaited: true) }
         }
         watch()
     }
 
     /// A power of two, as the capacity of a buffer is.
-    private var pieceBytes: Int {
-        let share = min(max(output.availableBytes / 512, Self.pieceRange.lowerBound), Self.pieceRange.upperBound)
+    private var chunkBytes: Int {
+        let share = min(max(output.availableBytes / 512, Self.chunkRange.lowerBound), Self.chunkRange.upperBound)
         return 1 << (Int.bitWidth - 1 - share.leadingZeroBitCount)
     }
 

@@ -9,7 +9,7 @@ struct KafkaAnswer: Sendable {
     /// Nil if the client gets nothing.
     var frame: ByteBuffer?
     /// In the place of `frame`, for a large answer to Fetch.
-    var pieces: FetchAnswer?
+    var chunks: FetchAnswer?
     /// Why the connection ends after this answer; nil if it goes on.
     var closesBecause: String?
 }

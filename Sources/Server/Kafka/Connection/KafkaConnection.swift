@@ -280,7 +280,7 @@ extension KafkaConnection {
                 answer = KafkaAnswer(closesBecause: "an answer can't be written: \(error)")
             }
             guard let started = answers.openRequest(number) else { continue }
-            let bytes = answer.frame?.readableBytes ?? answer.pieces?.byteCount ?? 0
+            let bytes = answer.frame?.readableBytes ?? answer.chunks?.byteCount ?? 0
             answers.hold(answer, bytes: bytes, for: number)
             guard let (request, entry) = started.handling else { continue }
             if request.terms.countsBytes, !request.terms.isDeclined { request.caller.count(bytes: bytes) }
@@ -297,20 +297,20 @@ extension KafkaConnection {
         var frames: ByteBuffer?
         while let answer = answers.popDue() {
             if let frame = answer.frame { frames.setOrWriteImmutableBuffer(frame) }
-            if let pieces = answer.pieces { beginSending(pieces) }
+            if let chunks = answer.chunks { beginSending(chunks) }
             if let reason = answer.closesBecause { finish(because: reason) }
         }
         if let frames { flow.send(frames, isAwaited: true) }
         if isSending { sender?.advance() }
     }
 
-    private func beginSending(_ pieces: FetchAnswer) {
+    private func beginSending(_ chunks: FetchAnswer) {
         sender =
             sender
             ?? FetchSender(flow, output: server.authenticator.connections.output) { [self] reason in
                 finish(because: reason)
                 flow.cut()
             }
-        sender?.begin(pieces)
+        sender?.begin(chunks)
     }
 }

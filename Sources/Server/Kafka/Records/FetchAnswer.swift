@@ -1,4 +1,4 @@
-// A large answer to Fetch, which is sent piece by piece. While its consumer does not read, it can drop its batches and
+// A large answer to Fetch, which is sent in chunks. While its consumer does not read, it can drop its batches and
 // keep only their layout. It must never send other bytes than those whose length it has announced.
 import Base
 import Broker
@@ -72,23 +72,23 @@ struct FetchAnswer: Sendable {
     var missing: FetchPosition? { holdsBatches ? nil : runs.first?.position }
 
     /// A copy of the next bytes, up to the first batches that are ``missing``.
-    func piece(bytesMax: Int) -> ByteBuffer {
+    func chunk(bytesMax: Int) -> ByteBuffer {
         let size = min(bytesMax, unsentBytes)
-        var (piece, fields) = (ByteBufferAllocator().buffer(capacity: size), frame)
+        var (chunk, fields) = (ByteBufferAllocator().buffer(capacity: size), frame)
         func addFields(before end: Int) {
-            let count = min(end - fields.readerIndex, size - piece.readableBytes)
-            if let slice = fields.readSlice(length: count) { piece.writeImmutableBuffer(slice) }
+            let count = min(end - fields.readerIndex, size - chunk.readableBytes)
+            if let slice = fields.readSlice(length: count) { chunk.writeImmutableBuffer(slice) }
         }
         for run in runs {
             addFields(before: run.gap)
-            guard piece.readableBytes < size, let bytes = run.bytes else { return piece }
-            piece.writeBytes(bytes[run.sentBytes..<run.byteCount].prefix(size - piece.readableBytes))
+            guard chunk.readableBytes < size, let bytes = run.bytes else { return chunk }
+            chunk.writeBytes(bytes[run.sentBytes..<run.byteCount].prefix(size - chunk.readableBytes))
         }
         addFields(before: frame.writerIndex)
-        return piece
+        return chunk
     }
 
-    /// Moves past bytes of the last piece.
+    /// Moves past bytes of the last chunk.
     mutating func noteSent(_ count: Int) {
         unsentBytes -= count
         var left = count

@@ -13,7 +13,7 @@ struct FetchHandler {
     private static let leaderCheckMilliseconds: Int64 = 1000
     /// A shorter wait has its own timer, because `PendingRequests` notices a deadline up to 50 ms late.
     private static let coarseWaitMillisecondsMin: Int64 = 500
-    /// An answer with more bytes of records is sent piece by piece.
+    /// An answer with more bytes of records is sent in chunks.
     private static let wholeBytesMax: Int = 64 * 1024
 
     /// Some clients of older versions, such as kafka-python 2.0 and kafka-go, show a marker as a record.
@@ -184,7 +184,7 @@ struct FetchHandler {
             }
             response.topics.append(topic)
         }
-        if let records { context.sendInPieces(records) }
+        if let records { context.sendInChunks(records) }
         return response
     }
 

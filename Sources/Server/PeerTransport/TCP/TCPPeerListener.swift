@@ -85,7 +85,7 @@ final class PeerFrameReceiver: ChannelDuplexHandler {
     private var isClosed = false
     /// Closes a connection that sends no hello in time.
     private var helloDeadline: Scheduled<Void>?
-    /// Repeats a read that was held back.
+    /// Repeats a read that was postponed.
     private var heldRead: Scheduled<Void>?
     /// Counts the unfinished frame.
     private let grant: MemoryGrant

@@ -44,6 +44,9 @@ final class MemoryOracle {
             // Entries that peers have sent can't be refused, and each group may have a few of its own.
             return 2 * memory.shareBytes(of: .peers) + (site.servers.count + 2) * Self.entryBytesMax
                 + host.groups.all.count * MemoryBudget.smallBytesMax
+        case .changes:
+            // The ring keeps the newest entry and one that is not matched yet. An entry joins all writes that wait.
+            return 5 * (memory.ceilingBytes(of: .writes) + Self.entryBytesMax)
         default: return memory.shareBytes(of: use) + 2 * Self.entryBytesMax
         }
     }
