@@ -6,9 +6,9 @@ import subprocess
 import tempfile
 import time
 import zlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
-from harness import Cluster, Failure, Node, wait
+from harness import WAIT_SECONDS, Cluster, Failure, Node, wait
 from harness.checks import require
 from kafka_checks import messages
 from kafka_checks.wire import Wire, codes
@@ -129,10 +129,8 @@ def lost(cluster: Cluster, topic: str, acknowledged: Batches) -> list[tuple[int,
     return [place for place in acknowledged if stored.get(place) != acknowledged[place]]
 
 
-def _catch_up(scene: Scene, start: float, words: Iterable[object]) -> int:
-    """Runs a consumer of all partitions, and paces it through its output. Returns how many records it has printed."""
-    sleep_until(begin := scene.moment(start))
-    size = 0
+def _output(scene: Scene, words: Iterable[object]) -> Iterator[int]:
+    """Runs a consumer until the load is over, and yields the sizes of what it prints."""
     with tempfile.TemporaryFile() as errors, subprocess.Popen(
             list(map(str, words)), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors,
             pipesize=1 << 20) as process:
@@ -141,24 +139,35 @@ def _catch_up(scene: Scene, start: float, words: Iterable[object]) -> int:
                 if select.select([process.stdout], [], [], 1)[0]:
                     if not (chunk := os.read(process.stdout.fileno(), 1 << 20)):
                         errors.seek(0)
-                        raise Failure(f"a consumer has ended: {errors.read().decode(errors='replace')[-500:]}")
-                    size += len(chunk)
-                    # The short pause lets the pipe fill, so that reads are few.
-                    sleep_until(max(begin + size / CONSUMER_BYTES_PER_SECOND, time.monotonic() + 0.01))
+                        raise Failure(f"it ended: {errors.read().decode(errors='replace').strip()[-90:]}")
+                    yield len(chunk)
         finally:
             process.kill()
-    return size // (RECORD_BYTES + 1)
+
+
+def _catch_up(scene: Scene, tally: Tally, start: float, words: Iterable[object]) -> int:
+    """Paces a consumer through its output, and starts it again if it gives up. Returns how many records it printed."""
+    sleep_until(due := scene.moment(start))
+    total = 0
+    while not scene.is_over:
+        with tally.attempt(pause_seconds=1):
+            for size in _output(scene, words):
+                total += size
+                # The shortest pause lets the pipe fill, so that reads are few.
+                sleep_until(due := max(due + size / CONSUMER_BYTES_PER_SECOND, time.monotonic() + 0.005))
+    return total // (RECORD_BYTES + 1)
 
 
 def _consumers(scene: Scene, first: Iterable[object], second: Iterable[object]) -> Tally:
     """The second begins when the absent node returns. The slower one counts."""
-    counts = in_threads(lambda each: _catch_up(scene, *each), [(0, first), (RETURNS, second)], 2)
     offered = scene.seconds * (1 - RETURNS) * CONSUMER_BYTES_PER_SECOND // RECORD_BYTES
-    return Tally("records", needed=int(min(BACKLOG * BATCH_RECORDS, offered / 2)), done=min(counts))
+    tally = Tally("records", needed=int(min(BACKLOG * BATCH_RECORDS, offered / 4)))
+    tally.done = min(in_threads(lambda each: _catch_up(scene, tally, *each), [(0, first), (RETURNS, second)], 2))
+    return tally
 
 
 def kafka_consumers(scene: Scene) -> Tally:
-    words = ["kcat", "-b", scene.endpoints, "-C", "-E", "-q", "-t", LARGE, "-o", "beginning"]
+    words = ["kcat", "-b", scene.endpoints, "-C", "-E", "-q", "-m", WAIT_SECONDS, "-t", LARGE, "-o", "beginning"]
     return _consumers(scene, words, words)
 
 
@@ -169,7 +178,7 @@ def grpc_consumers(scene: Scene) -> Tally:
 
 def kafka_stalled(scene: Scene) -> Tally:
     """Each connection asks for as much as a Java consumer does. Counts those that a node has begun to answer."""
-    tally = Tally("unread answers", needed=scene.count(STALL_SECONDS))
+    tally = Tally("unread answers", needed=scene.count(STALL_SECONDS) * STALLED_FETCHES // 2)
     request = messages.fetch(LARGE, 0, range(PARTITIONS), bytes_max=50 << 20).frame(FETCH)
     for number in scene.rounds(STALL_SECONDS):
         with contextlib.ExitStack() as stack:

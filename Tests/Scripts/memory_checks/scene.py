@@ -45,6 +45,7 @@ class Tally:
     refusals: list[str] = dataclasses.field(default_factory=list)
     batches: Batches = dataclasses.field(default_factory=dict)
     seconds: list[float] = dataclasses.field(default_factory=list)
+    processor_seconds: float = 0
 
     @contextlib.contextmanager
     def attempt(self, pause_seconds: float = 0) -> Iterator[None]:
@@ -60,7 +61,7 @@ class Tally:
         return sorted(self.seconds)[math.ceil(share * len(self.seconds)) - 1]
 
     def __str__(self) -> str:
-        parts = [f"{self.done} {self.unit} (needs {self.needed})"]
+        parts = [f"{self.done} {self.unit} (needs {self.needed})", f"{self.processor_seconds:.0f} s of processor time"]
         if self.seconds:
             parts.append(", ".join(f"{name} {self.percentile(share) * 1000:.0f} ms" for name, share in (
                 ("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("max", 1))))

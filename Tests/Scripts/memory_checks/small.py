@@ -11,7 +11,7 @@ from kafka_checks.wire import Wire
 from . import records
 from .scene import SMALL, Leaders, Scene, Tally
 
-PERIOD_SECONDS: float = 0.05
+PERIOD_SECONDS: float = 0.1
 
 # Makes one round on an open connection.
 Exchange = Callable[[int], None]

@@ -4,6 +4,7 @@ Each load has a forked process, so that none waits for another's turn in Python.
 thread when it starts them, and never opens a gRPC channel.
 """
 import contextlib
+import dataclasses
 import multiprocessing
 import os
 import shutil
@@ -54,7 +55,7 @@ class Load:
         def run() -> None:
             os.setpgid(0, 0)
             try:
-                sender.send(work(scene))
+                sender.send(dataclasses.replace(work(scene), processor_seconds=sum(os.times()[:4])))
             except (Failure, subprocess.TimeoutExpired) as error:
                 sender.send(Tally("results", needed=1, wrong=[str(error)]))
 
