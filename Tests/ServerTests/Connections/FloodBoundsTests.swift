@@ -29,7 +29,12 @@ import Testing
     @Test(arguments: [false, true]) func onlyUnfinishedMessagesCount(isFinished: Bool) throws {
         let call = ServiceCall(path: "/", metadata: [:], bytesMax: 100, on: unauthenticated(1)) {}
         let frames: [[UInt8]] = [[0, 0, 0, 0, 4, 1, 2], isFinished ? [3, 4] : [3]]
-        let held = try frames.map { frame in try frame.withUnsafeBytes { try call.receive($0) } }
+        var (state, held) = (CallState(), [Int]())
+        state.begin(.service, .service(call), messages: nil)
+        for frame in frames {
+            try frame.withUnsafeBytes { try call.receive($0) }
+            held.append(state.unfinishedBytes(in: state.buffer(watchedFrom: .max)))
+        }
         #expect(held == [2, isFinished ? 0 : 3])
     }
 
