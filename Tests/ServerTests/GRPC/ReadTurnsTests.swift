@@ -59,7 +59,10 @@ import Testing
         let isKept = schedule.keep(Self.batch, copiedBytes: 0, by: 9)
         schedule.endTurn(of: 9, writtenBytes: 0, lastMessageBytes: 0)
         schedule.ask(for: Self.batch, by: 9)
-        #expect(!isKept && turns().isEmpty && schedule.waitsForStuckStreams)
+        #expect(!isKept && turns().isEmpty)
+        // It counts as blocked only after a whole tick without a turn.
+        let blocked = [schedule.checkBlocked(), schedule.checkBlocked()]
+        #expect(blocked == [false, true])
         #expect(ask(10...10, window: 8 << 20) == [10: Self.batch])
         schedule.remove(1)
         #expect(turns() == [9: Self.batch])

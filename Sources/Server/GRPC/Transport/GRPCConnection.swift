@@ -158,7 +158,7 @@ extension GRPCConnection {
         let limits = StallLimits(
             isShortOfMemory: unsent.isOverBudget,
             isRead: context?.channel.isWritable == true && session.isSendWindowOpen,
-            hasBlockedReader: turns?.waitsForStuckStreams == true, hasBlockedKeyCall: keys?.hasBlockedCall == true)
+            hasBlockedReader: turns?.checkBlocked() == true, hasBlockedKeyCall: keys?.hasBlockedCall == true)
         for stream in session.streams.values {
             if stream.isInputOpen { intake.tick(stream) }
             let isPaused = etcd?.isPaused(stream) == true || intake.isWaiting(stream)

@@ -76,13 +76,20 @@ struct ReadSchedule {
         CircularBuffer(initialCapacity: 1)
     }
     private var newestPlace: UInt64 = 0
+    /// Whether the queue of stuck reads has moved since the last tick.
+    private var hasStuckQueueMoved: Bool = false
 
     init(roomBytes: Int) { self.roomBytes = roomBytes }
 
     /// Whether a stream waits for the bytes that others hold.
     var hasWaiters: Bool { queues.contains { !$0.isEmpty } }
-    /// Whether a stream whose client reads waits for streams whose windows are too small.
-    var waitsForStuckStreams: Bool { !queues[Queue.stuck.rawValue].isEmpty }
+
+    /// Call it at each tick.
+    /// - Returns: whether a stream whose client reads waits for streams whose windows are too small, and none such has
+    ///   had a turn since the last tick. While they take turns, a paused stream blocks nobody.
+    mutating func checkBlocked() -> Bool {
+        !exchange(&hasStuckQueueMoved, with: false) && !queues[Queue.stuck.rawValue].isEmpty
+    }
 
     // MARK: Events. Call ``nextTurn()`` after each, until it returns nil.
 
@@ -131,6 +138,7 @@ struct ReadSchedule {
                 }
                 guard admits(place.bytes, for: reader, in: place.queue) else { break }
                 change(id) { ($0.turnBytes, $0.wantedBytes) = (place.bytes, nil) }
+                if place.queue == .stuck { hasStuckQueueMoved = true }
                 return (id, place.bytes)
             }
         }

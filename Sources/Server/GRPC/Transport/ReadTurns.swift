@@ -30,7 +30,8 @@ final class ReadTurns: Sendable {
         state = Mutex(State(schedule: ReadSchedule(roomBytes: roomBytes)))
     }
 
-    var waitsForStuckStreams: Bool { change { $0.schedule.waitsForStuckStreams } }
+    /// See ``ReadSchedule/checkBlocked()``.
+    func checkBlocked() -> Bool { change { $0.schedule.checkBlocked() } }
 
     func add(_ id: Int32, window: ReadSchedule.Window, writes: ReadTurn.Writes) -> ReadTurn {
         change { $0.schedule.add(id, window: window) }
