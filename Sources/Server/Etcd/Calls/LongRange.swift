@@ -18,7 +18,7 @@ final class LongRange {
         case send([UInt8], as: AnswerPart)
     }
 
-    private enum Piece {
+    private enum Chunk {
         case encoded([UInt8], AnswerPart)
         /// The keys of a page, and the size of its records.
         case measured(KeyRange, bytes: Int)
@@ -40,8 +40,8 @@ final class LongRange {
     private let asksForNewest: Bool
     /// The next page to measure; nil once the length is known.
     private var next: RangeQuery?
-    private var pieces: CircularBuffer<Piece> = CircularBuffer()
-    /// Counts `pieces`. The transport counts what it has been given.
+    private var chunks: CircularBuffer<Chunk> = CircularBuffer()
+    /// Counts `chunks`. The transport counts what it has been given.
     private let grant: MemoryGrant
     /// The keys of the whole range, if the first page has counted them.
     private var total: Int?
@@ -67,11 +67,11 @@ final class LongRange {
     /// Returns nil when all is sent. After a `read`, call ``add(_:)`` or ``noteRefusal(_:)`` first.
     func nextStep() -> Step? {
         if let next { return .read(next) }
-        switch pieces.first {
+        switch chunks.first {
         case nil: return nil
         case .measured(let keys, _)?: return .read(query(for: keys))
         case .encoded(let bytes, let part)?:
-            removeFirstPiece()
+            removeFirstChunk()
             return .send(bytes, as: part)
         }
     }
@@ -80,8 +80,8 @@ final class LongRange {
     func add(_ page: RangePage) throws(RPCError) {
         let bytes = page.records.reduce(0) { $0 + $1.responseBytes }
         if let query = next.take() { return try measure(page, bytes: bytes, of: query) }
-        guard case .measured(_, bytes)? = pieces.first else { throw EtcdError.rangeOutlived }
-        removeFirstPiece()
+        guard case .measured(_, bytes)? = chunks.first else { throw EtcdError.rangeOutlived }
+        removeFirstChunk()
         prepend(Self.encode(page, bytes: bytes))
     }
 
@@ -136,21 +136,21 @@ final class LongRange {
         return query
     }
 
-    private static func encode(_ page: RangePage, bytes: Int) -> Piece {
+    private static func encode(_ page: RangePage, bytes: Int) -> Chunk {
         var writer = ProtobufWriter(capacity: bytes)
         for record in page.records { writer.write(2, record: record) }
         return .encoded(writer.bytes, .records)
     }
 
-    private func append(_ piece: Piece) {
-        pieces.append(piece)
-        grant.resize(to: grant.bytes + piece.memoryBytes)
+    private func append(_ chunk: Chunk) {
+        chunks.append(chunk)
+        grant.resize(to: grant.bytes + chunk.memoryBytes)
     }
 
-    private func prepend(_ piece: Piece) {
-        pieces.prepend(piece)
-        grant.resize(to: grant.bytes + piece.memoryBytes)
+    private func prepend(_ chunk: Chunk) {
+        chunks.prepend(chunk)
+        grant.resize(to: grant.bytes + chunk.memoryBytes)
     }
 
-    private func removeFirstPiece() { grant.resize(to: grant.bytes - pieces.removeFirst().memoryBytes) }
+    private func removeFirstChunk() { grant.resize(to: grant.bytes - chunks.removeFirst().memoryBytes) }
 }
