@@ -193,7 +193,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
     func streamOpened(_ stream: HTTP2Stream, with headers: HeaderBlock) {
         let fields = CallHeaders(headers)
         stream.call.noteOpened(at: lastRead, isUnauthenticated: gate.beginStream(on: accepted))
-        stream.call.input = CallInput(windowBytes: session.limits.streamWindowBytes)
+        stream.call.input.setWindow(to: session.limits.streamWindowBytes)
         if let rejection = fields.rejection {
             guard fields.needsExplanation else { return finish(stream, with: rejection) }
             endCall(of: stream)

@@ -15,7 +15,7 @@ import NIOCore
 /// What one stream has received and may receive. Only ``MessageIntake`` changes it.
 struct CallInput {
     /// What the client may still send. It is negative if the client has sent before it knew the server's settings.
-    fileprivate(set) var windowBytes: Int = 0
+    private(set) var windowBytes: Int = 0
     /// The bytes for `.requests` besides the claim, and those for `.connections`, or for `.peers` if it is a peer's.
     fileprivate var requestBytes: Int = 0
     fileprivate var otherBytes: Int = 0
@@ -27,8 +27,6 @@ struct CallInput {
     fileprivate var arrivedBytes: Int = 0
     fileprivate var stalledSeconds: Int = 0
 
-    init(windowBytes: Int = 0) { self.windowBytes = windowBytes }
-
     fileprivate var isNegligible: Bool {
         requestBytes == 0 && otherBytes == 0 && claim == nil && turn == nil
             && arrivedBytes <= MemoryBudget.smallBytesMax
@@ -37,6 +35,20 @@ struct CallInput {
     mutating func noteReceived(_ bytes: Int) {
         (windowBytes, arrivedBytes) = (windowBytes - bytes, arrivedBytes + bytes)
     }
+
+    mutating func setWindow(to bytes: Int) { windowBytes = bytes }
+
+    fileprivate mutating func begin(_ new: MessageIntake.Claim) { (claim, stalledSeconds) = (new, 0) }
+
+    /// The turn of a granted claim stays with the call.
+    fileprivate mutating func endClaim() {
+        if let ended = claim.take(), ended.grant != nil { turn = ended.turn }
+    }
+
+    fileprivate mutating func endTurn() { turn = nil }
+    fileprivate mutating func endDeadlockTimer() { hasDeadlockTimer = false }
+    fileprivate mutating func noteProgress() { (arrivedBytes, stalledSeconds) = (0, 0) }
+    fileprivate mutating func noteStall() { stalledSeconds += ConnectionControl.tickSeconds }
 }
 
 /// A connection's part of the budget for requests. It lives on the connection's event loop.
@@ -100,15 +112,14 @@ final class MessageIntake {
         let isLarge = buffer.announcedBytes > MemoryBudget.smallBytesMax && !isPeer
         if let claim = stream.call.input.claim, claim.message != buffer.messageCount || !isLarge {
             // The whole message is counted before its claim returns.
-            stream.call.input.claim = nil
-            if claim.grant != nil { stream.call.input.turn = claim.turn }
+            stream.call.input.endClaim()
             count(buffer, of: stream)
             drop(claim)
         }
-        if stream.call.stage == .ended { stream.call.input.turn = nil }
+        if stream.call.stage == .ended { stream.call.input.endTurn() }
         if isLarge, stream.call.input.claim == nil, buffer.wholeBytes == 0, stream.call.stage == .reading {
             let claim = Claim(for: buffer, of: stream)
-            (stream.call.input.claim, stream.call.input.stalledSeconds) = (claim, 0)
+            stream.call.input.begin(claim)
             waiting.append(claim)
             // A grant settles the stream again.
             serve()
@@ -158,7 +169,7 @@ final class MessageIntake {
             target -= buffer.partialBytes
         }
         if target - left >= window / 2 {
-            stream.call.input.windowBytes = target
+            stream.call.input.setWindow(to: target)
             connection.session.widenWindow(of: stream, by: target - left)
         } else if isUnread, left <= 0 {
             resetIfDeadlocked(stream)
@@ -171,7 +182,7 @@ final class MessageIntake {
         guard !exchange(&stream.call.input.hasDeadlockTimer, with: true) else { return }
         let sentBytes = stream.call.sentBytes
         connection.loop.assumeIsolated().scheduleTask(in: .seconds(Self.deadlockSecondsMax)) { [connection] in
-            stream.call.input.hasDeadlockTimer = false
+            stream.call.input.endDeadlockTimer()
             guard stream.call.stage != .ended, stream.isInputOpen, stream.call.input.windowBytes <= 0 else { return }
             if stream.call.sentBytes == sentBytes {
                 connection.abandon(stream, .enhanceYourCalm)
@@ -223,7 +234,7 @@ final class MessageIntake {
         (claim.grant, claim.ticket) = (grant, nil)
         arrivingBytes += claim.bytes
         guard let stream = connection.session.streams[claim.streamID] else { return }
-        (stream.call.input.arrivedBytes, stream.call.input.stalledSeconds) = (0, 0)
+        stream.call.input.noteProgress()
         settle(stream)
     }
 
@@ -253,10 +264,10 @@ final class MessageIntake {
         let input = stream.call.input
         let holdsMemory = input.claim != nil || input.requestBytes > 0 && !stream.call.isStreaming
         guard holdsMemory, isWaiting(stream) || input.arrivedBytes < Self.progressBytesMin else {
-            return (stream.call.input.arrivedBytes, stream.call.input.stalledSeconds) = (0, 0)
+            return stream.call.input.noteProgress()
         }
         // The first tick may come at once.
-        stream.call.input.stalledSeconds += ConnectionControl.tickSeconds
+        stream.call.input.noteStall()
         if isWaiting(stream) {
             if input.stalledSeconds >= Self.waitSecondsMax { refuse(stream) }
         } else if input.stalledSeconds > 0, isAwaited {
