@@ -9,7 +9,7 @@ import Synchronization
 /// Counts the stores and groups of one node. Any thread may use it.
 package final class MemoryCensus: Sendable {
     /// What an open group takes without its entries: Raft's state, its log's files, and its rows in the node's tables.
-    static let groupBytes: Int = 24 << 10
+    static let groupBytes: Int = 16 << 10
 
     private let store: (any KeyValueStore)?
     private let coordinators: ReplicatedGroups

@@ -113,11 +113,13 @@ package final class NodeRuntime: Sendable {
                 options.watchMatching = WatchHub.Matching(on: watching) {
                     MonotonicClock.sleep(until: MonotonicClock.now() + Self.watchLinger)
                 }
-                inbox.memory.change(.program, by: max(0, MemoryReport(of: inbox.memory).uncountedBytes))
                 do throws(NodeError) {
                     let node = try Node(
                         cluster: cluster, member: member, options: options, fileSystem: fileSystem, inbox: inbox,
                         environment: environment, blocking: blocking, opening: opening, clock: MonotonicClock.now)
+                    // No partition is open yet, and no request has begun.
+                    let empty = MemoryReport(of: inbox.memory, memtableBytes: node.census.take())
+                    inbox.memory.change(.program, by: max(0, empty.uncountedBytes))
                     journal.withLock { $0 = node.journal }
                     node.host.membershipObserver = declared
                     node.host.departed = departed
