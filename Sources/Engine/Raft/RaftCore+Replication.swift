@@ -191,7 +191,12 @@ extension RaftCore {
             receiveRejection(slot, message, reader, &ready)
             return
         }
-        if message.index > lastIndex { return }
+        guard message.index <= lastIndex else {
+            // The member has committed more than this log holds. A probe without entries could not show it that, but
+            // one at the log's end does; see ``contradictsCommit(_:)``.
+            if progress[slot].state == .probe { progress[slot].next = lastIndex + 1 }
+            return
+        }
         let isProbeAnswer = progress[slot].isProbeAnswer(message)
         let isNews = progress[slot].update(match: message.index, endsWait: isProbeAnswer)
         guard isNews || isProbeAnswer else { return }
