@@ -50,7 +50,7 @@ struct RESPAnswers {
             && hasCapacity
     }
 
-    /// The answer to such a write can't wait for memory, so they run one at a time while that is short.
+    /// Such a write's answer can't wait once it is made, so they run one at a time while memory is short.
     var allowsWriteWithValues: Bool {
         writesWithValues == 0 || writesWithValues < RESPLimits.writesWithValuesMax && !budget.isHalfSpent
     }

@@ -22,7 +22,7 @@ enum RESPLimits {
     /// Keys that one connection watches, and their bytes.
     static let watchedKeysMax: Int = 4096
     static let watchedBytesMax: Int = 1024 * 1024
-    /// Writes of one connection that are in flight and return values. Their answers can't wait for room.
+    /// Writes of one connection that are in flight and return values. Their answers can't wait once they are made.
     static let writesWithValuesMax: Int = 16
     /// One pattern of SCAN or KEYS.
     static let keyPatternBytesMax: Int = KeyValueLimits.keyBytesMax

@@ -30,12 +30,14 @@ final class SteppedRedis {
     private let scripts: ScriptEngine
     private var channels: [Int: EmbeddedChannel] = [:]
 
-    init(_ node: SteppedNode? = nil, scriptMemory: MemoryBudget = .unlimited) throws {
+    init(_ node: SteppedNode? = nil, scriptMemory: MemoryBudget = .unlimited, output: OutputBudget = OutputBudget())
+        throws
+    {
         self.node = try node ?? SteppedNode()
         scripts = ScriptEngine(executor: self.node.scans, memory: scriptMemory)
         let store = ForgetfulStore(self.node.keys)
         self.store = store
-        layer = RequestLayer { .success(store) }
+        layer = RequestLayer(output: output) { .success(store) }
     }
 
     deinit {

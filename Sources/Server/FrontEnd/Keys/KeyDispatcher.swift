@@ -7,7 +7,8 @@
 //   a GET             get - confirm - handOver - ConfirmedReads.serve
 //
 // Writes reach the log in the order of their submission. A refused request must never reach the store. A write that an
-// entry defers is proposed again (see ``WriteChains``), and its client never learns of that.
+// entry defers is proposed again (see ``WriteChains``), and its client never learns of that. A write that returns
+// values may wait for memory first (see ``LargeWrites``).
 import AccessControl
 import Base
 import Cluster
@@ -30,12 +31,18 @@ package final class KeyDispatcher {
     /// The sum of the writers' times of arrival, whose mean goes to the metrics. An integer would overflow.
     private var arrivalSum: Double = 0
     private var chains: WriteChains = WriteChains()
+    private let places: AnswerPlaces
+    private lazy var large: LargeWrites = LargeWrites(open, places: places) { [weak self] in self?.resume($0) }
     /// The reads of this pass, by their consistency. Nearly always they all have the same.
     private var readers: [(consistency: ReadConsistency, batch: RequestBatch)] = []
     private var isHandOverDue = false
     private var traffic: PassTraffic = PassTraffic()
 
-    init(on loop: any EventLoop, timer: WriteStageMetrics?, output: OutputBudget, store: @escaping RequestLayer.Store) {
+    init(
+        on loop: any EventLoop, timer: WriteStageMetrics?, output: OutputBudget, places: AnswerPlaces,
+        store: @escaping RequestLayer.Store
+    ) {
+        self.places = places
         self.loop = loop
         self.timer = timer
         findStore = store
@@ -230,18 +237,55 @@ package final class KeyDispatcher {
     // MARK: Writes
 
     /// Adds a write whose turn has come to the pass's writes, in its connection's chain if it needs one.
+    /// - Returns: false if it waits for memory, and the later writes of its connection behind it.
+    @discardableResult
     private func addToPass(
         _ operation: KeyOperation, _ write: consuming OpenRequest, in order: WriteOrder?,
         _ store: any KeyValueBatchService
-    ) {
+    ) -> Bool {
+        guard large.admits(operation) else {
+            hold(WriteOrder.Waiter(write: operation, open: write), in: order)
+            return false
+        }
         let placement = chains.place(WriteChains.Kind(operation, in: order, store), in: order, store)
         do throws(RequestError) {
             try writes.append(operation, in: placement.chain, countsNet: placement.countsNet)
         } catch {
-            return open.answer(write, with: .failed(error))
+            open.answer(write, with: .failed(error))
+            return true
         }
         addWriter(write)
         chains.add(placement, in: order)
+        return true
+    }
+
+    private func hold(_ waiter: WriteOrder.Waiter, in order: WriteOrder?) {
+        if let order {
+            guard !order.isBusy else { return order.putBack(waiter) }
+            chains.hold(order)
+        }
+        large.enqueue((waiter, order))
+    }
+
+    /// Goes on with a write that has waited for memory, and with those behind it.
+    private func resume(_ held: LargeWrites.Waiter) {
+        guard let store = reads?.store else { return assertionFailure("a write waits only once the node runs") }
+        if let order = held.order { chains.end(in: order, isApplied: false) }
+        if resume(held.write, in: held.order, store), let order = held.order { resumeWaiters(of: order, store) }
+    }
+
+    private func resumeWaiters(of order: WriteOrder, _ store: any KeyValueBatchService) {
+        while let waiter = order.dequeue(now: MonotonicClock.now), resume(waiter, in: order, store) {}
+    }
+
+    /// Returns false if the write waits again.
+    private func resume(_ waiter: WriteOrder.Waiter, in order: WriteOrder?, _ store: any KeyValueBatchService) -> Bool {
+        guard waiter.open.deadline > MonotonicClock.now() else {
+            // The write was not applied, so its client may try again, as after a read.
+            open.answer(waiter.open, with: .failed(PendingRequests.Kind.read.timeout))
+            return true
+        }
+        return addToPass(waiter.write, waiter.open, in: order, store)
     }
 
     /// Answers a write, or proposes it again.
@@ -272,15 +316,7 @@ package final class KeyDispatcher {
         }
         guard let order = sent.order else { return }
         chains.end(in: order, isApplied: isApplied)
-        guard !order.isBusy else { return }
-        while let waiter = order.dequeue(now: MonotonicClock.now) {
-            if waiter.open.deadline > MonotonicClock.now() {
-                addToPass(waiter.write, waiter.open, in: order, store)
-            } else {
-                // The write was not applied, so its client may try again, as after a read.
-                open.answer(waiter.open, with: .failed(PendingRequests.Kind.read.timeout))
-            }
-        }
+        if !order.isBusy { resumeWaiters(of: order, store) }
     }
 
     // MARK: The end of a pass
@@ -321,8 +357,11 @@ package final class KeyDispatcher {
             starts.append((last.batch + run.count, last.sent + (run.isAnsweredEach ? run.count : 0)))
         }
         assert(starts[runs.count] == (batch.count, sent.count), "answers find their requests by their places")
+        let turn = large.endPass()
         let answered = open.mailbox.callback {
-            [self, runs, starts] (run: Int, result: Result<RunAnswer, RequestError>, applied: UInt64) in
+            [self, runs, starts] (run: Int, result: Result<RunAnswer, RequestError>, applied: UInt64, _: MemoryGrant?)
+            in
+            defer { turn?.note(result, ofRuns: runs.count) }
             let (start, end) = (starts[run], starts[run + 1])
             var operations: [KeyOperation?]?
             for place in 0..<end.batch - start.batch {
@@ -342,7 +381,12 @@ package final class KeyDispatcher {
             guard let timer, case .success = result else { return }
             timer.record(.answer, of: .keys, nanoseconds: timer.now() - applied, writes: end.batch - start.batch)
         }
-        store.propose(runs) { answered(($0, $1, MonotonicClock.now())) }
+        // The answers of a turn count from the moment that the engine hands them over.
+        let memory = turn == nil ? nil : open.output.memory
+        store.propose(runs) { run, result in
+            let grant = memory.map { MemoryGrant(result.memoryBytes, for: .answers, in: $0) }
+            answered((run, result, MonotonicClock.now(), grant))
+        }
     }
 }
 

@@ -12,7 +12,8 @@ package final class RequestLayer: Sendable {
     private let dispatchers: LoopLocal<KeyDispatcher>
 
     package init(timer: WriteStageMetrics? = nil, output: OutputBudget = OutputBudget(), store: @escaping Store) {
-        dispatchers = LoopLocal { KeyDispatcher(on: $0, timer: timer, output: output, store: store) }
+        let places = AnswerPlaces(in: output.memory)
+        dispatchers = LoopLocal { KeyDispatcher(on: $0, timer: timer, output: output, places: places, store: store) }
     }
 
     /// Call it on `loop`, once for each connection.

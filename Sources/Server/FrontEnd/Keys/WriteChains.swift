@@ -64,6 +64,12 @@ struct WriteChains {
         deferrable.append(DeferrableWrite(order: order, number: number, kind: write.kind, countsNet: write.countsNet))
     }
 
+    /// Makes a connection's later writes wait behind one that is not proposed yet, until ``end(in:isApplied:)``.
+    mutating func hold(_ order: WriteOrder) {
+        busyOrders += 1
+        _ = order.begin(in: nil, isPlain: false)
+    }
+
     /// Ends the pass, and returns its writes that an entry may defer.
     mutating func drain() -> [DeferrableWrite] {
         let drained = exchange(&deferrable, with: [])

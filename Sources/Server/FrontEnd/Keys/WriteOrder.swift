@@ -45,6 +45,12 @@ package final class WriteOrder {
         waiting.append(waiter)
     }
 
+    /// Makes the next write wait until those in flight are answered.
+    func putBack(_ waiter: Waiter) {
+        assert(isBusy, "only the answer to a write in flight wakes the waiters")
+        waiting.prepend(waiter)
+    }
+
     /// Counts a proposed write, and returns its number.
     func begin(in chain: ChainID?, isPlain: Bool) -> UInt64 {
         assert(!isBusy || takesMore && chain == self.chain, "the writes in flight form one unbroken chain")

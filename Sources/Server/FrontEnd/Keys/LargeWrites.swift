@@ -1,0 +1,218 @@
+// Slows writes that return values, on a node that is short of memory. Their answers are made when their entry is
+// applied, and can't wait then. So they wait before they are proposed, and go to the log in *turns*:
+//
+//   a place among the node's turns - memory for answers as large as the last ones - one pass - the engine's answers
+//
+// An entry bounds its answers, and defers the other writes, which then wait here again.
+import Base
+import Cluster
+import KeyValue
+import NIOCore
+import Synchronization
+
+/// The places for turns that all event loops share, and the size of the last answers.
+final class AnswerPlaces: Sendable {
+    /// Is held for as long as it lives.
+    final class Place: Sendable {
+        fileprivate let places: AnswerPlaces
+
+        fileprivate init(of places: AnswerPlaces) { self.places = places }
+
+        deinit { places.passOn() }
+    }
+
+    private struct State {
+        var freeCount: Int
+        /// At most one for each event loop.
+        var waiting: [@Sendable (Place) -> Void] = []
+        var expectedBytes: Int = 0
+    }
+
+    private let state: Mutex<State>
+
+    /// A place stands for the largest answer, encoded and decoded.
+    init(in memory: MemoryBudget) {
+        state = Mutex(State(freeCount: max(1, memory.ceilingBytes(of: .answers) / (2 * KeyspaceLimits.answerBytesMax))))
+    }
+
+    /// The size to expect of an answer. It halves with each turn that has only smaller ones.
+    var expectedBytes: Int { state.withLock { $0.expectedBytes } }
+
+    fileprivate func note(largestBytes: Int) {
+        state.withLock { $0.expectedBytes = max(largestBytes, $0.expectedBytes / 2) }
+    }
+
+    /// - Parameter granted: runs inside this call, or on the thread that gives a place back.
+    fileprivate func wait(_ granted: @escaping @Sendable (Place) -> Void) {
+        let isFree = state.withLock { state in
+            guard state.freeCount > 0 else {
+                state.waiting.append(granted)
+                return false
+            }
+            state.freeCount -= 1
+            return true
+        }
+        if isFree { granted(Place(of: self)) }
+    }
+
+    private func passOn() {
+        let next: (@Sendable (Place) -> Void)? = state.withLock { state in
+            guard state.waiting.isEmpty else { return state.waiting.removeFirst() }
+            state.freeCount += 1
+            return nil
+        }
+        next?(Place(of: self))
+    }
+}
+
+/// The writes of one event loop that wait for a turn, oldest first. They count as open requests.
+final class LargeWrites {
+    /// What the writes of one pass hold until the engine has answered them.
+    final class Turn {
+        private var held: (place: AnswerPlaces.Place, grant: MemoryGrant)?
+        fileprivate var writesLeft: Int
+        fileprivate var requestBytesLeft: Int = LargeWrites.turnRequestBytesMax
+        private var answeredRuns: Int = 0
+        private var largestBytes: Int = 0
+
+        fileprivate init(_ place: AnswerPlaces.Place, _ grant: MemoryGrant, writes: Int) {
+            (held, writesLeft) = ((place, grant), writes)
+        }
+
+        fileprivate var hasRoom: Bool { writesLeft > 0 && requestBytesLeft > 0 }
+
+        /// Notes the answer to one of the pass's runs. The last one ends the turn.
+        func note(_ result: Result<RunAnswer, RequestError>, ofRuns count: Int) {
+            if case .success(.each(let answers)) = result {
+                largestBytes = answers.reduce(largestBytes) { max($0, $1.bytes.count) }
+            }
+            answeredRuns += 1
+            if answeredRuns == count { held.take()?.place.places.note(largestBytes: largestBytes) }
+        }
+    }
+
+    typealias Waiter = (write: WriteOrder.Waiter, order: WriteOrder?)
+
+    /// A turn takes no further write once it has this many, or this many bytes of requests, or expects this many bytes
+    /// of answers.
+    static let turnWritesMax: Int = 1024
+    static let turnRequestBytesMax: Int = 256 << 10
+    static let turnAnswerBytesMax: Int = 4 << 20
+
+    private let open: OpenRequests
+    private let memory: MemoryBudget
+    private let places: AnswerPlaces
+    private let isSmallNode: Bool
+    /// Gets each waiter once: when the turn admits it, or when its deadline has passed.
+    private let resume: (Waiter) -> Void
+    private var waiting: CircularBuffer<Waiter> = CircularBuffer()
+    /// The turn of this pass.
+    private var turn: Turn?
+    /// Whether the loop waits for a place, or for memory. In the second case it may have a ticket.
+    private var isAsking: Bool = false
+    private var ticket: MemoryBudget.Ticket?
+    private var isSweepDue: Bool = false
+
+    init(_ open: OpenRequests, places: AnswerPlaces, resume: @escaping (Waiter) -> Void) {
+        (self.open, memory, self.places, self.resume) = (open, open.output.memory, places, resume)
+        isSmallNode = open.output.memory.ceilingBytes(of: .answers) < OutputBudget.defaultBytesMax
+    }
+
+    /// Whether a write may join this pass. One that needs a turn then counts in it.
+    func admits(_ operation: KeyOperation) -> Bool {
+        // Other writes wait for the end of a reservation, and may hold all turns meanwhile.
+        guard case .keyspace(.transaction(let transaction), _, _) = operation, transaction.reservation == nil,
+            isSmallNode || memory.availableBytes(for: .answers) < memory.usedBytes(of: .answers),
+            transaction.returnsValues
+        else { return true }
+        guard let turn, turn.hasRoom else { return false }
+        turn.writesLeft -= 1
+        turn.requestBytesLeft -= operation.byteCount
+        return true
+    }
+
+    func enqueue(_ waiter: Waiter) {
+        waiting.append(waiter)
+        ask()
+        scheduleSweep()
+    }
+
+    /// Ends the pass, and returns its turn.
+    func endPass() -> Turn? {
+        guard let ended = turn.take() else { return nil }
+        ask()
+        return ended
+    }
+
+    private func ask() {
+        guard !isAsking, turn == nil, !waiting.isEmpty else { return }
+        isAsking = true
+        places.wait(open.mailbox.callback { [self] (place: AnswerPlaces.Place) in askForMemory(with: place) })
+    }
+
+    private func askForMemory(with place: AnswerPlaces.Place) {
+        guard !waiting.isEmpty else { return isAsking = false }
+        let expected = places.expectedBytes
+        guard expected > MemoryBudget.smallBytesMax else {
+            return begin(Turn(place, MemoryGrant(for: .answers, in: memory), writes: Self.turnWritesMax))
+        }
+        let writes = max(1, min(waiting.count, Self.turnAnswerBytesMax / expected))
+        let granted = open.mailbox.callback { [self] (grant: MemoryGrant) in begin(Turn(place, grant, writes: writes)) }
+        ticket = memory.wait(for: writes * expected, of: .answers, granted: granted)
+    }
+
+    private func begin(_ new: Turn) {
+        (turn, isAsking, ticket) = (new, false, nil)
+        while new.hasRoom, let next = waiting.popFirst() { resume(next) }
+        // The pass ends in a task that was queued before this one, unless no write has joined it.
+        open.loop.assumeIsolated().execute { [self, weak new] in if let new, turn === new { _ = endPass() } }
+    }
+
+    private func scheduleSweep() {
+        guard !exchange(&isSweepDue, with: true) else { return }
+        open.loop.assumeIsolated().scheduleTask(in: .milliseconds(PendingRequests.sweepMilliseconds)) { [self] in
+            open.deliver { sweep(now: MonotonicClock.now()) }
+            isSweepDue = false
+            if !waiting.isEmpty { scheduleSweep() }
+        }
+    }
+
+    private func sweep(now: UInt64) {
+        let expired = waiting.filter { $0.write.open.deadline <= now }
+        waiting = CircularBuffer(waiting.filter { $0.write.open.deadline > now })
+        for waiter in expired { resume(waiter) }
+        guard waiting.isEmpty, let ticket, memory.cancel(ticket) else { return }
+        (isAsking, self.ticket) = (false, nil)
+    }
+}
+
+extension Result<RunAnswer, RequestError> {
+    /// The memory that the encoded answers take.
+    var memoryBytes: Int {
+        guard case .success(.each(let answers)) = self else { return 0 }
+        return answers.reduce(0) { $0 + $1.bytes.capacity }
+    }
+}
+
+extension KeyTransaction {
+    /// Whether the answer may be much larger than the request. The usual compare-and-put, which reads its one key if it
+    /// fails, does not count.
+    fileprivate var returnsValues: Bool {
+        if success.contains(where: \.returnsValues) { return true }
+        if failure.count == 1, case .range(let query) = failure[0].bare, case .key = query.range { return false }
+        return failure.contains(where: \.returnsValues)
+    }
+}
+
+extension TransactionStep {
+    fileprivate var returnsValues: Bool {
+        switch bare {
+        case .range(let query):
+            if case .key = query.range { query.content == .records } else { query.content != .count }
+        case .put(let put): put.returnsPrevious
+        case .delete(_, _, let returnsPrevious): returnsPrevious
+        case .transaction(let nested): (nested.success + nested.failure).contains(where: \.returnsValues)
+        default: false
+        }
+    }
+}
