@@ -72,6 +72,7 @@ final class ReadQueue: Sendable {
     func submit(_ size: ReadSize, maxBytes: Int, _ body: @escaping Body) {
         let small = MemoryBudget.smallBytesMax
         if size.firstBytes <= small {
+            if maxBytes <= small { return offer(maxBytes: maxBytes, body) }
             if min(size.allBytes, maxBytes) <= small { return offer(maxBytes: min(maxBytes, affordableBytes), body) }
             if isShort { return offer(maxBytes: min(maxBytes, small), body) }
         }

@@ -137,7 +137,8 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     ) {
         let (offset, bytes) = (position.offset, min(max(position.maxBytes, 1), BrokerLimits.fetchBytesMax))
         let (reads, inbox) = (reads, inbox)
-        let read: @Sendable () -> Void = {
+        // A function, so that only a read that waits allocates a closure.
+        @Sendable func read() {
             reads.submit(local.sizeOfRead(from: offset, isolation: isolation), maxBytes: bytes) { turn in
                 do throws(RequestError) {
                     let allowance = try turn.get()
