@@ -109,8 +109,8 @@ public final class KeyValueMachine: StateMachine {
 
     /// Returns and resets the throttle delay that the store has asked for, in nanoseconds.
     public func takeWriteDelay() -> UInt64 {
-        // This call ends each run of entries. Their answers are taken by now, and an idle node must not keep them.
-        if !answerBytes.isEmpty { (answers, answerBytes) = ([], []) }
+        // This call ends each run of entries. Their answers are taken, and an idle node must not keep large ones.
+        if answerBytes.reduce(0, { $0 + $1.count }) > MemoryBudget.smallBytesMax { (answers, answerBytes) = ([], []) }
         defer { owedNanoseconds = 0 }
         return owedNanoseconds
     }
