@@ -14,7 +14,7 @@ final class HealthOracle {
     private let site: ClusterSite
     private let served: Mailbox<NodeID>
     /// Since when each node has called itself healthy without serving, and what all nodes have served meanwhile.
-    private var doubts: [NodeID: (since: UInt64, servedCount: Int)] = [:]
+    private var doubts: [NodeID: (since: UInt64, servedCount: Int, epoch: Int)] = [:]
     private var nextProbe: UInt64 = 0
     private(set) var servedCount: Int = 0
 
@@ -35,7 +35,9 @@ final class HealthOracle {
                 doubts[server.id] = nil
                 continue
             }
-            let doubt = doubts[server.id] ?? (now, servedCount)
+            // A new process can't know how long the last one served nothing. Until it notices, it must not be ready.
+            if doubts[server.id]?.epoch != server.node.epoch, !health.isReady { doubts[server.id] = nil }
+            let doubt = doubts[server.id] ?? (now, servedCount, server.node.epoch)
             doubts[server.id] = doubt
             if now > doubt.since + Self.noticeTime {
                 doubts[server.id] = nil
