@@ -1,13 +1,14 @@
 // A leader reads many partitions with one budget and one wait, and says where its predecessors' terms end.
-import Broker
 import Cluster
 import Raft
 import Records
+import SegmentedLog
 import StrataNode
 import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import Broker
 @testable import NodeSimulation
 
 @Suite(.shared) struct LeaderReadSimulationTests {
@@ -29,8 +30,11 @@ import Testing
             return batch.encoded()
         }
 
-        init(nodes: Int = 1, partitions: UInt32 = 3, replicas: UInt32 = 0, seed: UInt64 = 1) throws {
-            cluster = try SimulatedCluster(seed: seed, size: nodes)
+        init(
+            nodes: Int = 1, partitions: UInt32 = 3, replicas: UInt32 = 0, seed: UInt64 = 1,
+            configure: @escaping (inout Node.Options) -> Void = { _ in }
+        ) throws {
+            cluster = try SimulatedCluster(seed: seed, size: nodes, configure: configure)
             cluster.world.run(for: 2 * second)
             let topic = NewTopic(name: "t", partitions: partitions, replicationFactor: replicas)
             let broker = try #require(cluster.nodes[0].node?.broker)
@@ -87,6 +91,22 @@ import Testing
         for partition in 1..<3 as Range<UInt32> { try run.produce(to: partition, times: 2) }
         #expect(try batchCounts(run.fetch([0, 0, 0], each: 1)) == [0, 1, 0])
         #expect(try batchCounts(run.fetch([0, 0, 0], total: 0)) == [0, 1, 0])
+    }
+
+    @Test func aRepeatedReadDoesNotShrinkWhileMemoryIsShort() throws {
+        let run = try Run(partitions: 1) { $0.log.segmentBytes = 1 << 20 }
+        try run.produce(to: 0, times: 40)
+        let broker = try #require(try run.leader().node?.broker)
+        let memory = broker.inbox.memory
+        let others = MemoryGrant(memory.availableBytes(for: .answers) - 100_000, for: .answers, in: memory)
+        defer { others.resize(to: 0) }
+        #expect(try run.fetch([0], each: 32_768).byteCount <= 25_000)
+        var position = FetchPosition(topic: "t", partition: 0, offset: 0, maxBytes: 32_768)
+        position.repeatsReadOf = try run.fetch([0], each: 1).parts[0].batches.get().partitionID
+        let again = try run.cluster.answer { (done: @escaping SimulatedCluster.Completion<FetchedPartitions>) in
+            broker.fetch([position], maxBytes: position.maxBytes, isolation: .uncommitted) { done(.success($0)) }
+        }.get()
+        #expect(again.byteCount > 25_000)
     }
 
     @Test func anErrorBelongsToItsPartition() throws {

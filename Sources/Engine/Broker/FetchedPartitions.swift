@@ -15,7 +15,7 @@ package struct FetchPosition: Hashable, Sendable {
     package var skipsMarkers: Bool = true
     package var replica: ReadReplica = .leader
     /// The ``FetchedBatches/partitionID`` of an earlier read that has returned these batches. They are committed, so
-    /// this node's replica returns them again whatever its role.
+    /// this node's replica returns them again whatever its role, and waits for memory for all of `maxBytes`.
     package var repeatsReadOf: UInt64?
 
     package init(topic: String, partition: UInt32, offset: UInt64, maxBytes: Int) {

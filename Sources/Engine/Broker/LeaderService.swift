@@ -128,8 +128,10 @@ extension ReplicatedBroker: LeaderService {
             needsDisk = true
             // Any partition's first batch may be read, if only to find that it does not fit.
             let part = local.sizeOfRead(from: position.offset, isolation: .uncommitted)
+            // A repeated read must not shrink, because its answer has announced these batches.
+            let least = position.repeatsReadOf == nil ? part.firstBytes : position.maxBytes
             size = ReadSize(
-                firstBytes: max(size.firstBytes, part.firstBytes),
+                firstBytes: max(size.firstBytes, least),
                 allBytes: size.allBytes + min(part.allBytes, max(position.maxBytes, 0)))
         }
         guard needsDisk else { return completion(collect(nil)) }
