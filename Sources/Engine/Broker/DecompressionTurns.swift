@@ -1,43 +1,69 @@
-// Bounds how many large batches a node decompresses at a time. A batch does not say how large its records are, and a
-// codec may need a buffer for all of them. A turn never waits for anything but the processor.
+// Bounds how many batches a node decompresses at a time. A batch does not say how large its records are, and a codec
+// may need a buffer for all of them, even for a small batch. Small batches have their own turns, so that they never
+// wait for large ones. A turn never waits for anything but the processor.
 import Cluster
 import Records
 import Synchronization
 
 /// The turns of one node. Any task may use them.
 package final class DecompressionTurns: Sendable {
-    private struct State {
-        var freeCount: Int
-        /// The bounds on each connection's batches limit them.
-        var waiting: [CheckedContinuation<Void, Never>] = []
-    }
+    private final class Queue: Sendable {
+        private struct State {
+            var freeCount: Int
+            /// The bounds on each connection's batches limit them.
+            var waiting: [CheckedContinuation<Void, Never>] = []
 
-    private let state: Mutex<State>
+            mutating func begin() -> Bool {
+                guard freeCount > 0 else { return false }
+                freeCount -= 1
+                return true
+            }
+        }
 
-    init(memory: MemoryBudget) {
-        state = Mutex(State(freeCount: max(memory.ceilingBytes(of: .writes) / RecordLimits.decompressedBytesMax, 1)))
-    }
+        private let state: Mutex<State>
 
-    /// Runs `body` in its turn, or at once for a small batch.
-    package func run(batchBytes: Int, _ body: () -> Void) async {
-        guard batchBytes > MemoryBudget.smallBytesMax else { return body() }
-        await withCheckedContinuation { continuation in
-            let isFree = state.withLock { state in
-                guard state.freeCount > 0 else {
+        init(count: Int) { state = Mutex(State(freeCount: count)) }
+
+        func begin() async {
+            if state.withLock({ $0.begin() }) { return }
+            await withCheckedContinuation { continuation in
+                let hasBegun = state.withLock { state in
+                    if state.begin() { return true }
                     state.waiting.append(continuation)
                     return false
                 }
-                state.freeCount -= 1
-                return true
+                if hasBegun { continuation.resume() }
             }
-            if isFree { continuation.resume() }
         }
+
+        func end() {
+            let next: CheckedContinuation<Void, Never>? = state.withLock { state in
+                guard state.waiting.isEmpty else { return state.waiting.removeFirst() }
+                state.freeCount += 1
+                return nil
+            }
+            next?.resume()
+        }
+    }
+
+    /// From this many turns on, only the number of threads bounds the small batches.
+    private static let smallTurnsMax: Int = 8
+
+    private let large: Queue
+    /// Nil if small batches need no turn.
+    private let small: Queue?
+
+    init(memory: MemoryBudget) {
+        let count = max(memory.ceilingBytes(of: .writes) / RecordLimits.decompressedBytesMax, 1)
+        large = Queue(count: count)
+        small = count < Self.smallTurnsMax ? Queue(count: count) : nil
+    }
+
+    /// Runs `body` in its turn.
+    package func run(batchBytes: Int, _ body: () -> Void) async {
+        let queue = batchBytes > MemoryBudget.smallBytesMax ? large : small
+        await queue?.begin()
         body()
-        let next: CheckedContinuation<Void, Never>? = state.withLock { state in
-            guard state.waiting.isEmpty else { return state.waiting.removeFirst() }
-            state.freeCount += 1
-            return nil
-        }
-        next?.resume()
+        queue?.end()
     }
 }
