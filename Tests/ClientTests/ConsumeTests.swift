@@ -108,6 +108,24 @@ import Testing
         }
     }
 
+    @Test func aReadWithItsOwnTimeoutOutlastsALongElection() async throws {
+        try await FakeCluster.with(nodes: 1) { cluster, addresses in
+            cluster.state.withLock { state in
+                state.batches = [Data([0])]
+                state.onConsume = { call, _ in if call < 20 { throw Self.stopping } }
+            }
+            let (client, clock) = try StrataClient.onManualClock(addresses) { $0.requestTimeout = .milliseconds(420) }
+            var options = ReadOptions(follows: false)
+            options.resumeTimeout = .seconds(2)
+            var offsets: [UInt64] = []
+            for try await record in client.records(of: "events", from: .earliest, options: options) {
+                offsets.append(record.offset)
+            }
+            #expect(offsets == [0] && clock.elapsed > .milliseconds(420))
+            await client.close()
+        }
+    }
+
     @Test func latestIsLookedUpOnceWhateverBreaks() async throws {
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
             cluster.state.withLock { state in

@@ -20,6 +20,8 @@ public struct ReadOptions: Hashable, Sendable {
     /// Whether the records of open and of aborted transactions are read too. Otherwise a partition ends, for this read,
     /// where its oldest open transaction begins.
     public var readsUncommitted: Bool = false
+    /// How long a partition may be without a stream while some node answers; nil for ``ClientOptions/requestTimeout``.
+    package var resumeTimeout: Duration?
 
     /// Creates the default options. If `follows` is false, the read ends after the last record.
     public init(follows: Bool = true) {

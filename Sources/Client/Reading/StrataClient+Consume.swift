@@ -133,14 +133,15 @@ extension StrataClient {
         return request
     }
 
-    /// Runs one stream after another until the read is complete. Broken streams are retried for `requestTimeout`. That
+    /// Runs one stream after another until the read is complete. Broken streams are retried for `resumeTimeout`. That
     /// time restarts after a stream that delivered data or outlived `attemptTimeout`. A shorter life proves nothing,
     /// because a server waits a while for a leader before it refuses a stream.
     private func resuming(
         _ topic: String, _ partition: UInt32, _ position: ConsumePosition, _ options: ReadOptions,
         _ stream: @escaping @Sendable (String) async throws -> StreamOutcome
     ) async throws {
-        var deadline = newDeadline
+        let timeout = options.resumeTimeout ?? self.options.requestTimeout
+        var deadline = clock.now + timeout
         var earlier: ClientError?
         // With follower reads, the first stream may go to any server. If it delivers nothing, ask the leader.
         var isNearby = options.allowsFollowers
@@ -154,8 +155,9 @@ extension StrataClient {
                     let isStable = !options.readsUncommitted
                     position.advance(to: try await endOffset(topic, partition, isStable: isStable, until: deadline))
                 }
-                address =
-                    isNearby ? servers.next() : try await leader(topic, partition, until: deadline) ?? servers.next()
+                // Any node answers this, also during an election.
+                let leader = isNearby ? nil : try await leader(topic, partition, until: min(deadline, newDeadline))
+                address = leader ?? servers.next()
             } catch {
                 // The error of the broken stream is more informative than "unavailable".
                 throw error.code == .unavailable ? earlier ?? error : error
@@ -183,12 +185,12 @@ extension StrataClient {
                 isNearby = false
                 servers.avoid(address, afterAttemptSince: clock.now)
                 _ = try await self.topic(topic, from: .controllerIfPossible, until: newDeadline)
-                deadline = newDeadline
+                deadline = clock.now + timeout
                 continue
             }
             isNearby = options.allowsFollowers && position.hasDelivered
             if position.hasDelivered || clock.now - begun > self.options.attemptTimeout {
-                deadline = newDeadline
+                deadline = clock.now + timeout
             }
             guard clock.now + self.options.retryPause < deadline else { throw failure }
             earlier = failure

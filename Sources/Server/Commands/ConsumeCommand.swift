@@ -16,6 +16,9 @@ package struct ConsumeCommand: AsyncParsableCommand {
             back those behind it.
             """)
 
+    /// How long a partition may be without a leader. An election can take longer than one request may.
+    static let resumeTimeMax: Duration = .seconds(60)
+
     @Option(help: "The topic.")
     var topic: String
 
@@ -107,6 +110,7 @@ package struct ConsumeCommand: AsyncParsableCommand {
             let (topic, format, marks) = (self.topic, self.format, self.marks)
             var options = ReadOptions(follows: !exitAtEnd)
             options.readsUncommitted = uncommitted
+            options.resumeTimeout = Self.resumeTimeMax
             let records = client.records(of: topic, partitions: partitions, from: start, options: options)
             try await OutputBuffer.around { output in
                 var printed: UInt64 = 0
