@@ -1,5 +1,6 @@
 // The table of APIs. Each entry has one handler, and serves all versions that its messages describe. ApiVersions is
 // answered from this table, so the node advertises nothing else.
+import Cluster
 import FrontEndKit
 import KafkaProtocol
 import NIOCore
@@ -31,10 +32,14 @@ struct KafkaAPI: Sendable {
         (metricsName, self.model) = (name ?? Request.key.name, model)
         start = { rest, context, slot, executor in
             let request = try KafkaFrame.readRequest(Request.self, version: context.version, from: rest)
+            // An answer that waits for its client keeps the request, which no budget counts.
+            let isRepeatable = Request.key.describes && rest.readableBytes <= MemoryBudget.smallBytesMax
             Task(executorPreference: executor) {
                 let response = await handler(request, context)
                 if Request.key.goesToAnyBroker { context.closeConnectionIfCutOff() }
-                KafkaReply<Request>(context: context, slot: slot).send(response)
+                var reply = KafkaReply<Request>(context: context, slot: slot)
+                if isRepeatable { reply.repeatRequest = { await handler(request, context) } }
+                reply.send(response)
             }
         }
     }
@@ -71,16 +76,28 @@ extension KafkaAPIKey {
         default: false
         }
     }
+
+    /// Whether its answer grows with the cluster's state, and running it twice does no harm.
+    fileprivate var describes: Bool {
+        switch self {
+        case .metadata, .offsetFetch, .describeGroups, .listGroups, .describeAcls, .describeConfigs, .describeLogDirs,
+            .describeProducers, .describeTransactions, .listTransactions:
+            true
+        default: false
+        }
+    }
 }
 
 /// Ends a request. Call one of its functions once, on any thread.
 struct KafkaReply<Request: KafkaRequest>: Sendable {
     fileprivate let context: KafkaContext
     fileprivate let slot: KafkaAnswerSlot
+    /// Set if a large answer may be dropped and made again.
+    fileprivate var repeatRequest: (@Sendable () async -> Request.Response)?
 
     /// The response is encoded on the connection's event loop, because the caller may be the engine's thread.
     func send(_ response: Request.Response) {
-        slot.fill { [context] in
+        slot.fill { [context, repeatRequest] in
             var response = response
             response.throttleTimeMs = context.throttleMilliseconds
             let (ending, records) = context.detachExtras()
@@ -93,7 +110,29 @@ struct KafkaReply<Request: KafkaRequest>: Sendable {
             }
             let frame = try KafkaFrame.response(
                 response, to: Request.self, version: context.version, correlationID: context.correlationID)
-            return KafkaAnswer(frame: frame, closesBecause: ending?.reason)
+            guard frame.readableBytes > RepeatableAnswer.wholeBytesMax, let repeatRequest else {
+                return KafkaAnswer(frame: frame, closesBecause: ending?.reason)
+            }
+            let chunks = RepeatableAnswer(frame, memory: context.memory) { [pause = response.throttleTimeMs] in
+                Self.frame(ofRepeated: await repeatRequest(), throttleTimeMs: pause, context)
+            }
+            return KafkaAnswer(chunks: chunks, closesBecause: ending?.reason)
+        }
+    }
+
+    private static func frame(
+        ofRepeated response: consuming Request.Response, throttleTimeMs: Int32, _ context: KafkaContext
+    ) -> Result<ByteBuffer, RequestError> {
+        if let ending = context.detachExtras().ending, !ending.sendsAnswer {
+            return .failure(.unavailable(ending.reason))
+        }
+        response.throttleTimeMs = throttleTimeMs
+        do {
+            return .success(
+                try KafkaFrame.response(
+                    response, to: Request.self, version: context.version, correlationID: context.correlationID))
+        } catch {
+            return .failure(.unavailable("\(error)"))
         }
     }
 

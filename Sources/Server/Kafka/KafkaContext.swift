@@ -59,6 +59,7 @@ final class KafkaContext: Sendable {
     }
 
     var services: KafkaServices { session.server.services }
+    var memory: MemoryBudget { session.server.authenticator.connections.memory }
     var brokers: KafkaBrokers { brokers(services.members()) }
     /// The most bytes of records that a Fetch may collect now.
     var answerBytesMax: Int { min(session.server.fetchBytesMax, caller.bytesPerSecond) }

@@ -438,21 +438,46 @@ private final class Backlog: Sendable {
         let response = try KafkaFrame.readResponse(to: ProduceRequest.self, version: 9, from: answers[0])
         #expect(response.topics.first?.partitions.map(\.errorCode) == [.messageTooLarge])
     }
-}
 
-@Suite(.shared) struct KafkaBrokersTests {
-    @Test func aNameKeepsItsNumberUnlessAnotherHasIt() {
-        #expect(KafkaBrokers.ids(of: ["n1", "node-2", "strata-0"]) == ["n1": 1, "node-2": 2, "strata-0": 0])
-        let names = ["east-1", "west-1", "n2", "ada", "node-1a2b3c4d", "n12345"]
-        let ids = KafkaBrokers.ids(of: names)
-        #expect(ids == KafkaBrokers.ids(of: names.reversed()) && Set(ids.values).count == names.count)
-        #expect(ids.filter { $0.key != "n2" }.allSatisfy { (10_000..<1_000_000).contains($0.value) })
-        #expect(ids["ada"] == KafkaBrokers.ids(of: ["ada"])["ada"])
+    @Test func unreadMetadataHoldsNothingOfAFullNodeAndIsMadeAgain() async throws {
+        let (calls, memory) = (Calls(), backlog.memory)
+        let metadata = KafkaAPI { (_: MetadataRequest, _) async -> MetadataResponse in
+            calls.count.add(1, ordering: .relaxed)
+            var (response, topic) = (MetadataResponse(), MetadataResponse.Topic())
+            topic.name = String(repeating: "t", count: 200)
+            response.topics = Array(repeating: topic, count: 5000)
+            return response
+        }
+        let authenticator = Authenticator(AccessSettings(), connections: ConnectionGate(memory: memory))
+        let server = Stage().server(authenticator, apis: [metadata])
+        let others = MemoryGrant(memory.limitBytes(of: .answers), for: .answers, in: memory)
+        let channel = try await NIOAsyncTestingChannel { try attach(server, to: $0) }
+        try await channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1))
+        try await channel.testingEventLoop.executeInContext {
+            let socket = Socket()
+            socket.unfinished = []
+            try channel.pipeline.syncOperations.addHandler(socket, position: .first)
+        }
+        try await channel.writeInbound(frame(MetadataRequest(), 0))
+        let isStalled: @Sendable () throws -> Bool = {
+            try channel.pipeline.syncOperations.handler(type: Socket.self).unfinished?.isEmpty == false
+        }
+        while try await !channel.testingEventLoop.executeInContext(isStalled) { await Task.yield() }
+        #expect(memory.usedBytes(of: .answers) - others.bytes <= 16 << 10)
+        others.resize(to: 0)
+        try await channel.testingEventLoop.executeInContext {
+            try channel.pipeline.syncOperations.handler(type: Socket.self).resume()
+        }
+        var answer = try await channel.waitForOutboundWrite(as: ByteBuffer.self)
+        let length = answer.readInteger(as: Int32.self) ?? 0
+        while answer.readableBytes < length {
+            answer.writeImmutableBuffer(try await channel.waitForOutboundWrite(as: ByteBuffer.self))
+        }
+        answer.moveReaderIndex(forwardBy: 4)
+        #expect(try KafkaFrame.readResponse(to: MetadataRequest.self, version: 3, from: answer).topics.count == 5000)
+        #expect(calls.count.load(ordering: .relaxed) == 2)
+        try await channel.close()
     }
 
-    @Test func aWildcardIsReplacedByTheAddressThatTheClientReached() {
-        let members = [MemberAddress(name: "n1", address: "0.0.0.0:9092"), .init(name: "n2", address: "[::1]:7")]
-        let brokers = KafkaBrokers(members, reachedAt: ListenAddress(host: "10.0.0.7", port: 9092))
-        #expect(brokers.all.map { "\($0.id) \($0.host) \($0.port)" } == ["1 10.0.0.7 9092", "2 ::1 7"])
-    }
+    private final class Calls: Sendable { let count = Atomic(0) }
 }

@@ -8,8 +8,8 @@ import Synchronization
 struct KafkaAnswer: Sendable {
     /// Nil if the client gets nothing.
     var frame: ByteBuffer?
-    /// In the place of `frame`, for a large answer to Fetch.
-    var chunks: FetchAnswer?
+    /// In the place of `frame`, for a large answer.
+    var chunks: (any ChunkedAnswer)?
     /// Why the connection ends after this answer; nil if it goes on.
     var closesBecause: String?
 }

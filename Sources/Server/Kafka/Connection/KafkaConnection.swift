@@ -52,7 +52,7 @@ final class KafkaConnection: StreamHandler {
     /// batches, and `input` begins with a frame of the rest.
     private var large: (reader: LargeProduceReader, isWhole: Bool)?
     /// Made for the first large answer.
-    private var sender: FetchSender?
+    private var sender: AnswerSender?
 
     init(_ session: KafkaSession, executor: EventLoopExecutor) {
         self.session = session
@@ -304,10 +304,10 @@ extension KafkaConnection {
         if isSending { sender?.advance() }
     }
 
-    private func beginSending(_ chunks: FetchAnswer) {
+    private func beginSending(_ chunks: any ChunkedAnswer) {
         sender =
             sender
-            ?? FetchSender(flow, output: server.authenticator.connections.output) { [self] reason in
+            ?? AnswerSender(flow, output: server.authenticator.connections.output) { [self] reason in
                 finish(because: reason)
                 flow.cut()
             }

@@ -8,9 +8,9 @@ import Records
 
 /// The batches of a response, with the way to read them again.
 struct FetchRecords: Sendable {
-    /// Batches from a position on. They are empty if the node had no memory for them in time.
-    typealias Found = (bytes: [UInt8], grant: MemoryGrant?)
-    typealias Read = @Sendable (FetchPosition, @escaping @Sendable (Result<Found, RequestError>) -> Void) -> Void
+    typealias Completion = @Sendable (Result<ChunkedAnswer.Found, RequestError>) -> Void
+    /// Reads batches from a position on.
+    typealias Read = @Sendable (FetchPosition, @escaping Completion) -> Void
 
     /// Those that are not empty, in the response's order.
     var parts: [(position: FetchPosition, bytes: [UInt8])] = []
@@ -19,7 +19,9 @@ struct FetchRecords: Sendable {
 }
 
 /// What is left to send of one answer. It does no I/O.
-struct FetchAnswer: Sendable {
+struct FetchAnswer: ChunkedAnswer {
+    /// How long an answer keeps its batches without progress while the node has plenty of memory.
+    static let holdTimeMax: TimeAmount = .seconds(5)
     /// Dropped batches are read again in runs of about this size.
     static let runBytes: Int = 256 * 1024
     /// A read's limit also counts the header of each frame, and the bytes before the first batch in its block.
@@ -45,8 +47,7 @@ struct FetchAnswer: Sendable {
         }
     }
 
-    let read: FetchRecords.Read
-    /// The bytes of the whole answer.
+    private let read: FetchRecords.Read
     let byteCount: Int
     private(set) var unsentBytes: Int
     /// The answer without its batches.
@@ -66,12 +67,12 @@ struct FetchAnswer: Sendable {
         unsentBytes = byteCount
     }
 
-    var holdsBatches: Bool { runs.first?.bytes != nil }
+    var holdsBytes: Bool { runs.first?.bytes != nil }
+    var isMissing: Bool { !runs.isEmpty && !holdsBytes }
+    /// A read gets its memory first.
+    var isOverdrawn: Bool { false }
+    var holdTimes: ClosedRange<TimeAmount> { .zero...Self.holdTimeMax }
 
-    /// Where the next batches must be read again; nil if the answer can go on without that.
-    var missing: FetchPosition? { holdsBatches ? nil : runs.first?.position }
-
-    /// A copy of the next bytes, up to the first batches that are ``missing``.
     func chunk(bytesMax: Int) -> ByteBuffer {
         let size = min(bytesMax, unsentBytes)
         var (chunk, fields) = (ByteBufferAllocator().buffer(capacity: size), frame)
@@ -88,7 +89,6 @@ struct FetchAnswer: Sendable {
         return chunk
     }
 
-    /// Moves past bytes of the last chunk.
     mutating func noteSent(_ count: Int) {
         unsentBytes -= count
         var left = count
@@ -106,7 +106,7 @@ struct FetchAnswer: Sendable {
     }
 
     /// Frees the batches.
-    mutating func dropBatches() {
+    mutating func dropBytes() {
         var dropped = CircularBuffer<Run>(initialCapacity: runs.count + 1)
         for var run in runs {
             guard let bytes = run.bytes.take(), run.checksum == nil else {
@@ -126,8 +126,9 @@ struct FetchAnswer: Sendable {
         (runs, grant) = (dropped, nil)
     }
 
-    /// Takes the batches that were read at ``missing``. Returns false if they are not those that were dropped.
-    mutating func restore(_ found: FetchRecords.Found) -> Bool {
+    func readAgain(_ completion: @escaping FetchRecords.Completion) { read(runs[runs.startIndex].position, completion) }
+
+    mutating func restore(_ found: Found) -> Bool {
         guard let run = runs.first, run.bytes == nil else { return false }
         let again = Self.run(of: found.bytes[...], bytesMin: run.byteCount, like: run)
         guard again.byteCount == run.byteCount, again.checksum == run.checksum else { return false }

@@ -15,6 +15,8 @@ struct FetchHandler {
     private static let coarseWaitMillisecondsMin: Int64 = 500
     /// An answer with more bytes of records is sent in chunks.
     private static let wholeBytesMax: Int = 64 * 1024
+    /// About what a running Fetch holds for each partition: the request's entry, a position, and a result or a wait.
+    private static let partitionBytes: Int = 256
 
     /// Some clients of older versions, such as kafka-python 2.0 and kafka-go, show a marker as a record.
     private static let markerVersionMin: Int16 = 11
@@ -77,6 +79,11 @@ struct FetchHandler {
     private var maxBytes: Int { min(max(Int(request.maxBytes), 0), context.answerBytesMax) }
 
     private func answer() async -> FetchResponse {
+        let stateBytes = positions.count * Self.partitionBytes
+        let state =
+            stateBytes > MemoryBudget.smallBytesMax
+            ? MemoryGrant(stateBytes, for: .connections, in: context.memory) : nil
+        defer { state?.resize(to: 0) }
         var fetched = await read()
         let missing = min(Int(request.minBytes), max(maxBytes, 1)) - fetched.byteCount
         if missing > 0, request.maxWaitMs > 0, mayWait(after: fetched) {

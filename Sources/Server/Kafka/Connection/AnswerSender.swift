@@ -1,16 +1,42 @@
-// Sends a connection's large answers to Fetch as fast as its socket takes them. A consumer may work for a long time
+// Sends a connection's large answers as fast as its socket takes them. A consumer may work for a long time
 // between two reads. It then holds one chunk of the node's memory, and must not keep other consumers waiting.
 import Cluster
 import FrontEndKit
 import NIOCore
 
+/// What is left to send of an answer that can drop its bytes, and get them again.
+protocol ChunkedAnswer: Sendable {
+    /// The bytes are empty if the node had no memory for them in time.
+    typealias Found = (bytes: [UInt8], grant: MemoryGrant?)
+
+    /// The bytes of the whole answer.
+    var byteCount: Int { get }
+    var unsentBytes: Int { get }
+    /// Whether it has bytes that it can drop.
+    var holdsBytes: Bool { get }
+    /// Whether it must get dropped bytes again before it can go on.
+    var isMissing: Bool { get }
+    /// Whether the node had no memory for the bytes. They are then dropped as soon as the socket is full.
+    var isOverdrawn: Bool { get }
+    /// How long it keeps its bytes without progress: while others need the memory, and otherwise.
+    var holdTimes: ClosedRange<TimeAmount> { get }
+
+    /// A copy of the next bytes, up to the first that are missing.
+    func chunk(bytesMax: Int) -> ByteBuffer
+    /// Moves past bytes of the last chunk.
+    mutating func noteSent(_ count: Int)
+    mutating func dropBytes()
+    /// Gets the missing bytes, and calls `completion` on any thread.
+    func readAgain(_ completion: @escaping @Sendable (Result<Found, RequestError>) -> Void)
+    /// Takes the result of ``readAgain(_:)``. Returns false if it does not continue what was sent.
+    mutating func restore(_ found: Found) -> Bool
+}
+
 /// The sender of one connection, on its event loop.
-final class FetchSender {
+final class AnswerSender {
     /// The interval at which an answer that waits for its socket is checked.
     static let checkPeriod: TimeAmount = .milliseconds(50)
-    /// How long an answer keeps its batches without progress while the node has plenty of memory.
-    static let holdTimeMax: TimeAmount = .seconds(5)
-    /// How often in a row the node may have no memory to read dropped batches again.
+    /// How often in a row the node may have no memory to read dropped bytes again.
     static let attemptsMax: Int = 10
     /// A chunk takes 1/512 of the available memory, within these bounds.
     private static let chunkRange: ClosedRange<Int> = (16 << 10)...(256 << 10)
@@ -21,7 +47,7 @@ final class FetchSender {
     private let flow: ConnectionFlow
     private let output: OutputBudget
     private let cut: (_ reason: String) -> Void
-    private var answer: FetchAnswer?
+    private var answer: (any ChunkedAnswer)?
     private var isReading: Bool = false
     private var attempts: Int = 0
     private var hasCheck: Bool = false
@@ -35,8 +61,8 @@ final class FetchSender {
 
     var isSending: Bool { answer != nil }
 
-    func begin(_ answer: consuming FetchAnswer) {
-        assert(!isSending, "a Fetch runs alone")
+    func begin(_ answer: consuming any ChunkedAnswer) {
+        assert(!isSending, "a request with a large answer runs alone")
         self.answer = answer
     }
 
@@ -45,8 +71,8 @@ final class FetchSender {
     /// Sends chunks until the socket is full. Call it again when the flow has flushed.
     func advance() {
         var isFull = false
-        while flow.isFlushed, let missing = answer.map(\.missing) {
-            if missing != nil { return readAgain() }
+        while flow.isFlushed, let isMissing = answer?.isMissing {
+            if isMissing { return readAgain() }
             guard let chunk = answer?.chunk(bytesMax: isFull ? Self.waitingBytes : chunkBytes) else { return }
             let sent = isFull ? nil : flow.sendAtOnce(chunk)
             answer?.noteSent(sent ?? chunk.readableBytes)
@@ -55,6 +81,7 @@ final class FetchSender {
             isFull = sent ?? .max < chunk.readableBytes
             if sent == nil { flow.send(chunk, isAwaited: true) }
         }
+        if answer?.isOverdrawn == true { answer?.dropBytes() }
         watch()
     }
 
@@ -65,37 +92,38 @@ final class FetchSender {
     }
 
     private func watch() {
-        guard !hasCheck, answer?.holdsBatches == true, let loop = flow.context?.eventLoop else { return }
+        guard !hasCheck, answer?.holdsBytes == true, let loop = flow.context?.eventLoop else { return }
         hasCheck = true
         loop.assumeIsolated().scheduleTask(in: Self.checkPeriod) { self.check() }
     }
 
     private func check() {
         hasCheck = false
+        guard let times = answer?.holdTimes else { return }
         let stalled = Self.checkPeriod * stalledChecks
         stalledChecks += 1
         let isNeeded = output.memory.waitingCount(for: .answers) > 0 || stalled > .zero && output.isHalfSpent
-        if isNeeded || stalled >= Self.holdTimeMax { answer?.dropBatches() } else { watch() }
+        if stalled >= (isNeeded ? times.lowerBound : times.upperBound) { answer?.dropBytes() } else { watch() }
     }
 
     private func readAgain() {
-        guard !isReading, let position = answer?.missing, let loop = flow.context?.eventLoop else { return }
+        guard !isReading, let loop = flow.context?.eventLoop else { return }
         isReading = true
         let sender = NIOLoopBound(self, eventLoop: loop)
-        answer?.read(position) { result in sender.eventLoop.execute { sender.value.restore(result) } }
+        answer?.readAgain { result in sender.eventLoop.execute { sender.value.restore(result) } }
     }
 
-    private func restore(_ result: Result<FetchRecords.Found, RequestError>) {
+    private func restore(_ result: Result<ChunkedAnswer.Found, RequestError>) {
         isReading = false
         guard isSending else { return }
         switch result {
-        case .failure(let error): return cut("the batches of its answer can't be read again: \(error)")
+        case .failure(let error): return cut("its answer can't be read again: \(error)")
         case .success(let found) where found.bytes.isEmpty:
             attempts += 1
-            guard attempts < Self.attemptsMax else { return cut("the batches of its answer were not read in time") }
+            guard attempts < Self.attemptsMax else { return cut("its answer was not read again in time") }
         case .success(let found):
             attempts = 0
-            guard answer?.restore(found) == true else { return cut("the batches of its answer were compacted") }
+            guard answer?.restore(found) == true else { return cut("its answer has changed while it was sent") }
         }
         flow.proceed()
     }
