@@ -4,6 +4,7 @@
 package import Cluster
 import ReplicatedStore
 import Storage
+import Synchronization
 
 extension ReplicatedKeyValue {
     /// The size of the largest request that counts as a read of a few keys.
@@ -145,17 +146,25 @@ extension ReplicatedKeyValue {
         inbox.post(.propose(.keyValue, proposal))
     }
 
+    /// A request does not tell how many keys its ranges have. So while the threads for long reads have work, a read
+    /// that may be long is first tried as a short one, and only queues there if it is not.
     /// - Parameter earlier: the time of the last attempt, so that no further keys expire; and the number of attempts.
     private func read(
         _ request: KeyspaceRequest, from store: any KeyValueStore, after earlier: (now: Int64, count: Int)? = nil,
-        unless isAbandoned: @escaping @Sendable () -> Bool,
+        wasTried: Bool = false, unless isAbandoned: @escaping @Sendable () -> Bool,
         completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
     ) {
         let (isLong, attempts) = (Self.mayTakeLong(request), (earlier?.count ?? 0) + 1)
-        let isAccepted: Bool = (isLong ? scanning : blocking).offer { [self] in
+        let isTrial =
+            isLong && !wasTried && scanCount.load(ordering: .relaxed) > 0
+            && request.byteCount <= MemoryBudget.smallBytesMax
+        let isScan = isLong && !isTrial
+        if isScan { scanCount.add(1, ordering: .relaxed) }
+        let isAccepted: Bool = (isScan ? scanning : blocking).offer { [self] in
+            defer { if isScan { scanCount.subtract(1, ordering: .relaxed) } }
             guard !isAbandoned() else { return completion(.failure(Self.abandoned)) }
             store.prefetch(request.accesses.read.compactMap { if case .key(let key) = $0 { key } else { nil } })
-            let rows = AbandonableRows(StoreRows(store), unless: isAbandoned)
+            let rows = AbandonableRows(StoreRows(store), isShort: isTrial, unless: isAbandoned)
             do throws(KeyspaceError) {
                 guard var keys = try StoredKeyspace(rows: rows) else {
                     return completion(.failure(.unavailable("this node's store is being replaced; try again")))
@@ -174,11 +183,18 @@ extension ReplicatedKeyValue {
                 case .metExpired: propose(reads: [request]) { completion($0[0]) }
                 }
             } catch {
+                if isTrial, rows.wasAbandoned {
+                    return read(
+                        request, from: store, after: earlier, wasTried: true, unless: isAbandoned,
+                        completion: completion)
+                }
                 if case .storage(let failure) = error { inbox.noteReadFailure(failure, of: .keyValue) }
                 completion(.failure(rows.wasAbandoned ? Self.abandoned : .storage(error.reason)))
             }
         }
-        if !isAccepted { completion(.failure(.tooManyReads)) }
+        guard !isAccepted else { return }
+        if isScan { scanCount.subtract(1, ordering: .relaxed) }
+        completion(.failure(.tooManyReads))
     }
 
     /// Has an entry look at some keys, which deletes those that have expired by the leader's clock. Calls `body` with

@@ -15,6 +15,8 @@ public final class ReplicatedKeyValue: KeyValueService {
     let blocking: any BlockingExecutor
     /// Runs reads that walk many keys.
     let scanning: any BlockingExecutor
+    /// The reads that `scanning` runs or holds.
+    let scanCount: Atomic<Int> = Atomic(0)
     let status: KeyspaceStatus
     let counts: RangeCounts
     /// Whether a state machine keeps `status` up to date.

@@ -1,20 +1,25 @@
-// Ends a long read for which nobody waits any more, so that its thread can serve others.
+// Ends a long read for which nobody waits any more, or that was tried as a short one. Its thread can then serve others.
 import Storage
 
 /// The rows of a store for one read on one thread. Once the read is abandoned, they throw.
 final class AbandonableRows: RowSource {
     /// The rows that are read between two questions whether the read is abandoned.
     static let rowsPerCheck: Int = 1024
+    /// The keys and values after which a short read ends. It also ends at its first check.
+    static let shortBytesMax: Int = 256 << 10
     /// Not a refusal, which an evaluation may catch.
     private static let end: KeyspaceError = .storage(.damagedRow("a row of an abandoned read"))
 
     private let rows: StoreRows
     private let isAbandoned: () -> Bool
+    private let isShort: Bool
     private var count: Int = 0
+    private var bytesLeft: Int
     /// If true, the error that was thrown says nothing about the store.
     private(set) var wasAbandoned: Bool = false
 
-    init(_ rows: StoreRows, unless isAbandoned: @escaping () -> Bool) {
+    init(_ rows: StoreRows, isShort: Bool = false, unless isAbandoned: @escaping () -> Bool) {
+        (self.isShort, bytesLeft) = (isShort, isShort ? Self.shortBytesMax : .max)
         self.rows = rows
         self.isAbandoned = isAbandoned
     }
@@ -23,7 +28,9 @@ final class AbandonableRows: RowSource {
 
     func row(_ key: [UInt8]) throws(KeyspaceError) -> [UInt8]? {
         try countRow()
-        return try rows.row(key)
+        let value = try rows.row(key)
+        bytesLeft -= value?.count ?? 0
+        return value
     }
 
     func forEachRow(
@@ -32,6 +39,7 @@ final class AbandonableRows: RowSource {
     ) throws(KeyspaceError) {
         try countRow()
         try rows.forEachRow(from: from, to: to) { (key, value) throws(KeyspaceError) in
+            bytesLeft -= key.count + value.count
             try countRow()
             return try body(key, value)
         }
@@ -39,7 +47,7 @@ final class AbandonableRows: RowSource {
 
     private func countRow() throws(KeyspaceError) {
         count += 1
-        guard count.isMultiple(of: Self.rowsPerCheck), isAbandoned() else { return }
+        guard bytesLeft < 0 || count.isMultiple(of: Self.rowsPerCheck) && (isShort || isAbandoned()) else { return }
         wasAbandoned = true
         throw Self.end
     }
