@@ -107,10 +107,13 @@ public final class KeyValueMachine: StateMachine {
     /// Whether the store asks writers to wait.
     public var needsBackpressure: Bool { store.needsBackpressure }
 
+    /// Frees the last entry's answers if they are large. The host has them now, and an idle node must not keep them.
+    public func didApply(through index: UInt64) {
+        if answerBytes.reduce(0, { $0 + $1.count }) > MemoryBudget.smallBytesMax { (answers, answerBytes) = ([], []) }
+    }
+
     /// Returns and resets the throttle delay that the store has asked for, in nanoseconds.
     public func takeWriteDelay() -> UInt64 {
-        // This call ends each run of entries. Their answers are taken, and an idle node must not keep large ones.
-        if answerBytes.reduce(0, { $0 + $1.count }) > MemoryBudget.smallBytesMax { (answers, answerBytes) = ([], []) }
         defer { owedNanoseconds = 0 }
         return owedNanoseconds
     }
