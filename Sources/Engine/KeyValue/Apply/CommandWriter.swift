@@ -29,6 +29,7 @@ final class CommandWriter: KeyspaceWriter {
     private var limits: ApplyLimits = ApplyLimits()
     /// Empty while there are few changes. Only looked up.
     private var places: [[UInt8]: Int] = [:]
+    private var byKey: WritesByKey = WritesByKey()
     /// The last record that was read from `base`, which a write often follows.
     private var lastRead: (key: [UInt8], record: KeyRecord?)?
     /// An estimate of what the changes add to the batch.
@@ -57,7 +58,7 @@ final class CommandWriter: KeyspaceWriter {
 
     /// Drops all changes.
     func removeAll() {
-        changes.removeAll(keepingCapacity: places.isEmpty)
+        if places.isEmpty { changes.removeAll(keepingCapacity: true) } else { (changes, byKey) = ([], WritesByKey()) }
         (places, lastRead, bytesWritten, previousBytes, cleared) = ([:], nil, 0, 0, [])
     }
 
@@ -103,9 +104,9 @@ final class CommandWriter: KeyspaceWriter {
         guard revision == nil else {
             return try base.forEachRecord(from: from, to: to, at: revision, withValues: withValues, body)
         }
-        let (span, database): (KeyRange, KeyDatabase) = (.span(from: from, to: to), KeyDatabase(ofRow: from))
-        let own = changes.filter { span.contains($0.key) && KeyDatabase(ofRow: $0.key) == database }
-            .sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        let database = KeyDatabase(ofRow: from)
+        let own = byKey.places(from: from, to: to, among: changes.count) { changes[$0].key }
+            .compactMap { KeyDatabase(ofRow: changes[$0].key) == database ? changes[$0] : nil }
         try rows.countWalk(over: changes.count, sorted: own.count)
         var next = 0
         var continues = true

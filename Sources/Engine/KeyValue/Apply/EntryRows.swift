@@ -22,6 +22,7 @@ final class EntryRows: RowSource {
     private var writes: [Write] = []
     /// Only looked up, so the process's hash seed can't reach the rows.
     private var placeByHash: [Int: Int] = [:]
+    private var byKey: WritesByKey = WritesByKey()
     private var deletedSpans: [KeyspaceRows.Span] = []
     private var indexedBytes: Int = EntryRows.emptyBytes
     private var rowsRead: Int = 0
@@ -64,11 +65,14 @@ final class EntryRows: RowSource {
     /// Prepares for the next entry.
     func removeAll() {
         if batch.bytes.count > Self.keptBytesMax {
-            (batch, writes, placeByHash) = (WriteBatch(), [], [:])
+            (batch, writes, placeByHash, byKey) = (WriteBatch(), [], [:], WritesByKey())
         } else {
             batch.removeAll()
             writes.removeAll(keepingCapacity: true)
-            if !placeByHash.isEmpty { placeByHash.removeAll(keepingCapacity: true) }
+            if !placeByHash.isEmpty {
+                placeByHash.removeAll(keepingCapacity: true)
+                byKey = WritesByKey()
+            }
         }
         (deletedSpans, indexedBytes, rowsRead, bytesRead, limit) = ([], Self.emptyBytes, 0, 0, nil)
     }
@@ -115,8 +119,7 @@ final class EntryRows: RowSource {
     ) throws(KeyspaceError) {
         catchUp()
         let bytes = batch.bytes
-        let own = writes.filter { Self.lies(bytes[$0.key], from: from, to: to) }
-            .sorted { bytes[$0.key].lexicographicallyPrecedes(bytes[$1.key]) }
+        let own = byKey.places(from: from, to: to, among: writes.count) { bytes[writes[$0].key] }.map { writes[$0] }
         try countWalk(over: writes.count, sorted: own.count)
         var next = 0
         var continues = true
