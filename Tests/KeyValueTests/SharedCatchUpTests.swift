@@ -131,6 +131,26 @@ private final class Reader: Sendable {
         #expect((1...memory.shareBytes(of: .changes) / 4).contains(memory.usedBytes(of: .changes)))
     }
 
+    @Test func watchesMeetWhenTheIndexHoldsLittleOfTheRing() throws {
+        let (hub, history) = try hubOfHistory(memory: MemoryBudget(totalBytes: 256 << 20))
+        let (first, count) = (history.revision + 1, 100)
+        for revision in first...first + 100 {
+            var list = ChangeList(after: revision - 1, reserving: 24_000)
+            let prefix = revision < first + 100 ? String(repeating: "busy", count: 50) : "quiet/"
+            for number in 0..<count {
+                list.put(KeyRecord(key: "\(prefix)\(number)".asKey, modRevision: revision), previous: nil)
+            }
+            hub.ring.append(list, through: revision)
+        }
+        try #require(hub.ring.bounds.start < first && hub.ring.byteCount > 2 * hub.ring.index.bytesMax)
+        let readers = (0..<count).map { Reader(quiet($0, from: first), at: hub) }
+        tasks.runAll()
+        #expect(readers.allSatisfy { $0.events.withLock { $0.count } == 1 })
+        #expect(hub.catchUpBytes <= 10 * hub.ring.byteCount)
+        for reader in readers { reader.close() }
+        tasks.runAll()
+    }
+
     @Test(arguments: [false, true]) func everyKindOfRangeGetsItsEventsFromTheIndex(isInRing: Bool) throws {
         var (hub, history) = try hubOfHistory()
         if isInRing { hub = WatchHub(ring: replica.machine.changes, history: history, blocking: tasks) }

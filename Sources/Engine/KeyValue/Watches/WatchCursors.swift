@@ -202,8 +202,14 @@ struct WatchCursors: Sendable {
         if round.isEmpty { beginRound() }
         while bytes < Self.catchUpBytesMax, let watcher = round.popFirst() {
             guard var cursor = cursors[watcher], cursor.end == nil else { continue }
+            let first = cursor.next
             let chunk = passChunksWithoutChanges(&cursor, counting: &bytes)
             cursors[watcher]?.next = cursor.next
+            // If it read on, its new chunks would push those out of the index that the rest of the round needs.
+            if cursor.next > first, chunk == nil, cursor.isBehind, cursor.next > ring.bounds.start, !round.isEmpty {
+                behind.append(watcher)
+                continue
+            }
             let gap = Gap(query: cursor.remainder, last: cursor.lastMatch)
             guard let batch = read[gap] ?? readRing(for: cursor, in: chunk, counting: &bytes) else {
                 toReplay.add(watcher, gap.query, isIndexed: chunk != nil)
