@@ -20,6 +20,8 @@ enum EtcdLimits {
     /// A page is about this part of the share of answers, so that many clients can each leave one unread.
     static let pagesPerShare: Int = 32
     static let pageBytesMin: Int = 64 * 1024
+    /// The keys that a descending Range keeps to find its pages. Beyond this, the lowest pages each walk their rest.
+    static let borderBytesMax: Int = 256 * 1024
     /// The unanswered requests of one connection, beyond which a further one is refused: one that can write, and one
     /// that only reads. A small one is neither counted nor refused. A node with little memory has lower bounds.
     static let submittedBytesMax: Int = 256 * 1024 * 1024

@@ -3,6 +3,7 @@ import Cluster
 import Foundation
 import GRPCCore
 import HTTPTypes
+import KeyValue
 import NIOCore
 import NIOEmbedded
 import NIOHTTPTypes
@@ -83,12 +84,39 @@ import Testing
             { $0.revision = 40 }, { ($0.minModRevision, $0.maxCreateRevision) = (9, 50) },
             { ($0.minModRevision, $0.limit) = (9, 40) }, { $0.sortOrder = .descend },
             { ($0.sortOrder, $0.limit) = (.descend, 41) }, { $0.sortTarget = .mod },
+            { ($0.sortOrder, $0.minModRevision, $0.limit) = (.descend, 32, 30) },
         ]
         for (place, edit) in edits.enumerated() {
             let isSame = try small.range("k", "l", edit) == large.range("k", "l", edit)
             #expect(isSame, "request \(place)")
         }
         #expect(memory.usedBytes(of: .answers) == 0)
+    }
+
+    @Test(arguments: [0, 20, 24, 25, 54, 60, 61])
+    func aDescendingRangeWalksItsSpanAFewTimes(limit: Int) throws {
+        let records = (0..<60).map { KeyRecord(key: [UInt8($0)], value: [1], modRevision: 1) }
+        var (query, walked) = (RangeQuery(.span(from: [], to: nil)), 0)
+        (query.isDescending, query.limit, query.countsAll) = (true, limit, true)
+        func read(_ query: RangeQuery) -> RangePage {
+            let span = records.filter { query.range.contains($0.key) }
+            let ordered = query.isDescending ? span.reversed() : span
+            let page = Array(ordered.prefix(query.limit > 0 ? min(query.limit, 6) : 6))
+            walked += query.isDescending ? span.count : page.count
+            return RangePage(records: page, count: span.count, next: ordered.dropFirst(page.count).first?.key)
+        }
+        let header = FakeEtcdNode().etcdState().header(revision: 1)
+        let range = try LongRange(query, header: header, output: OutputBudget())
+        var message: [UInt8] = []
+        while let step = range.nextStep() {
+            switch step {
+            case .read(let query): try range.add(read(query))
+            case .send(let bytes, _): message += bytes
+            }
+        }
+        let (answer, count) = (try Etcdserverpb_RangeResponse(serializedBytes: message), limit > 0 ? limit : 60)
+        #expect(answer.kvs.map { Array($0.key) } == records.reversed().prefix(count).map(\.key))
+        #expect(answer.more == (count < 60) && answer.count == 60 && walked <= 3 * 60)
     }
 
     @Test func descendingPagesAreReadAgain() throws {

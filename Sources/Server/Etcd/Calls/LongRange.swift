@@ -2,6 +2,9 @@
 // all pages are read at the revision of the first. They are kept while the node has memory to spare. The others are
 // only measured, and are read again when the client has taken those before them.
 //
+// The store only walks upwards, so a descending page costs its whole span. A descending range therefore first finds the
+// borders of its pages in ascending order, and then asks for the span of one page at a time.
+//
 // Nothing may be left out without an error, and a page that is read again must be the one that was measured.
 import Base
 import Cluster
@@ -40,8 +43,13 @@ final class LongRange {
     private let asksForNewest: Bool
     /// The next page to measure; nil once the length is known.
     private var next: RangeQuery?
+    /// The next ascending page, while a descending range looks for its borders.
+    private var survey: RangeQuery?
+    /// Ascending keys at which pages begin. Below each of them, the range has a record.
+    private var borders: CircularBuffer<[UInt8]> = CircularBuffer()
+    private var borderBytes: Int = 0
     private var chunks: CircularBuffer<Chunk> = CircularBuffer()
-    /// Counts `chunks`. The transport counts what it has been given.
+    /// Counts `chunks` and `borders`. The transport counts what it has been given.
     private let grant: MemoryGrant
     /// The keys of the whole range, if the first page has counted them.
     private var total: Int?
@@ -66,7 +74,13 @@ final class LongRange {
 
     /// Returns nil when all is sent. After a `read`, call ``add(_:)`` or ``noteRefusal(_:)`` first.
     func nextStep() -> Step? {
-        if let next { return .read(next) }
+        if let survey { return .read(survey) }
+        if var next {
+            if let border = borders.last, case .span(_, let to) = next.range {
+                next.range = .span(from: border, to: to)
+            }
+            return .read(next)
+        }
         switch chunks.first {
         case nil: return nil
         case .measured(let keys, _)?: return .read(query(for: keys))
@@ -78,6 +92,7 @@ final class LongRange {
 
     /// Takes the page that was asked for.
     func add(_ page: RangePage) throws(RPCError) {
+        if let query = survey.take() { return noteBorder(of: page, query) }
         let bytes = page.records.reduce(0) { $0 + $1.responseBytes }
         if let query = next.take() { return try measure(page, bytes: bytes, of: query) }
         guard case .measured(_, bytes)? = chunks.first else { throw EtcdError.rangeOutlived }
@@ -92,15 +107,39 @@ final class LongRange {
         isCompacted = true
     }
 
+    private func noteBorder(of page: RangePage, _ asked: RangeQuery) {
+        guard let key = page.next, case .span(_, let to) = asked.range else { return }
+        survey = asked
+        survey?.range = .span(from: key, to: to)
+        guard !page.records.isEmpty else { return }
+        borders.append(key)
+        countBorder(bytes: key.count)
+        // Without its border, a page only costs more.
+        while borderBytes > EtcdLimits.borderBytesMax { countBorder(bytes: -borders.removeFirst().count) }
+    }
+
+    private func countBorder(bytes: Int) {
+        borderBytes += bytes
+        grant.resize(to: grant.bytes + bytes)
+    }
+
+    /// The key that divides a page from the rest of the range; nil if the range ends with the page.
+    private func border(after page: RangePage) -> [UInt8]? {
+        if let key = page.next { return whole.isDescending ? key + [0] : key }
+        guard let key = borders.popLast() else { return nil }
+        countBorder(bytes: -key.count)
+        return key
+    }
+
     private func measure(_ page: RangePage, bytes: Int, of asked: RangeQuery) throws(RPCError) {
         guard case .span(let from, let to) = asked.range else { throw EtcdError.rangeTooLarge }
+        let (isFirst, border) = (asked == whole, border(after: page))
         records += page.records.count
         recordBytes += bytes
         guard recordBytes <= EtcdLimits.answerBytesMax else { throw EtcdError.answerTooLarge }
         if asked.countsAll { total = page.count }
         var (keys, rest) = (asked.range, asked)
-        if let key = page.next {
-            let border = asked.isDescending ? key + [0] : key
+        if let border {
             let (lower, upper): (KeyRange, KeyRange) = (.span(from: from, to: border), .span(from: border, to: to))
             (keys, rest.range) = asked.isDescending ? (upper, lower) : (lower, upper)
         }
@@ -108,11 +147,18 @@ final class LongRange {
             let isKept = output.usedBytes + bytes <= output.bytesMax / EtcdLimits.keptPagesDivisor
             append(isKept ? Self.encode(page, bytes: bytes) : .measured(keys, bytes: bytes))
         }
-        guard grant.bytes <= output.memory.ceilingBytes(of: .answers) / 2 else { throw EtcdError.keysTooLong }
-        guard asked.isCutShort(page) else { return frame(hasMore: page.next != nil) }
+        guard grant.bytes - borderBytes <= output.memory.ceilingBytes(of: .answers) / 2 else {
+            throw EtcdError.keysTooLong
+        }
+        guard border != nil, asked.limit == 0 || page.records.count < asked.limit else {
+            return frame(hasMore: border != nil)
+        }
         if rest.limit > 0 { rest.limit -= page.records.count }
         rest.countsAll = false
         next = rest
+        guard isFirst, rest.isDescending else { return }
+        (rest.isDescending, rest.limit) = (false, 0)
+        survey = rest
     }
 
     /// Puts the other fields of the `RangeResponse` around the records.
