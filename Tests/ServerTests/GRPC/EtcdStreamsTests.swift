@@ -126,6 +126,30 @@ import Testing
         try other.finish()
     }
 
+    @Test func anUnreadAnswerSoonMakesWayForOneThatWaits() throws {
+        let gate = ConnectionGate(memory: MemoryBudget(totalBytes: 32 << 20))
+        let small = EtcdService(
+            node: Node(), layer: service.layer, authenticator: Authenticator(AccessSettings(), connections: gate),
+            metrics: RequestMetrics())
+        let (wire, streams) = try open([.range, .range, .range], of: small)
+        for call: EtcdCallID in [1, 3] {
+            streams.send([], [UInt8](repeating: 2, count: 900_000), on: call)
+            streams.finish(call, with: nil)
+        }
+        #expect(streams.capacity(forCall: 5) == .free)
+        let ticket = try #require(gate.memory.wait(for: 32 << 20, of: .answers) { _ in })
+        #expect(streams.capacity(forCall: 5) == .full)
+        wire.wait(seconds: 2)
+        try wire.grant(1000, to: 3)
+        #expect(try wire.resets(in: 0) == [])
+        wire.wait(seconds: 2)
+        #expect(try wire.resets(in: 0) == ["1 reset 2"])
+        #expect(!gate.memory.cancel(ticket) && streams.capacity(forCall: 5) == .free)
+        // Nobody waits any more.
+        #expect(try wire.resets(in: 20) == [])
+        try wire.finish()
+    }
+
     @Test func unreadAnswersOfWritesAreBounded() throws {
         let (wire, streams) = try open(Array(repeating: .txn, count: 19))
         let body = [UInt8](repeating: 2, count: EtcdStreams.writeBytesMax / 8)

@@ -122,6 +122,10 @@ extension EtcdStreams {
             || (allStreamsBytes < Self.allStreamsBytesMax && !connection.unsent.isOverBudget)
     }
 
+    private var unaryHasCapacity: Bool {
+        unaryBytes < Self.unaryBytesMax && !connection.holdsScarceMemory(unaryBytes: unaryBytes)
+    }
+
     private var refusesWrites: Bool {
         writeBytes >= Self.writeBytesMax
             || writeBytes >= Self.unaryBytesMax && service.output.memory.availableBytes(for: .answers) <= 0
@@ -155,7 +159,9 @@ extension EtcdStreams {
             if stream.unsentBytes == 0 { longAnswer = nil }
         } else {
             unaryBytes -= bytes
-            if unaryBytes < Self.unaryBytesMax, exchange(&unaryIsFull, with: false) { resumeLater() }
+            guard unaryIsFull, unaryHasCapacity else { return }
+            unaryIsFull = false
+            resumeLater()
         }
     }
 
@@ -174,7 +180,7 @@ extension EtcdStreams: EtcdTransport {
     func capacity(forCall call: EtcdCallID) -> AnswerCapacity {
         guard let stream = openStream(call) else { return .gone }
         if !countsAsStream(stream) {
-            guard unaryBytes >= Self.unaryBytesMax else { return .free }
+            if unaryHasCapacity { return .free }
             unaryIsFull = true
         } else if stream.unsentBytes >= Self.streamBytesMax {
             fullStreams.insert(call)
@@ -193,6 +199,7 @@ extension EtcdStreams: EtcdTransport {
         let bytes = connection.send(head, body, on: stream)
         count(bytes, of: stream)
         guard !stream.carriesEtcdStream else { return }
+        if bytes > UnaryAnswers.scarceBytesMax { connection.limitHold(of: stream) }
         if longAnswer == nil, bytes >= Self.unaryBytesMax / 2 {
             longAnswer = call
         } else {

@@ -101,7 +101,10 @@ final class KeyStreams {
 
     /// A client reads the answer to a unary call at once. But it may read its pipelines in any order.
     private var hasCapacity: Bool {
-        if unsentBytes < Self.unsentBytesMax { return true }
+        if unsentBytes <= UnaryAnswers.scarceBytesMax { return true }
+        if unsentBytes < Self.unsentBytesMax {
+            return !connection.holdsScarceMemory(unaryBytes: unsentBytes - pipelineBytes)
+        }
         return pipelineBytes > 0 && session.streams.count > 1
             && connection.gate.memory.mayQueue(unread: unsentBytes / 2, atMost: Self.pipelineBytesMax / 2)
     }
@@ -158,6 +161,7 @@ extension KeyStreams: KeyClient {
         }
         do throws(RPCError) {
             unsentBytes += connection.send(try method.response(answer), on: stream)
+            if sent > UnaryAnswers.scarceBytesMax { connection.limitHold(of: stream) }
             connection.succeed(stream)
         } catch {
             connection.finish(stream, with: error)

@@ -1,6 +1,7 @@
 // How long a gRPC client may leave a stream's answers unread. Most streams have a limit only while they hold others up.
 import Cluster
 import FrontEndKit
+import NIOCore
 
 /// The limits of one connection at one tick.
 struct StallLimits {
@@ -20,6 +21,35 @@ struct StallLimits {
         guard isRead, session.waitsForWindow(stream) else { return nil }
         if case .key(.pipeline) = stream.call.route, hasBlockedKeyCall { return OutputBudget.holdSecondsMax }
         return stream.call.takesTurns && hasBlockedReader ? ReadTurns.blockSecondsMax : nil
+    }
+}
+
+/// The large answers to unary calls on keys. A client reads those at once, so they may hold memory only briefly.
+enum UnaryAnswers {
+    /// A connection with more of them unsent gets no further ones while the node is short of memory.
+    static let scarceBytesMax: Int = 256 * 1024
+    /// How long a client may read nothing of such an answer, if others then wait for memory.
+    static let holdTimeMax: TimeAmount = .seconds(3)
+    static let checkPeriod: TimeAmount = .milliseconds(250)
+}
+
+extension GRPCConnection {
+    /// Whether further reads must wait until the client has taken its unary answers.
+    func holdsScarceMemory(unaryBytes: Int) -> Bool { unaryBytes > UnaryAnswers.scarceBytesMax && unsent.isOverBudget }
+
+    /// Resets a unary call whose large answer stays unread while others wait. The ticks are too far apart for that.
+    func limitHold(of stream: HTTP2Stream, unreadFor time: TimeAmount = .zero) {
+        let (id, bytes) = (stream.id, stream.unsentBytes)
+        guard bytes > UnaryAnswers.scarceBytesMax else { return }
+        loop.assumeIsolated().scheduleTask(in: UnaryAnswers.checkPeriod) { [weak self] in
+            guard let self, let stream = session.streams[id] else { return }
+            let time = stream.unsentBytes < bytes ? .zero : time + UnaryAnswers.checkPeriod
+            guard time >= UnaryAnswers.holdTimeMax, gate.memory.waitingCount(for: .answers) > 0 else {
+                return limitHold(of: stream, unreadFor: time)
+            }
+            abandon(stream, .internalError)
+            flush()
+        }
     }
 }
 
