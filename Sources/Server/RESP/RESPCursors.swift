@@ -1,6 +1,7 @@
 // The cursors of SCAN. Clients read a cursor as a number, so it can't hold a key; this table maps numbers to keys. All
 // connections of a listener share it, because a pool may send each call of a scan over another connection.
 import Base
+import Cluster
 import Synchronization
 
 /// A bounded table from cursors to the keys at which their scans go on.
@@ -10,6 +11,12 @@ final class RESPCursors: Sendable {
         private var newer: [UInt64: [UInt8]] = [:]
         private var older: [UInt64: [UInt8]] = [:]
         private var newerBytes: Int = 0
+        private var olderBytes: Int = 0
+
+        /// A place of a table takes 16 bytes and is at most 3/4 full. A key's array has 48 besides its bytes.
+        var memoryBytes: Int {
+            newerBytes + olderBytes + (newer.count + older.count) * 48 + (newer.capacity + older.capacity) * 22
+        }
 
         /// Returns how many cursors it has forgotten.
         @discardableResult
@@ -17,7 +24,7 @@ final class RESPCursors: Sendable {
             var forgotten = 0
             if newer.count >= RESPLimits.cursorsMax || newerBytes >= RESPLimits.cursorBytesMax {
                 forgotten = older.count
-                (older, newer, newerBytes) = (newer, [:], 0)
+                (older, olderBytes, newer, newerBytes) = (newer, newerBytes, [:], 0)
             }
             newer[cursor] = key
             newerBytes += key.count
@@ -25,8 +32,12 @@ final class RESPCursors: Sendable {
         }
 
         mutating func remove(_ cursor: UInt64) -> [UInt8]? {
-            guard let key = newer.removeValue(forKey: cursor) else { return older.removeValue(forKey: cursor) }
-            newerBytes -= key.count
+            if let key = newer.removeValue(forKey: cursor) {
+                newerBytes -= key.count
+                return key
+            }
+            let key = older.removeValue(forKey: cursor)
+            olderBytes -= key?.count ?? 0
             return key
         }
     }
@@ -38,18 +49,28 @@ final class RESPCursors: Sendable {
     }
 
     private let state: Mutex<State> = Mutex(State())
+    private let grant: MemoryGrant
+
+    init(memory: MemoryBudget = .unlimited) { grant = MemoryGrant(for: .connections, in: memory) }
+
+    private func update<Value: Sendable>(_ change: (inout State) -> Value) -> Value {
+        state.withLock { state in
+            defer { grant.resize(to: state.unused.memoryBytes + state.used.memoryBytes) }
+            return change(&state)
+        }
+    }
 
     /// A new cursor. It is random, so that another node or a restarted one does not take it for one of its own, and
     /// below 2^53, so that JavaScript's numbers hold it.
     func cursor(at key: [UInt8]) -> UInt64 {
         let cursor = UInt64.random(in: (1 << 32)..<(1 << 53))
-        Eviction.cursor.count(state.withLock { $0.unused.insert(key, for: cursor) })
+        Eviction.cursor.count(update { $0.unused.insert(key, for: cursor) })
         return cursor
     }
 
     /// Nil if the cursor is unknown or forgotten.
     func position(of cursor: UInt64) -> [UInt8]? {
-        state.withLock { state in
+        update { state in
             guard let key = state.unused.remove(cursor) ?? state.used.remove(cursor) else { return nil }
             state.used.insert(key, for: cursor)
             return key

@@ -43,7 +43,7 @@ final class RESPServer: Sendable {
         let operations = RESPOperations(requests)
         let information = RESPInformation(
             node: status, metrics: requests, connectionsMax: connectionsMax)
-        let scripts = ScriptEngine(memory: gate.memory)
+        let scripts = ScriptEngine(cursors: RESPCursors(memory: gate.memory), memory: gate.memory)
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
