@@ -4,6 +4,10 @@
 //   small     never waits
 //   medium    passes all waiters, and may overdraw the budget a little
 //   large     waits in the budget's queue, with the large answers of the other protocols
+//
+// Nothing tells whether a waiting client will read its answer, and one that does not holds it until it is cut. So the
+// oldest and the newest large read are served alternately. And while the queue stands still, a reserve opens little by
+// little for reads that come late. A client that reads gives that memory back at once.
 import Cluster
 import KeyValue
 import NIOCore
@@ -14,16 +18,27 @@ final class LargeReads {
     static let mediumBytesMax: Int = 256 << 10
     /// Any loop may free the memory, and a timer spares each write the search for waiters.
     private static let period: TimeAmount = .milliseconds(2)
+    /// A read is late if others have been waiting for this long.
+    private static let lateTime: TimeAmount = .milliseconds(200)
+    /// The reserve is a tenth of the limit, which leaves medium reads a part of their eighth.
+    private static let reserveShares: Int = 10
+    /// The reserve is fully open when those who don't read are cut. It closes soon afterwards, so that late reads can't
+    /// starve the queue.
+    private static let openingTime: TimeAmount = .seconds(Int64(OutputBudget.holdSecondsMax))
+    private static let closingTime: TimeAmount = openingTime + .seconds(2)
 
     /// The batch is one read.
-    private typealias Waiter = (batch: RequestBatch, bytes: Int)
+    private typealias Waiter = (batch: RequestBatch, bytes: Int, begun: UInt64, isLate: Bool)
 
     private let open: OpenRequests
     private let memory: MemoryBudget
     private var medium: CircularBuffer<Waiter> = CircularBuffer()
     private var large: CircularBuffer<Waiter> = CircularBuffer()
-    /// Set while the oldest large read has asked the budget. It has no ticket if the grant is on its way.
-    private var asked: (batch: RequestBatch, ticket: MemoryBudget.Ticket?)?
+    /// Set while a large read has asked the budget. It has no ticket if the grant is on its way.
+    private var asked: (batch: RequestBatch, ticket: MemoryBudget.Ticket?, since: NIODeadline)?
+    /// Since when large reads have been waiting without a break.
+    private var busySince: NIODeadline = .distantPast
+    private var isNewestNext: Bool = false
     private var isResumeDue: Bool = false
 
     init(_ open: OpenRequests) { (self.open, memory) = (open, open.output.memory) }
@@ -43,23 +58,31 @@ final class LargeReads {
 
     /// The key is copied.
     func enqueue(_ read: consuming OpenRequest, key: UnsafeRawBufferPointer, bytes: Int, for reads: ConfirmedReads) {
-        let batch = RequestBatch(of: open)
+        let (batch, begun) = (RequestBatch(of: open), read.request.begun)
         read.grant = nil
         batch.append(read, key: key)
-        if bytes <= Self.mediumBytesMax { medium.append((batch, bytes)) } else { large.append((batch, bytes)) }
-        askForOldest(for: reads)
+        if bytes <= Self.mediumBytesMax {
+            medium.append((batch, bytes, begun, isLate: false))
+        } else {
+            if asked == nil, large.isEmpty { busySince = open.loop.now }
+            // By arrival: a read that comes from the disk, or from the middle of a pipeline, is not the newest.
+            let place = large.lastIndex { $0.begun <= begun }.map(large.index(after:)) ?? large.startIndex
+            large.insert((batch, bytes, begun, isLate: open.loop.now - busySince >= Self.lateTime), at: place)
+        }
+        askForNext(for: reads)
         scheduleResume(for: reads)
     }
 
-    private func askForOldest(for reads: ConfirmedReads) {
-        while asked == nil, let (batch, bytes) = large.popFirst() {
+    private func askForNext(for reads: ConfirmedReads) {
+        while asked == nil, let (batch, bytes, _, _) = isNewestNext ? large.popLast() : large.popFirst() {
             guard !batch.isDone else { continue }
             let granted = open.mailbox.callback { [self] (grant: MemoryGrant) in
                 asked = nil
+                isNewestNext.toggle()
                 serve(batch, with: grant, by: reads)
-                askForOldest(for: reads)
+                askForNext(for: reads)
             }
-            asked = (batch, memory.wait(for: bytes, of: .answers, granted: granted))
+            asked = (batch, memory.wait(for: bytes, of: .answers, granted: granted), open.loop.now)
         }
     }
 
@@ -85,10 +108,23 @@ final class LargeReads {
             medium.removeFirst()
             serve(next.batch, with: MemoryGrant(next.bytes, for: .answers, in: memory), by: reads)
         }
+        while let next = large.last, next.batch.isDone || next.isLate && fitsReserve(next.bytes) {
+            large.removeLast()
+            serve(next.batch, with: MemoryGrant(next.bytes, for: .answers, in: memory), by: reads)
+        }
         // A read whose deadline has passed gives up its place in the budget's queue.
         guard let ticket = asked?.ticket, asked?.batch.isDone == true, memory.cancel(ticket) else { return }
         asked = nil
-        askForOldest(for: reads)
+        askForNext(for: reads)
+    }
+
+    private func fitsReserve(_ bytes: Int) -> Bool {
+        guard let since = asked?.since, case let waited = open.loop.now - since,
+            (Self.lateTime..<Self.closingTime).contains(waited)
+        else { return false }
+        let limit = memory.limitBytes(of: .answers)
+        let percent = Int(100 * min(waited, Self.openingTime).nanoseconds / Self.openingTime.nanoseconds)
+        return memory.usedBytes(of: .answers) + bytes <= limit + limit / Self.reserveShares / 100 * percent
     }
 }
 
