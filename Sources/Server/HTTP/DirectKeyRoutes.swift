@@ -124,6 +124,8 @@ extension DirectKeyRoutes {
 extension DirectKeyRoutes: KeyClient {
     func capacity(for tag: UInt64) -> AnswerCapacity { dispatcher == nil ? .gone : .free }
 
+    var mayOverdraw: Bool { dispatcher?.flow.mayOverdraw == true }
+
     func accept(_ result: KeyAnswer, to tag: UInt64) -> Int {
         guard let running else { return 0 }
         do throws(HTTPProblem) {

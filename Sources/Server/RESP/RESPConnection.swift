@@ -40,6 +40,9 @@ final class RESPConnection: StreamHandler {
     let flow: ConnectionFlow
 
     private var intake: Intake = .open
+    /// Set after an ``InputOverflow``: the commands that are dropped and have not got their error yet. Each needs one,
+    /// because redis-py reports no error of a pipeline unless it can read all replies.
+    private var refusedCount: Int?
     /// The store has given answers that are not written yet.
     private var hasNewAnswers: Bool = false
     /// The request layer holds reads back until their turn has come, and this connection can buffer their answers.
@@ -101,9 +104,15 @@ extension RESPConnection {
         if hasWaitingReads { requests.resume(self) }
     }
 
+    var refusesEachRequest: Bool { flow.stage == .open }
+
     func refuseInput() {
-        if flow.stage == .open { reply(.fatal("ERR " + InputOverflow.message)) }
+        guard flow.stage == .open, refusedCount == nil else { return }
+        (refusedCount, held, intake) = (0, nil, .open)
+        transaction.reset()
     }
+
+    func didSend(_ bytes: Int) { if refusedCount != nil { flow.proceedLater() } }
 
     func releaseBuffers() {
         answers.releaseBuffers()
@@ -123,10 +132,10 @@ extension RESPConnection {
                 let group = ScriptGroup(client: self, begun: now, members: exchange(&unsentScripts, with: []))
                 scripts.scheduler(on: channel.eventLoop, requests: requests, metrics: operations.script).submit(group)
             }
-            guard writeAnswers(), intake != .open || hasWaitingReads else { break }
+            guard writeAnswers(), intake != .open || hasWaitingReads || refusedCount != nil else { break }
         }
         countMemory()
-        if flow.isInputClosed, intake == .open, isAnswered { flow.end() }
+        if flow.isInputClosed, intake == .open, isAnswered, refusedCount ?? 0 == 0 { flow.end() }
     }
 
     private func countMemory() {
@@ -151,6 +160,7 @@ extension RESPConnection {
         // Swift lends a local variable to the calls below, but would copy a property for each.
         var parser = self.parser.take() ?? RESPParser()
         defer { if flow.takesAnswers { self.parser = parser } }
+        if refusedCount != nil { return refuseRequests(&parser) }
         while flow.stage == .open, intake != .suspended {
             guard flow.isWritable, answers.allowsRequest else { return false }
             if parser.bufferedBytes > 0, mayGetAtOnce, parser.consumeGets({ getAtOnce($0) }) { continue }
@@ -170,6 +180,28 @@ extension RESPConnection {
             if intake != .suspended { parser.consume() }
         }
         return false
+    }
+
+    /// Drops all buffered commands, so that the client's write ends. Their errors are made only as the client reads.
+    /// The last one ends the connection: a later command may rely on a dropped SELECT or MULTI.
+    private func refuseRequests(_ parser: inout RESPParser) -> Bool {
+        guard flow.stage == .open, var count = refusedCount else { return false }
+        do {
+            while try parser.parse() {
+                parser.consume()
+                count += 1
+            }
+        } catch {
+            if !answers.hasLast { reply(.fatal("ERR Protocol error: \(error.message)")) }
+            return false
+        }
+        let message = "ERR " + InputOverflow.message
+        while count > 0, flow.isFlushed, isAnswered, answers.allowsRequest {
+            count -= 1
+            reply(count == 0 && parser.bufferedBytes == 0 ? .fatal(message) : .error(message))
+        }
+        refusedCount = count
+        return true
     }
 
     /// Returns false if the request has to wait for those in flight.
@@ -320,14 +352,14 @@ extension RESPConnection {
         intake = .suspended
         access.beginSignIn(credentials, on: channel) { result in
             let connection = handle.value
-            guard connection.flow.stage == .open else { return }
+            guard connection.flow.stage == .open, connection.refusedCount == nil else { return }
             connection.resume(with: connection.access.endSignIn(result, hello))
         }
     }
 
     /// Runs `request` in the place of the suspended command.
     private func resume(with request: RESPRequest) {
-        guard flow.stage == .open else { return }
+        guard flow.stage == .open, refusedCount == nil else { return }
         assert(intake == .suspended, "a command is resumed once")
         (held, intake) = (request, .stalled)
         flow.proceed()
@@ -374,6 +406,8 @@ extension RESPConnection: KeyClient {
         guard flow.isWritable, answers.hasCapacity else { return .full }
         return tag == answers.oldest ? .free : .behind
     }
+
+    var mayOverdraw: Bool { flow.mayOverdraw }
 
     func firstUnanswered(from tag: UInt64) -> UInt64 { answers.firstUnanswered(from: tag) }
 

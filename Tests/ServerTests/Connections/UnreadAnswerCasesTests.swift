@@ -121,16 +121,11 @@ private final class ProblemRouter: ChannelInboundHandler {
     }
 
     /// Requests may take 2 MiB of it, and answers 3.75 MiB.
-    private let memory = MemoryBudget(totalBytes: 16 << 20)
-    private let gate: ConnectionGate
-    private let layer: RequestLayer
+    private var memory = MemoryBudget(totalBytes: 16 << 20)
+    private lazy var gate: ConnectionGate = ConnectionGate(memory: memory)
+    private lazy var layer: RequestLayer = RequestLayer(output: gate.output) { .success(SizedValues()) }
     private let loop = EmbeddedEventLoop()
     private var peers: [Peer] = []
-
-    init() {
-        gate = ConnectionGate(memory: memory)
-        layer = RequestLayer(output: gate.output) { .success(SizedValues()) }
-    }
 
     /// Connects a client that wants to send `count` reads, each of about 4 kB.
     private func connect(_ spoken: Spoken = .resp, count: Int, valueBytes: Int = 20_000) throws -> Peer {
@@ -181,6 +176,13 @@ private final class ProblemRouter: ChannelInboundHandler {
         }
     }
 
+    /// These clients read once they have sent everything.
+    private func run(milliseconds: Int, writingFirst: [Peer]) {
+        for _ in 0..<milliseconds / 10 {
+            run(milliseconds: 10, reading: writingFirst.filter { $0.unsent.readableBytes == 0 })
+        }
+    }
+
     private func expectAllMemoryBack(sourceLocation: SourceLocation = #_sourceLocation) {
         for peer in peers { peer.channel.close(promise: nil) }
         loop.advanceTime(by: .seconds(1))
@@ -209,6 +211,77 @@ private final class ProblemRouter: ChannelInboundHandler {
         let numbers = peer.numbers
         #expect(!numbers.isEmpty && numbers == Array(0..<numbers.count) && peer.isEnded)
         #expect(String(decoding: peer.received.readableBytesView.suffix(300), as: UTF8.self).contains("too long for"))
+        expectAllMemoryBack()
+    }
+
+    @Test func eachCommandOfARefusedPipelineGetsAReply() throws {
+        let peer = try connect(count: 900)
+        run(milliseconds: 4000, writingFirst: [peer])
+        let errors = peer.received.readableBytesView.split(separator: UInt8(ascii: "\n")).count {
+            $0.starts(with: "-ERR the pipeline is too long".utf8)
+        }
+        #expect(errors > 500 && peer.numbers == Array(0..<900 - errors) && peer.isEnded)
+        expectAllMemoryBack()
+    }
+
+    @Test(arguments: [Spoken.resp, .http]) func pipelinesThatFitAloneTakeTurns(over spoken: Spoken) throws {
+        let writers = try (0..<6).map { _ in try connect(spoken, count: 240, valueBytes: 5000) }
+        for _ in 0..<50 {
+            run(milliseconds: 100, writingFirst: writers)
+            #expect(memory.usedBytes(of: .requests) <= memory.ceilingBytes(of: .requests))
+        }
+        #expect(writers.allSatisfy { $0.numbers == Array(0..<240) && !$0.isEnded })
+        expectAllMemoryBack()
+    }
+
+    @Test func thePipelineWithTheTurnDoesNotWaitForTheAnswersOfTheOthers() throws {
+        let writers = try (0..<5).map { _ in try connect(count: 0) }
+        for writer in writers {
+            for number in 0..<200 {
+                writer.unsent.writeString(Self.request("\(number < 3 ? 1_100_000 : 1)-\(number)-", .resp))
+            }
+        }
+        run(milliseconds: 4000, writingFirst: writers)
+        #expect(writers.allSatisfy { $0.numbers == Array(0..<200) && !$0.isEnded })
+        expectAllMemoryBack()
+    }
+
+    @Test func aClientThatNeitherSendsNorReadsLosesItsTurn() throws {
+        let idle = try connect(count: 240)
+        run(milliseconds: 1000)
+        let writer = try connect(count: 240)
+        run(milliseconds: 4000, writingFirst: [writer])
+        #expect(writer.numbers == Array(0..<240))
+        run(milliseconds: 200, reading: [idle])
+        #expect(idle.numbers.count < 240 && idle.isEnded)
+        expectAllMemoryBack()
+    }
+
+    @Test(arguments: [Spoken.resp, .http]) func aLateReaderPassesManyThatDoNotRead(over spoken: Spoken) throws {
+        memory = MemoryBudget(totalBytes: 64 << 20)
+        for _ in 0..<150 { _ = try connect(spoken, count: 1, valueBytes: 500_000) }
+        run(milliseconds: 3000)
+        let reader = try connect(spoken, count: 3, valueBytes: 300_000)
+        run(milliseconds: 100, reading: [reader])
+        #expect(reader.numbers == [0, 1, 2] && !peers.contains { $0.isEnded })
+        #expect(memory.usedBytes(of: .answers) <= memory.ceilingBytes(of: .answers) * 9 / 8)
+        expectAllMemoryBack()
+    }
+
+    @Test func theNewestReaderIsServedOnceTheFirstThatDoNotReadAreCut() throws {
+        for _ in 0..<20 { _ = try connect(count: 3, valueBytes: 1_000_000) }
+        let reader = try connect(count: 1, valueBytes: 1_000_000)
+        run(milliseconds: 6500, reading: [reader])
+        #expect(reader.numbers == [0])
+        expectAllMemoryBack()
+    }
+
+    @Test func theCursorsOfScanAreCounted() {
+        do {
+            let cursors = RESPCursors(memory: memory)
+            for _ in 0..<3000 { _ = cursors.position(of: cursors.cursor(at: [UInt8](repeating: 1, count: 4096))) }
+            withExtendedLifetime(cursors) { #expect((7 << 20..<9 << 20).contains(memory.usedBytes(of: .connections))) }
+        }
         expectAllMemoryBack()
     }
 

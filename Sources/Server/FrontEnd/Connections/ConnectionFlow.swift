@@ -30,11 +30,16 @@ package protocol FlowOwner: AnyObject {
     /// The handler that gets the connection's bytes. A ``ReadAhead`` may be put in front of it.
     var parsingHandler: (any ChannelHandler)? { get }
 
+    /// Whether the protocol takes all input after an ``InputOverflow``, to give each request an error.
+    var refusesEachRequest: Bool { get }
+
     /// Frees what a connection without requests does not need. See ``ConnectionFlow/watchRequests()``.
     func releaseBuffers()
 }
 
 extension FlowOwner {
+    package var refusesEachRequest: Bool { false }
+
     package func releaseBuffers() {}
 }
 
@@ -88,7 +93,8 @@ package final class ConnectionFlow {
     package static let watchPeriod: TimeAmount = .seconds(10)
     /// Small writes are counted together, so that few of them need a promise.
     private static let uncountedBytesMax: Int = 4096
-    private static let readerPeriod: TimeAmount = .seconds(Int64(OutputBudget.holdSecondsMax))
+    private static let readerPeriod: TimeAmount = .seconds(1)
+    private static let holdTimeMax: TimeAmount = .seconds(Int64(OutputBudget.holdSecondsMax))
 
     package private(set) var stage: Stage = .open
     package private(set) var isInputClosed: Bool = false
@@ -149,6 +155,9 @@ package final class ConnectionFlow {
     private var hasBacklog: Bool { unsent.count >= UnsentBytes.stepBytes }
     /// Whether input may be left unread until the client has read its answers.
     var awaitsReader: Bool { hasBacklog || isReadWanted && openWrites > 0 }
+    /// Whether the next large answer need not wait for memory. Those who hold it may wait for this connection's turn.
+    package var mayOverdraw: Bool { readAhead?.hasTurn == true && !hasBacklog && gate.output.isHalfSpent }
+    var refusesEachRequest: Bool { owner?.refusesEachRequest == true }
     var progress: OutputProgress { OutputProgress(of: channel, completedWrites: completedWrites) }
 
     /// Sets the protocol that the flow drives; nil once that has left the pipeline.
@@ -243,6 +252,8 @@ extension ConnectionFlow {
     }
 
     private func hasTurn() -> Bool {
+        // Its input is in memory already, and the connection whose turn it is here may be waiting for it.
+        if readAhead?.hasTurn == true { return true }
         guard let loop = context?.eventLoop else { return false }
         let flow = NIOLoopBound(self, eventLoop: loop)
         let verdict = input.ask { flow.eventLoop.execute { flow.value.proceed() } }
@@ -386,7 +397,8 @@ extension ConnectionFlow {
             guard openWrites > 0 else { return }
             guard !progress.isBeyond(before) else { return watchReader(waited: .zero) }
             let waited = waited + Self.readerPeriod
-            guard waited >= Self.unreadTimeMax || unsent.isOverBudget else { return watchReader(waited: waited) }
+            let isInTheWay = waited >= Self.holdTimeMax && unsent.isOverBudget && readAhead?.isWriting != true
+            guard waited >= Self.unreadTimeMax || isInTheWay else { return watchReader(waited: waited) }
             gate.count(.slowReader)
             cut()
         }

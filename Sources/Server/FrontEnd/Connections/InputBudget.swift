@@ -79,6 +79,10 @@ package final class InputBudget: Sendable {
 
     let memory: MemoryBudget
     package let writeTurns: WriteTurns
+    /// One ``ReadAhead`` at a time may keep more than its part of the shared bytes.
+    let aheadTurns: WriteTurns = WriteTurns(bytesMax: 0)
+    /// Grows while the connection with that turn is served.
+    let aheadProgress: Atomic<UInt64> = Atomic(0)
     private let ledger: Mutex<Ledger> = Mutex(Ledger())
     private let aheadBytes: Atomic<Int> = Atomic(0)
 
@@ -149,17 +153,21 @@ package final class InputBudget: Sendable {
 
     // MARK: Input that is read ahead
 
-    /// Counts the chunks of a ``ReadAhead``. They take no turns, because only their own client can make them leave.
+    /// Counts the chunks of a ``ReadAhead``. They are not in the ledger, because only their own client can make them
+    /// leave.
     func changeAheadBytes(by bytes: Int) {
         aheadBytes.add(bytes, ordering: .relaxed)
         memory.change(.requests, by: bytes)
     }
 
-    /// Clients that do not read get half of the memory for requests, so that they hold up nobody else.
+    /// Clients that do not read share a quarter of the memory for requests, so that they hold up nobody else.
     var admitsReadAhead: Bool {
         let limit = memory.limitBytes(of: .requests)
-        return aheadBytes.load(ordering: .relaxed) < limit / 2 && usedBytes < limit
+        return aheadBytes.load(ordering: .relaxed) < limit / 4 && usedBytes < limit
     }
+
+    /// What the connection with the turn may keep. It is constant, so a pipeline that fits alone fits beside others.
+    var aheadBytesMax: Int { memory.ceilingBytes(of: .requests) / 2 }
 }
 
 /// One connection's part of the ``InputBudget``. It lives on the connection's event loop.

@@ -21,7 +21,9 @@ struct OutputProgress {
         queuedBytes = Int(inSocket) + ((try? channel?.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0)
     }
 
+    func hasCompletedWrite(since earlier: OutputProgress) -> Bool { completedWrites != earlier.completedWrites }
+
     func isBeyond(_ earlier: OutputProgress) -> Bool {
-        completedWrites != earlier.completedWrites || queuedBytes < earlier.queuedBytes
+        hasCompletedWrite(since: earlier) || queuedBytes < earlier.queuedBytes
     }
 }

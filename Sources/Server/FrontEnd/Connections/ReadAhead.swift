@@ -2,11 +2,15 @@
 // protocol stops reading when its answers pile up, and both sides would wait for good. So while the client reads
 // nothing, this handler goes on reading, and keeps the input until the protocol asks for it.
 //
+// Many such clients could fill the memory with halves of pipelines. So when their shared part is full they take turns,
+// oldest first. A turn lasts until the protocol has taken all input that was kept.
+//
 // It must never refuse a client that reads while it sends, and never pass on input behind input that it has dropped.
 import NIOCore
+import Synchronization
 
-/// The event which tells a protocol that its input ends here, perhaps inside a request. The client has sent more than
-/// the node can keep, and has read nothing.
+/// The event which tells a protocol that the client has sent more than the node can keep, and has read nothing. The
+/// input ends here, perhaps inside a request, unless the protocol ``FlowOwner/refusesEachRequest``.
 package struct InputOverflow: Sendable {
     package static let message: String =
         "the pipeline is too long for this node's memory; this request and those behind it did not run; "
@@ -23,8 +27,12 @@ final class ReadAhead: ChannelDuplexHandler {
     static let chunkBytes: Int = 32 << 10
     /// What may be kept for each millisecond in which the client has read nothing. So a slow reader gets little.
     static let bytesPerMillisecond: Int = 64 << 10
-    /// How long a client may read nothing if the budget has no room for its input.
+    /// How long a client may read nothing if its input does not fit in its turn, or if it has stopped sending and
+    /// others wait for the turn.
     static let stallTimeMax: TimeAmount = .seconds(3)
+    /// How long a client waits for its turn while nobody is served, and in all. It is refused before it would be cut.
+    static let standstillTimeMax: TimeAmount = .seconds(10)
+    static let waitTimeMax: TimeAmount = ConnectionFlow.unreadTimeMax - .seconds(10)
     /// The time between two checks grows with the stall.
     private static let periods: ClosedRange<TimeAmount> = .milliseconds(20)...(.milliseconds(500))
     /// Lets the loop serve its other sockets between two chunks.
@@ -33,12 +41,21 @@ final class ReadAhead: ChannelDuplexHandler {
     /// What is known of the client, since the last moment at which no input was kept.
     private enum Client {
         case unknown
-        /// Its input has found no room in the budget.
+        /// Its input has found no room, even in its turn.
         case blocked
         /// It has read answers after that, so it does not wait for the end of its own write.
         case reading
+        /// The protocol takes its input only to refuse each request.
+        case draining
         /// Its input is dropped.
         case refused
+    }
+
+    private enum Turn {
+        case none
+        /// `progress` is the last value seen of ``InputBudget/aheadProgress``, and `since` is when it was new.
+        case awaited(WriteTurns.Turn, progress: UInt64, since: NIODeadline)
+        case held(WriteTurns.Turn)
     }
 
     private let budget: InputBudget
@@ -51,6 +68,11 @@ final class ReadAhead: ChannelDuplexHandler {
     /// The end of the input waits behind the chunks.
     private var isEndKept: Bool = false
     private var client: Client = .unknown
+    private var turn: Turn = .none
+    /// Tells the present wait from one that was given up.
+    private var waitCount: Int = 0
+    /// When the client last filled a chunk, or was kept from sending.
+    private var lastWrite: NIODeadline = .distantPast
     /// For how long the client has read nothing.
     private var stall: TimeAmount = .zero
     /// Whether the protocol has asked for input and has not got it yet.
@@ -58,6 +80,11 @@ final class ReadAhead: ChannelDuplexHandler {
     private var isFeedDue: Bool = false
 
     init(of flow: ConnectionFlow, in budget: InputBudget) { (self.flow, self.budget) = (flow, budget) }
+
+    var hasTurn: Bool { if case .held = turn { true } else { false } }
+
+    /// Whether the client may still be in its write, so that it can't be blamed for not reading.
+    var isWriting: Bool { context.map { $0.eventLoop.now < lastWrite + Self.stallTimeMax } ?? false }
 
     /// Drops the input. The handler passes everything on from now on.
     func close() {
@@ -72,7 +99,7 @@ final class ReadAhead: ChannelDuplexHandler {
 
     private func dropChunks() {
         budget.changeAheadBytes(by: -chunks.count * Self.chunkBytes)
-        chunks = CircularBuffer(initialCapacity: 1)
+        (chunks, turn) = (CircularBuffer(initialCapacity: 1), .none)
     }
 
     // MARK: The client's reading
@@ -83,7 +110,10 @@ final class ReadAhead: ChannelDuplexHandler {
         let (before, period) = (flow.progress, min(max(stall, Self.periods.lowerBound), Self.periods.upperBound))
         check = loop.assumeIsolated().scheduleTask(in: period) { [self] in
             check = nil
-            stall = flow.awaitsReader && !flow.progress.isBeyond(before) ? stall + period : .zero
+            let progress = flow.progress
+            // A full socket may still take a few bytes although its client reads nothing.
+            if !hasTurn, progress.hasCompletedWrite(since: before) || !flow.awaitsReader { turn = .none }
+            stall = flow.awaitsReader && !progress.isBeyond(before) ? stall + period : .zero
             if stall > .zero { noteStall(of: flow) }
             if flow.awaitsReader { watch() }
         }
@@ -98,20 +128,54 @@ final class ReadAhead: ChannelDuplexHandler {
         }
         // Only a client whose input is unfinished can be blocked in its write.
         guard let context, !isEndKept, !flow.isInputClosed else { return }
-        guard !hasRoom else { return readOn(context) }
-        if client == .unknown {
-            client = .blocked
-        } else if client == .blocked, stall >= Self.stallTimeMax {
-            client = .refused
-            dropChunks()
-            flow.noteOverflow()
-            context.fireUserInboundEventTriggered(InputOverflow())
-            readOn(context)
-        }
+        if !hasRoom, case .none = turn { askForTurn(on: context.eventLoop) }
+        if hasTurn, !hasRoom, client == .unknown { client = .blocked }
+        if isOverdue(now: context.eventLoop.now), client == .unknown || client == .blocked { refuse(context, of: flow) }
+        readOn(context)
     }
 
     /// The first chunk always fits, so that a client which has stopped sending is not refused.
-    private var hasRoom: Bool { chunks.count <= 1 || budget.admitsReadAhead }
+    private var hasRoom: Bool {
+        chunks.count <= 1 || (hasTurn ? chunks.count * Self.chunkBytes < budget.aheadBytesMax : budget.admitsReadAhead)
+    }
+
+    private func askForTurn(on loop: any EventLoop) {
+        waitCount += 1
+        let handler = NIOLoopBound(self, eventLoop: loop)
+        let (place, hasBegun) = budget.aheadTurns.ask(for: 1) { [waitCount] in
+            handler.eventLoop.execute { handler.value.beginTurn(after: waitCount) }
+        }
+        turn = .awaited(place, progress: budget.aheadProgress.load(ordering: .relaxed), since: loop.now)
+        if hasBegun { beginTurn(after: waitCount) }
+    }
+
+    private func beginTurn(after wait: Int) {
+        guard wait == waitCount, case .awaited(let place, _, _) = turn, let context else { return }
+        (turn, lastWrite) = (.held(place), context.eventLoop.now)
+        budget.aheadProgress.wrappingAdd(1, ordering: .relaxed)
+        readOn(context)
+    }
+
+    /// Whether a stalled client has waited long enough, or has kept others waiting long enough.
+    private func isOverdue(now: NIODeadline) -> Bool {
+        switch turn {
+        case .none: return false
+        case .held: return stall >= Self.stallTimeMax && (!hasRoom || !isWriting && budget.aheadTurns.hasWaiters)
+        case .awaited(let place, let seen, let since):
+            guard !hasRoom else { return false }
+            let progress = budget.aheadProgress.load(ordering: .relaxed)
+            if progress != seen { turn = .awaited(place, progress: progress, since: now) }
+            lastWrite = now
+            return stall >= Self.waitTimeMax || progress == seen && now - since >= Self.standstillTimeMax
+        }
+    }
+
+    private func refuse(_ context: ChannelHandlerContext, of flow: ConnectionFlow) {
+        (client, lastWrite) = (flow.refusesEachRequest ? .draining : .refused, context.eventLoop.now)
+        if client == .refused { dropChunks() }
+        flow.noteOverflow()
+        context.fireUserInboundEventTriggered(InputOverflow())
+    }
 
     private func readOn(_ context: ChannelHandlerContext) {
         let allowedBytes = Int(stall.nanoseconds / 1_000_000) * Self.bytesPerMillisecond
@@ -130,6 +194,7 @@ final class ReadAhead: ChannelDuplexHandler {
             if chunks.last?.writableBytes ?? 0 == 0 {
                 chunks.append(ByteBufferAllocator().buffer(capacity: Self.chunkBytes))
                 budget.changeAheadBytes(by: Self.chunkBytes)
+                lastWrite = context.eventLoop.now
             }
             var chunk = chunks.removeLast()
             if let part = bytes.readSlice(length: min(bytes.readableBytes, chunk.writableBytes)) {
@@ -170,7 +235,8 @@ final class ReadAhead: ChannelDuplexHandler {
         guard let context, let chunk = chunks.popFirst() else { return }
         budget.changeAheadBytes(by: -Self.chunkBytes)
         if client == .blocked { client = .reading }
-        if chunks.isEmpty { (client, chunks) = (.unknown, CircularBuffer(initialCapacity: 1)) }
+        if hasTurn { budget.aheadProgress.wrappingAdd(1, ordering: .relaxed) }
+        if chunks.isEmpty { (client, chunks, turn) = (.unknown, CircularBuffer(initialCapacity: 1), .none) }
         context.fireChannelRead(wrapInboundOut(chunk))
         completeRead(context)
         if chunks.isEmpty, exchange(&isEndKept, with: false) {

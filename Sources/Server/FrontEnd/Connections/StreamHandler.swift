@@ -10,7 +10,7 @@ where InboundIn == ByteBuffer, OutboundIn == ByteBuffer {
     /// Keeps input for ``FlowOwner/advance()``.
     func receive(_ bytes: ByteBuffer)
 
-    /// Ends the connection after an ``InputOverflow``, behind the answers to the requests that have started.
+    /// Starts no request after an ``InputOverflow``, and ends the connection behind the last answer.
     func refuseInput()
 }
 

@@ -1,6 +1,6 @@
 // Paces the large writes of keys that arrive over gRPC. The host refuses a proposal that does not fit the budget for
 // writes, and the budget for requests may let more than that arrive. So such a message needs a turn, from before it
-// arrives until its answer. This counts no memory.
+// arrives until its answer. This counts no memory. ``ReadAhead`` has its own instance, with one turn at a time.
 import Synchronization
 
 /// The turns of all connections, in the order of asking. Any thread may use it.

@@ -127,6 +127,10 @@ final class ConfirmedReads {
         return false
     }
 
+    private func admits(_ bytes: Int, for read: OpenRequest) -> Bool {
+        large.admits(bytes, with: read.grant) || read.request.client.mayOverdraw
+    }
+
     private func setAside(_ read: OpenRequest, key: UnsafeRawBufferPointer, isFull: Bool) {
         // The wait for a client has no deadline, so it must hold no memory of the others.
         var read = read
@@ -229,7 +233,7 @@ final class ConfirmedReads {
     // MARK: Permissions
 
     private func release(_ answer: KeyspaceAnswer, to read: OpenRequest, _ request: KeyspaceRequest) {
-        if case let bytes = answer.memoryBytes, !large.admits(bytes, with: read.grant) {
+        if case let bytes = answer.memoryBytes, !admits(bytes, for: read) {
             return large.enqueue(read, key: .noKey, bytes: bytes, for: self)
         }
         let caller = read.request.caller
@@ -251,7 +255,7 @@ final class ConfirmedReads {
 
     /// Passes on what was read if the caller may still read it: the read may have waited.
     private func release(_ value: UnsafeRawBufferPointer?, to read: OpenRequest, key: UnsafeRawBufferPointer) {
-        if let bytes = value?.count, bytes > LargeReads.smallBytesMax, !large.admits(bytes, with: read.grant) {
+        if let bytes = value?.count, bytes > LargeReads.smallBytesMax, !admits(bytes, for: read) {
             return large.enqueue(read, key: key, bytes: bytes, for: self)
         }
         guard read.isCheckedAgain else { return open.answer(read, with: .value(value)) }

@@ -243,7 +243,7 @@ package final class KeyDispatcher {
         _ operation: KeyOperation, _ write: consuming OpenRequest, in order: WriteOrder?,
         _ store: any KeyValueBatchService
     ) -> Bool {
-        guard large.admits(operation) else {
+        guard large.admits(operation) || write.request.client.mayOverdraw else {
             hold(WriteOrder.Waiter(write: operation, open: write), in: order)
             return false
         }

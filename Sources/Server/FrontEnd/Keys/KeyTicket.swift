@@ -40,6 +40,9 @@ package protocol KeyClient: AnyObject {
     /// Sends the accepted answers. It is not called for those that were given inside a call of the connection's own.
     func sendAnswers()
 
+    /// Whether the next large answer need not wait for memory. True for at most one client of a node at a time.
+    var mayOverdraw: Bool { get }
+
     /// Nil if the writes that the client has in flight together may apply in any order.
     var writeOrder: WriteOrder? { get }
 
@@ -52,6 +55,7 @@ package protocol KeyClient: AnyObject {
 }
 
 extension KeyClient {
+    package var mayOverdraw: Bool { false }
     package var writeOrder: WriteOrder? { nil }
     package var readOrder: ReadOrder? { nil }
     package func firstUnanswered(from tag: UInt64) -> UInt64 { tag }
