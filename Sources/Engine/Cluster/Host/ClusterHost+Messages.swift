@@ -1,0 +1,77 @@
+// Hands the messages of peers to the groups and to the parts of the host that they are for.
+import Raft
+import SegmentedLog
+
+extension ClusterHost {
+    func receive(_ received: ReceivedMessages, from peer: NodeID) {
+        liveness.noteContact(with: peer)
+        // A batch that does not decode is dropped whole: Raft repeats what matters.
+        guard let messages = received.messages else {
+            return diagnostics.report(
+                .undecodableBatch,
+                "a batch of \(received.byteCount) bytes from \(peer) can't be decoded and is dropped")
+        }
+        for message in messages { receive(message, from: peer) }
+    }
+
+    func receive(_ message: PeerMessage, from peer: NodeID) {
+        switch message {
+        case .raft(let id, let message, let frames): receive(message, frames, of: id, from: peer)
+        case .forward(let forward): router.accept(forward, from: peer)
+        case .forwardResult(let result): router.finish(result)
+        case .heartbeat: break
+        case .echo(let echo): receive(echo, from: peer)
+        case .snapshot(let message):
+            if let group = groups[message.group] { group.snapshots?.receive(message, from: peer, in: group) }
+        case .transfer(let request): leaderships.accept(request)
+        case .leads(let led): for item in led { context.callbacks.leaderObserver(item.group, item.term, peer) }
+        }
+    }
+
+    private func receive(_ message: Message, _ frames: FrameBatch, of id: GroupID, from peer: NodeID) {
+        // Only this host may give the core a snapshot message, after all files have arrived.
+        guard let group = groups[id], message.from == peer, message.to == member.id, message.kind != .snapshot else {
+            return
+        }
+        if message.kind == .readIndex, id == .keyValue { outbox.noteAsking(peer, now: now) }
+        if group.hasDiverged(from: message) { return repairs.noteDivergence(of: group) }
+        if disks.lacksRoom(for: message, frames, of: group) { return }
+        if !frames.isEmpty, let problem = group.contradiction(in: frames, of: message) {
+            return diagnostics.report(.undecodableBatch, "an append of \(peer) to group \(id) is dropped: \(problem)")
+        }
+        if frames.byteCount <= group.grantedBytes || frames.isEmpty {
+            context.diskBudget.spend(frames.byteCount)
+            if message.kind == .heartbeatResponse {
+                group.stepRoutinely(.receive(message))
+            } else {
+                group.step(.receive(message), frames: frames)
+                group.noteCommits(at: now)
+            }
+        } else {
+            disks.receiveGrantedPart(of: message, frames, in: group)
+        }
+        // Only these two tell what the leader has committed.
+        guard message.from == group.core.leader, message.kind == .heartbeat || message.kind == .append else { return }
+        if message.kind == .heartbeat { disks.discardRemoved(by: message, in: group) }
+        group.note(fromLeader: message)
+        // After a pause of this process, a message may be as old as the pause.
+        if !liveness.peers.isInDoubt(peer, now: now) { group.reads.noteContact(message, in: group) }
+    }
+
+    private func receive(_ echo: Echo, from peer: NodeID) {
+        if liveness.note(echo, from: peer) { router.parked.retry() }
+        if !echo.isAnswer {
+            liveness.sendEcho(to: peer, answering: echo.time, isFarewell: echo.isFarewell && !handover.needs(peer))
+        } else if echo.isFarewell {
+            handover.noteRelease(by: peer, askedAt: echo.time)
+        }
+    }
+
+    /// Handles the loss of a peer or of the connection to it.
+    func lose(_ peer: NodeID) {
+        context.callbacks.lossObserver(peer)
+        leaderships.replace(peer)
+        for group in groups.all where group.core.role == .leader { group.step(.unreachable(peer)) }
+        for group in groups.withSnapshots { group.snapshots?.abandonTransfers(with: peer, in: group) }
+    }
+}
