@@ -61,7 +61,7 @@ extension Partition {
             if base?.exists == true, try readBase(into: &found, below: end, manner) { return found }
             let frames = try log.readOffsets(
                 from: found.nextOffset, belowOffset: end, maxBytes: manner.maxBytes, window: window)
-            guard manner.mayExceed || Int(frames.headers.first?.payloadCount ?? 0) <= manner.maxBytes else {
+            guard manner.mayExceed || Int(frames.firstHeader?.payloadCount ?? 0) <= manner.maxBytes else {
                 if found.nextOffset > offset { found.recordCount = 0 }
                 return found
             }

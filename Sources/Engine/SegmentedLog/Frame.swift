@@ -104,6 +104,16 @@ extension FrameHeader {
         }
     }
 
+    /// Reads a header that was encoded or verified before, from 48 bytes at `source`.
+    init(trusting source: UnsafeRawPointer) {
+        func get<Value: FixedWidthInteger & BitwiseCopyable>(_ offset: Int) -> Value {
+            Value(littleEndian: source.loadUnaligned(fromByteOffset: offset, as: Value.self))
+        }
+        guard let kind = FrameKind(rawValue: get(4)) else { preconditionFailure("a verified frame has a known kind") }
+        self.init(
+            kind: kind, payloadCount: get(8), recordCount: get(12), index: get(16), term: get(24), baseOffset: get(32))
+    }
+
     /// Reads 48 bytes at `source`.
     static func decode(_ source: UnsafeRawPointer) -> DecodedHeader {
         func get<Value: FixedWidthInteger>(_ offset: Int, _: Value.Type) -> Value {
@@ -115,15 +125,12 @@ extension FrameHeader {
         if get(44, UInt32.self) != strata_crc32c(0, source, 44) {
             return .invalid("the header's checksum does not match")
         }
-        guard let kind = FrameKind(rawValue: get(4, UInt8.self)) else {
+        guard FrameKind(rawValue: get(4, UInt8.self)) != nil else {
             return .unknown("frame kind \(get(4, UInt8.self))")
         }
         if get(5, UInt8.self) != 0 { return .unknown("frame flags \(get(5, UInt8.self))") }
         if get(6, UInt16.self) != UInt16(byteCount) { return .unknown("header length \(get(6, UInt16.self))") }
-        let header = FrameHeader(
-            kind: kind, payloadCount: get(8, UInt32.self), recordCount: get(12, UInt32.self),
-            index: get(16, UInt64.self),
-            term: get(24, UInt64.self), baseOffset: get(32, UInt64.self))
+        let header = FrameHeader(trusting: source)
         guard header.index < countMax, header.baseOffset < countMax else {
             return .invalid("its index or offset is one that no log reaches")
         }

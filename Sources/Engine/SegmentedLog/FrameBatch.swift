@@ -7,32 +7,59 @@ import CEngine
 ///
 /// Batches that are built, validated or read by index are contiguous; one read by offset may skip frames in between.
 public struct FrameBatch: Sendable {
+    /// The headers of several frames, and where each begins.
+    ///
+    /// Unchecked: a batch changes its table only while no other batch refers to it.
+    private final class Table: @unchecked Sendable {
+        var headers: [FrameHeader] = []
+        var positions: [Int] = []
+    }
+
     /// The encoded frames.
     public private(set) var bytes: [UInt8]
-    /// The decoded header of each frame, in index order.
-    public private(set) var headers: [FrameHeader]
-    /// Where each frame's header begins in `bytes`.
-    public private(set) var positions: [Int]
+    /// Nil until the second frame comes. Most batches have one, whose header is read from `bytes`.
+    private var table: Table?
 
     /// Creates an empty batch.
-    public init() {
-        bytes = []
-        headers = []
-        positions = []
+    public init() { bytes = [] }
+
+    /// The decoded header of each frame, in index order.
+    public private(set) var headers: [FrameHeader] {
+        get { table?.headers ?? (isEmpty ? [] : [header(0)]) }
+        set { ownTable().headers = newValue }
+    }
+    /// Where each frame's header begins in `bytes`.
+    public private(set) var positions: [Int] {
+        get { table?.positions ?? (isEmpty ? [] : [0]) }
+        set { ownTable().positions = newValue }
     }
 
-    /// The size of the encoded frames, headers included.
-    public var byteCount: Int { bytes.count }
-    /// The memory of its three arrays. It is computed from their counts, so that it is the same with every allocator.
-    package var memoryBytes: Int {
-        isEmpty ? 0 : bytes.count + headers.count * (MemoryLayout<FrameHeader>.stride + 8) + 3 * 48
+    /// The number of frames. This and the next three members never allocate, as ``headers`` does for a single frame.
+    package var count: Int { table?.headers.count ?? (isEmpty ? 0 : 1) }
+    package var firstHeader: FrameHeader? { isEmpty ? nil : header(0) }
+    package var lastHeader: FrameHeader? { isEmpty ? nil : header(count - 1) }
+
+    /// The header at a position in ``headers``.
+    package func header(_ position: Int) -> FrameHeader {
+        if let table { return table.headers[position] }
+        precondition(position == 0 && !isEmpty, "a position lies outside the batch")
+        // Unsafe: the array holds a whole frame, so it has a base.
+        return bytes.withUnsafeBytes { FrameHeader(trusting: $0.baseAddress!) }
     }
+
+    /// Where the frame at a position in ``headers`` begins in `bytes`.
+    func start(_ position: Int) -> Int { table?.positions[position] ?? 0 }
+
+    /// The size of the encoded frames, headers included.
+    @inlinable public var byteCount: Int { bytes.count }
+    /// About the memory that it takes. It is computed from counts, so that it is the same with every allocator.
+    package var memoryBytes: Int { isEmpty ? 0 : bytes.count + count * (MemoryLayout<FrameHeader>.stride + 8) + 3 * 48 }
     /// Whether the batch has no frames.
-    public var isEmpty: Bool { headers.isEmpty }
+    @inlinable public var isEmpty: Bool { bytes.isEmpty }
     /// The index of the first frame; 0 if the batch is empty.
-    public var firstIndex: UInt64 { headers.first?.index ?? 0 }
+    public var firstIndex: UInt64 { firstHeader?.index ?? 0 }
     /// The index of the last frame; 0 if the batch is empty.
-    public var lastIndex: UInt64 { headers.last?.index ?? 0 }
+    public var lastIndex: UInt64 { lastHeader?.index ?? 0 }
 
     /// Reserves memory for `count` bytes of encoded frames.
     public mutating func reserveCapacity(bytes count: Int) {
@@ -42,8 +69,33 @@ public struct FrameBatch: Sendable {
     /// Empties the batch and keeps its memory for the next one.
     public mutating func removeAll() {
         bytes.removeAll(keepingCapacity: true)
-        headers.removeAll(keepingCapacity: true)
-        positions.removeAll(keepingCapacity: true)
+        if !isKnownUniquelyReferenced(&table) { table = nil }
+        table?.headers.removeAll(keepingCapacity: true)
+        table?.positions.removeAll(keepingCapacity: true)
+    }
+
+    /// Returns a table that no other batch refers to.
+    private mutating func ownTable() -> Table {
+        if isKnownUniquelyReferenced(&table), let table { return table }
+        let own = Table()
+        if let table {
+            (own.headers, own.positions) = (table.headers, table.positions)
+        } else if !isEmpty {
+            own.headers.reserveCapacity(4)
+            own.positions.reserveCapacity(4)
+            own.headers.append(header(0))
+            own.positions.append(0)
+        }
+        table = own
+        return own
+    }
+
+    /// Records a frame that begins at `start`. The frames before it must be in `bytes`.
+    private mutating func note(_ next: FrameHeader, at start: Int) {
+        guard start > 0 || table != nil else { return }
+        let own = ownTable()
+        own.headers.append(next)
+        own.positions.append(start)
     }
 
     /// Encodes a frame at the end of the batch. Traps if the frame does not continue the batch.
@@ -66,8 +118,7 @@ public struct FrameBatch: Sendable {
             baseOffset: baseOffset)
         check(header)
         let start = bytes.count
-        positions.append(start)
-        headers.append(header)
+        note(header, at: start)
         withUnsafeTemporaryAllocation(byteCount: FrameHeader.byteCount, alignment: 8) { space in
             space.initializeMemory(as: UInt8.self, repeating: 0)
             bytes.append(contentsOf: UnsafeRawBufferPointer(space))
@@ -94,28 +145,25 @@ public struct FrameBatch: Sendable {
 
     /// Appends another batch, which must continue this one.
     public mutating func append(contentsOf other: FrameBatch) {
-        guard let first = other.headers.first else { return }
+        guard let first = other.firstHeader else { return }
         if isEmpty {
             self = other
             return
         }
         check(first)
-        let shift = bytes.count
+        for position in 0..<other.count { note(other.header(position), at: bytes.count + other.start(position)) }
         bytes.append(contentsOf: other.bytes)
-        headers.append(contentsOf: other.headers)
-        positions.append(contentsOf: other.positions.lazy.map { $0 + shift })
     }
 
     /// Appends an encoded frame whose checksums were verified.
     mutating func append(verified header: FrameHeader, frame: UnsafeRawBufferPointer) {
-        positions.append(bytes.count)
-        headers.append(header)
+        note(header, at: bytes.count)
         bytes.append(contentsOf: frame)
     }
 
     private func check(_ header: FrameHeader) {
         precondition(header.kind != .syncMarker, "markers are written by the log, not by its users")
-        guard let last = headers.last else { return }
+        guard let last = lastHeader else { return }
         var end = LogEnd(lastIndex: last.index, lastTerm: last.term, nextOffset: last.endOffset)
         if let violation = end.advance(over: header) {
             preconditionFailure("frames of one batch must follow each other: \(violation)")
@@ -126,7 +174,7 @@ public struct FrameBatch: Sendable {
     /// - Throws: ``SegmentedLogError/Code/invalidFrames`` with the position of the first bad frame.
     /// - Complexity: O(bytes), one pass of CRC-32C.
     public init(validating bytes: [UInt8]) throws(SegmentedLogError) {
-        self.init()
+        self.bytes = bytes
         var problem: (reason: String, position: Int)?
         var end: LogEnd?
         bytes.withUnsafeBytes { raw in
@@ -134,7 +182,7 @@ public struct FrameBatch: Sendable {
             while position < raw.count, problem == nil {
                 if let reason = accept(UnsafeRawBufferPointer(rebasing: raw[position...]), position, &end) {
                     problem = (reason, position)
-                } else if let last = headers.last {
+                } else if let last = lastHeader {
                     position += last.frameByteCount
                 }
             }
@@ -144,7 +192,6 @@ public struct FrameBatch: Sendable {
                 .invalidFrames, "\(problem.reason); the sender must send these frames again",
                 offset: UInt64(problem.position))
         }
-        self.bytes = bytes
     }
 
     /// Parses the first frame of `rest`. Returns the problem, or nil if the frame is valid.
@@ -165,40 +212,43 @@ public struct FrameBatch: Sendable {
                 end ?? LogEnd(lastIndex: header.index &- 1, lastTerm: header.term, nextOffset: header.baseOffset)
             if let violation = next.advance(over: header) { return violation }
             end = next
-            headers.append(header)
-            positions.append(position)
+            note(header, at: position)
             return nil
         }
     }
 
     /// Position in ``headers`` of the frame with this index, or of the first one above it.
-    public func firstPosition(atOrAbove index: UInt64) -> Int { headers.partitioningIndex { $0.index >= index } }
+    public func firstPosition(atOrAbove index: UInt64) -> Int {
+        table?.headers.partitioningIndex { $0.index >= index } ?? (firstIndex < index ? count : 0)
+    }
+
+    private func payloadRange(_ position: Int) -> Range<Int> {
+        let begin = start(position) + FrameHeader.byteCount
+        return begin..<begin + Int(header(position).payloadCount)
+    }
 
     /// Payload of the frame at a position in ``headers``.
-    public func payload(_ position: Int) -> ArraySlice<UInt8> {
-        let start = positions[position] + FrameHeader.byteCount
-        return bytes[start..<start + Int(headers[position].payloadCount)]
-    }
+    public func payload(_ position: Int) -> ArraySlice<UInt8> { bytes[payloadRange(position)] }
 
     /// Calls `body` with the payload's bytes, which are valid only inside the call.
     public func withPayload<Result>(_ position: Int, _ body: (UnsafeRawBufferPointer) -> Result) -> Result {
-        let start = positions[position] + FrameHeader.byteCount
-        let end = start + Int(headers[position].payloadCount)
-        return bytes.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[start..<end])) }
+        let range = payloadRange(position)
+        return bytes.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
     }
 
     /// The frames with `from <= index <= through`, copied.
     public func slice(from: UInt64, through: UInt64) -> FrameBatch {
         let first = firstPosition(atOrAbove: from)
-        let end = through == .max ? headers.count : firstPosition(atOrAbove: through + 1)
+        let end = through == .max ? count : firstPosition(atOrAbove: through + 1)
         guard first < end else { return FrameBatch() }
-        if first == 0 && end == headers.count { return self }
-        let start = positions[first]
-        let stop = end < positions.count ? positions[end] : bytes.count
+        if first == 0 && end == count { return self }
+        let begin = start(first)
         var result = FrameBatch()
-        result.bytes = Array(bytes[start..<stop])
-        result.headers = Array(headers[first..<end])
-        result.positions = positions[first..<end].map { $0 - start }
+        if end - first > 1 {
+            result.headers = Array(headers[first..<end])
+            result.positions = positions[first..<end].map { $0 - begin }
+        }
+        result.bytes = Array(bytes[begin..<(end < count ? start(end) : bytes.count)])
         return result
     }
 }

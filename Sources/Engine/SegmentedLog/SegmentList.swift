@@ -69,14 +69,15 @@ struct SegmentList: Sendable {
 
     /// Makes a batch visible to readers, after it was written at the file position `start`.
     mutating func publish(_ batch: FrameBatch, at start: UInt64, interval: Int) {
-        assert(batch.headers.first?.index == end.lastIndex + 1, "a batch does not continue the log")
+        assert(batch.firstIndex == end.lastIndex + 1, "a batch does not continue the log")
         assert(start >= endPosition, "a batch has overwritten frames")
         let last = segments.count - 1
-        for (header, position) in zip(batch.headers, batch.positions) {
+        for position in 0..<batch.count {
+            let header = batch.header(position)
             if header.term != termStarts.last?.term { termStarts.append((header.index, header.term)) }
-            segments[last].index.note(header, at: start + UInt64(position), interval: interval)
+            segments[last].index.note(header, at: start + UInt64(batch.start(position)), interval: interval)
         }
-        guard let header = batch.headers.last else { return }
+        guard let header = batch.lastHeader else { return }
         segments[last].byteCount = start + UInt64(batch.byteCount)
         segments[last].end = LogEnd(lastIndex: header.index, lastTerm: header.term, nextOffset: header.endOffset)
     }

@@ -182,7 +182,8 @@ extension SegmentedLog {
             return (state.endPosition, state.end)
         }
         var next = end
-        for header in batch.headers {
+        for place in 0..<batch.count {
+            let header = batch.header(place)
             if let violation = next.advance(over: header) {
                 throw SegmentedLogError(
                     .notContiguous, "\(violation); truncate the log first or read its end again",

@@ -38,7 +38,7 @@ extension SegmentedLog {
     func rollIfFull(_ writer: inout SegmentTail, adding batch: FrameBatch) throws(SegmentedLogError) {
         let limit = min(options.segmentBytes, segmentBytesMax)
         let count = UInt64(batch.byteCount)
-        guard let first = batch.headers.first, let last = batch.headers.last else { return }
+        guard let first = batch.firstHeader, let last = batch.lastHeader else { return }
         // The index keeps offsets in 32 bits, and a single gap frame can use them all.
         let hasCapacity = state.withLock { state in
             last.baseOffset - first.baseOffset <= UInt64(UInt32.max)

@@ -31,8 +31,8 @@ extension Partition {
     /// The aborted transactions among frames that end before the stable offset, by first offset. Blocks.
     /// - Throws: a `SegmentedLogError` or a `RequestError`.
     func aborted(in frames: FrameBatch) throws -> [AbortedTransaction] {
-        guard let first = frames.headers.first, let last = frames.headers.last,
-            frames.headers.indices.contains(where: { BatchRole(of: frames.payload($0)) != .plain })
+        guard let first = frames.firstHeader, let last = frames.lastHeader,
+            (0..<frames.count).contains(where: { BatchRole(of: frames.payload($0)) != .plain })
         else { return [] }
         let offsets = first.baseOffset..<last.endOffset
         var (aborted, listedFrom) = try withTransactions { ($0.aborted(in: offsets), $0.abortsStart) }

@@ -13,7 +13,7 @@ extension Group {
     /// as damage, which a peer's mistake must not cause. The check uses the first entry whose offset is known in
     /// memory, provided that both logs match up to the entry before it.
     func contradiction(in frames: FrameBatch, of append: Message) -> String? {
-        guard let first = frames.headers.first else { return nil }
+        guard let first = frames.firstHeader else { return nil }
         // The core skips entries that are committed here, and the preceding entry may be trimmed.
         let isBehind = append.index < core.commitIndex
         guard isBehind || ask({ $0.term(at: append.index) }) == append.logTerm else { return nil }
@@ -22,8 +22,8 @@ extension Group {
         if isBehind { place = max(place, core.commitIndex + 1) }
         guard place <= frames.lastIndex else { return nil }
         let position = frames.firstPosition(atOrAbove: place)
-        if place > first.index, core.term(at: place - 1) != frames.headers[position - 1].term { return nil }
-        let (expected, offset) = (log.offset(at: place), frames.headers[position].baseOffset)
+        if place > first.index, core.term(at: place - 1) != frames.header(position - 1).term { return nil }
+        let (expected, offset) = (log.offset(at: place), frames.header(position).baseOffset)
         guard offset != expected else { return nil }
         return "entry \(place) comes with offset \(offset) instead of \(expected)"
     }

@@ -60,10 +60,10 @@ final class DiskPressure: HostPart {
             // If the reserve allows it, answer: the leader then resends the dropped entries.
             return !mayTakeFromReserve(refused.byteCount, for: group)
         }
-        let grows = frames.headers.indices.contains { position in
+        let grows = (0..<frames.count).contains { position in
             // Entries already in the log need no space; they were resent because an answer was lost.
-            frames.headers[position].index > group.core.lastIndex
-                && frames.headers[position].kind == group.machine.frameKind
+            frames.header(position).index > group.core.lastIndex
+                && frames.header(position).kind == group.machine.frameKind
                 && group.machine.grows(by: Array(frames.payload(position)))
         }
         guard grows else { return group.grantedBytes <= 0 }

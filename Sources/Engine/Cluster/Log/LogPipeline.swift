@@ -136,7 +136,7 @@ final class LogPipeline: LogReader {
     }
 
     func append(_ batch: FrameBatch, isReceived: Bool = false) {
-        guard let last = batch.headers.last else { return }
+        guard let last = batch.lastHeader else { return }
         begin()
         tail.append(batch)
         countTail()

@@ -40,10 +40,10 @@ struct LogTail {
         if let last = lastIndex {
             precondition(batch.firstIndex == last + 1, "log tail must stay contiguous")
         }
-        batches.append(batch)
         ends.append(batch.lastIndex)
         if firstIndex == nil { firstIndex = batch.firstIndex }
         byteCount += batch.memoryBytes
+        batches.append(batch)
     }
 
     /// Drops everything from `index` on.
@@ -90,16 +90,15 @@ struct LogTail {
     /// The header of an entry that is in memory.
     func header(at index: LogIndex) -> FrameHeader? {
         guard contains(index) else { return nil }
-        let batch = batches[position(of: index)]
-        return batch.headers[Int(index - batch.firstIndex)]
+        let (at, place) = locate(index)
+        return batches[at].header(place)
     }
 
     /// An entry that is in memory.
     func entry(at index: LogIndex) -> CommittedEntry? {
         guard contains(index) else { return nil }
-        let batch = batches[position(of: index)]
-        let place = Int(index - batch.firstIndex)
-        return CommittedEntry(header: batch.headers[place], payload: batch.payload(place))
+        let (at, place) = locate(index)
+        return CommittedEntry(header: batches[at].header(place), payload: batches[at].payload(place))
     }
 
     /// Headers from `from` on, within `maxBytes` unless the first entry is larger; nil when `from` is not in memory.
@@ -110,12 +109,11 @@ struct LogTail {
         var index = from
         var at = position(of: from)
         while index <= min(through, last) {
-            let batch = batches[at]
-            let header = EntryHeader(batch.headers[Int(index - batch.firstIndex)])
+            let header = EntryHeader(batches[at].header(Int(index - batches[at].firstIndex)))
             bytes += Int(header.byteCount)
             if !result.isEmpty, bytes > maxBytes { break }
             result.append(header)
-            if index == batch.lastIndex { at += 1 }
+            if index == ends[at] { at += 1 }
             index += 1
         }
         return result
@@ -138,6 +136,12 @@ struct LogTail {
             at += 1
         }
         return joined
+    }
+
+    /// The position of the batch that holds `index`, and the entry's position in that batch.
+    private func locate(_ index: LogIndex) -> (batch: Int, frame: Int) {
+        let at = position(of: index)
+        return (at, Int(index - batches[at].firstIndex))
     }
 
     /// Position of the batch that holds `index`. O(log n).

@@ -357,7 +357,7 @@ enum PeerCodec {
         guard kind == .append, let frames = try? FrameBatch(validating: Array(reader.bytes[reader.position...])),
             frames.firstIndex == index + 1, isPlausible(frames, after: logTerm, in: term)
         else { return nil }
-        message.entries = frames.headers.map(EntryHeader.init)
+        message.entries = (0..<frames.count).map { EntryHeader(frames.header($0)) }
         return .raft(GroupID(rawValue: group), message, frames)
     }
 }
@@ -366,10 +366,10 @@ extension PeerCodec {
     /// Whether a leader of `term` could send these entries after an entry of term `previous`. Terms must not fall or
     /// exceed the leader's, and membership changes must decode.
     private static func isPlausible(_ frames: FrameBatch, after previous: Term, in term: Term) -> Bool {
-        guard let first = frames.headers.first, let last = frames.headers.last, first.term >= previous,
+        guard let first = frames.firstHeader, let last = frames.lastHeader, first.term >= previous,
             last.term <= term
         else { return false }
-        for (position, header) in frames.headers.enumerated() where header.kind == .membership {
+        for position in 0..<frames.count where frames.header(position).kind == .membership {
             guard ConfigurationCodec.decodeChange(frames.payload(position)) != nil else { return false }
         }
         return true
