@@ -10,6 +10,12 @@ public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable, CustomS
     public init(rawValue: UInt64) { self.rawValue = rawValue }
     /// Orders groups by number.
     public static func < (a: GroupID, b: GroupID) -> Bool { a.rawValue < b.rawValue }
+    /// The hash that sets and dictionaries use. Every message and receipt looks its group up, and one multiplication
+    /// costs far less than SipHash. That is safe because the controller chooses the numbers.
+    @inlinable public func _rawHashValue(seed: Int) -> Int {
+        let product = (rawValue ^ UInt64(truncatingIfNeeded: seed)).multipliedFullWidth(by: 0x9e37_79b9_7f4a_7c15)
+        return Int(truncatingIfNeeded: product.high ^ product.low)
+    }
     /// The group's name: `controller`, `keyvalue` or `partition-N`.
     public var description: String {
         switch self {
