@@ -11,83 +11,87 @@ extension ClusterHost {
     ///   at that time covers every read of this turn.
     /// - Returns: the time at which the next turn is due, unless an event arrives earlier.
     public func poll(now clock: @autoclosure () -> UInt64) -> UInt64 {
-        let (control, bulk, isAll) = inbox.drain()
+        inbox.drain(into: &events)
         context.beginTurn(at: clock())
         guard failure == nil else { return now + settings.tickInterval }
         if let pause = ticks.beginTurn(now: now) { liveness.notePause(of: pause) }
         // Heartbeats come before ticks, so that no group campaigns against a leader whose heartbeat has arrived.
-        handle(control)
+        events.control.moveEach { handle($0) }
         if !needsNoTicks { ticks.resume(now: now) }
         if failure == nil { ticks.runDue(now: now, tick) }
-        handle(bulk)
-        if failure == nil { context.windows.serve() }
+        events.bulk.moveEach { handle($0) }
+        if failure == nil { windows.serve() }
         schedule.releaseDelayed(now: now)
-
-        let turn = schedule.beginTurn()
-        let removed = groups.removals
+        schedule.withTurn { run($0) }
         guard failure == nil else { return now + settings.tickInterval }
+        if needsNoTicks { ticks.skipToHeartbeat(now: now) }
+        return schedule.hasDirty || !events.isAll || windows.hasTurns ? now : min(ticks.next, schedule.nextRelease)
+    }
+
+    /// Takes the groups through the passes of a turn. A group that fails in one pass is left out of the later ones.
+    private func run(_ turn: [Group]) {
+        guard failure == nil else { return }
         assert(turn.allSatisfy(groups.isRunning), "a removed group gets no turn")
         propose(in: turn)
         // The disk and the peers get their work first, and do it while this thread applies entries.
         flush(turn)
-        let unfinished = apply(in: turn)
-        guard failure == nil else { return now + settings.tickInterval }
+        turn.visit { if failure == nil, groups.isRunning($0) { apply(in: $0) } }
+        guard failure == nil else { return }
         if router.forwarded.holdsAnswers {
             router.deliverHeldAnswers(isStopping: handover.isUnderWay, dropsEntries: disks.lacksEntries)
         }
-        handover.advance()
-        let running = groups.removals == removed ? turn : turn.filter(groups.isRunning)
-        flush(running)
-        for group in running { group.expectReceipts() }
-        schedule.endTurn(turn)
-        for group in unfinished where groups.isRunning(group) { schedule.touch(group) }
-        publish(running)
-        if needsNoTicks { ticks.skipToHeartbeat(now: now) }
-        return schedule.hasDirty || !isAll || context.windows.hasTurns ? now : min(ticks.next, schedule.nextRelease)
+        if handover.isUnderWay { handover.advance() }
+        flush(turn)
+        end(turn)
     }
 
     /// Passes the groups' queued proposals and reads on, except proposals that must still wait.
     private func propose(in turn: [Group]) {
         // Proposals that waited for a leader share a write with the new leader's first entry.
-        if turn.contains(where: \.hasNewLeader) { router.expireForwarded() }
-        for group in turn where group.hasNewLeader { router.parked.retry(of: group.id) }
-        for group in turn {
-            disks.refuseForPeers(in: group)
-            router.dispatch(in: group)
-            group.reads.confirmWaiting(in: group)
+        if turn.contains(where: { $0.hasNewLeader }) {
+            router.expireForwarded()
+            for group in turn where group.hasNewLeader { router.parked.retry(of: group.id) }
+        }
+        turn.visit { group in
+            if !group.proposer.queue.isEmpty {
+                disks.refuseForPeers(in: group)
+                router.dispatch(in: group)
+            }
+            if group.reads.queue.hasWaiting { group.reads.confirmWaiting(in: group) }
         }
     }
 
     /// Submits storage requests and sends messages.
     private func flush(_ turn: [Group]) {
-        var requests: [StorageRequest] = []
-        for group in turn where group.log.hasRequests {
-            if requests.isEmpty { requests.reserveCapacity(turn.count) }
-            group.log.drainRequests(into: &requests)
+        turn.visit { if $0.log.hasRequests, groups.isRunning($0) { $0.log.drainRequests(into: &storageRequests) } }
+        if !storageRequests.isEmpty {
+            environment.submit(together: storageRequests)
+            storageRequests.removeAllForReuse()
         }
-        if !requests.isEmpty { environment.submit(together: requests) }
         outbox.flush(now: now)
     }
 
-    /// Applies a bounded amount of committed entries. Returns the groups that have more to do at once.
-    private func apply(in turn: [Group]) -> [Group] {
-        var unfinished: [Group] = []
-        for group in turn where failure == nil && groups.isRunning(group) {
-            do throws(StateMachineFailure) {
-                let hasMore = try group.applier.applyCommitted(in: group)
-                if hasMore || group.proposer.hasLingered && !group.isTransferring { unfinished.append(group) }
-            } catch {
-                fail(group.id, error.description, error.scope)
-                continue
-            }
-            group.reads.serve(in: group)
+    /// Applies a bounded amount of committed entries, and serves the reads that waited for them.
+    private func apply(in group: Group) {
+        do throws(StateMachineFailure) {
+            let hasMore = try group.applier.applyCommitted(in: group)
+            if hasMore || group.proposer.hasLingered && !group.isTransferring { group.slot.noteMore() }
+        } catch {
+            return fail(group.id, error.description, error.scope)
         }
-        return unfinished
+        group.reads.serve(in: group)
     }
 
-    /// Shows the groups' status to other threads, and acts on changes of their leaders.
-    private func publish(_ turn: [Group]) {
-        let changed = turn.filter { $0.publish(observer) }
+    /// Ends the groups' turn, shows their status to other threads, and acts on changes of their leaders.
+    private func end(_ turn: [Group]) {
+        var changed: [Group] = []
+        turn.visit { group in
+            guard groups.isRunning(group) else { return }
+            group.expectReceipts()
+            schedule.endTurn(of: group)
+            if group.publish(observer) { changed.append(group) }
+        }
+        guard !changed.isEmpty else { return }
         for group in changed {
             router.parked.retry(of: group.id)
             if group.hasNewsOfLeader() { diagnostics.report(.leaderChanged, leadership(of: group)) }
@@ -106,15 +110,10 @@ extension ClusterHost {
 
     // MARK: events
 
-    /// Handles events, or refuses them once the node's storage has failed.
-    private func handle(_ events: [HostEvent]) {
-        for event in events {
-            if failure == nil { handle(event) } else { event.refuse(.unavailable("the node is shutting down")) }
-        }
-    }
-
-    private func handle(_ event: HostEvent) {
-        switch event {
+    /// Handles an event, or refuses it once the node's storage has failed.
+    private func handle(_ event: consuming HostEvent) {
+        guard failure == nil else { return inbox.refuseAtShutdown(event) }
+        switch consume event {
         case .received(let peer, let received): receive(received, from: peer)
         case .receivedChunk(let peer, let received):
             liveness.noteContact(with: peer)
@@ -130,7 +129,7 @@ extension ClusterHost {
             liveness.noteDisconnected(peer)
             lose(peer)
             router.giveUpForwarded(to: peer)
-        case .propose(let id, let proposal): router.accept(proposal, for: id)
+        case .propose(let id, let proposal): accept(proposal, for: id)
         case .read(let id, let request): accept(request.accepted(at: now, timeout: settings.requestTimeout), for: id)
         case .stored(let receipt): stored(receipt)
         case .fetched(let result):
@@ -150,6 +149,11 @@ extension ClusterHost {
             outbox.add(ForwardedResult(request: request, result: result), to: peer)
         case .run(let body), .request(_, let body): body(self)
         }
+    }
+
+    private func accept(_ proposal: consuming Proposal, for id: GroupID) {
+        proposal.noteCharged(to: inbox.writeAccount)
+        router.accept(proposal, for: id)
     }
 
     /// Queues a read for confirmation. A follower answers a bounded-staleness read from its own state instead.
@@ -213,7 +217,7 @@ extension ClusterHost {
         liveness.watchStorage()
         if disks.watchDisks() { reconciler.noteChange() }
         schedule.dropSleeping()
-        for group in schedule.awake where !group.slot.skipsTick() { group.tick() }
+        schedule.awake.visit { if !$0.slot.skipsTick() { $0.tick() } }
         for group in groups.withSnapshots { group.snapshots?.tick(in: group) }
         for (id, reason) in repairs.tick() { rebuild(id, because: reason) }
         scrubber.tick()

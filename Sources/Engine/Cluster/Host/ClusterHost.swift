@@ -56,6 +56,15 @@ public final class ClusterHost: HostPart {
     private var seed: UInt64
 
     let context: HostContext
+    // These are the context's. A call through two objects retains the second, and every turn calls them.
+    let schedule: GroupSchedule
+    let outbox: Outbox
+    let windows: SendWindows
+    let environment: any HostEnvironment
+    /// The events and the storage requests of the running turn. Empty between turns, which reuse their space.
+    var events: HostInbox.Events = HostInbox.Events()
+    var storageRequests: [StorageRequest] = []
+
     let ticks: TickClock
     let groups: GroupTable
     let liveness: Liveness
@@ -97,6 +106,7 @@ public final class ClusterHost: HostPart {
         context = HostContext(
             member: member, members: members, founders: founders, settings: settings, environment: environment,
             inbox: inbox)
+        (schedule, outbox, windows, self.environment) = (context.schedule, context.outbox, context.windows, environment)
         ticks = TickClock(interval: settings.tickInterval)
         groups = GroupTable(context: context)
         liveness = Liveness(context: context, groups: groups)
@@ -118,7 +128,7 @@ public final class ClusterHost: HostPart {
     deinit {
         // Break the reference cycle: group, context, schedule or window, group.
         schedule.removeAll()
-        context.windows.removeAll()
+        windows.removeAll()
     }
 
     /// Installs the callbacks of the component that opens the groups' files. All run on the host's thread.

@@ -7,6 +7,9 @@ final class GroupSchedule {
     struct Slot {
         private(set) var isDirty = false
         private(set) var isAwake = false
+        private(set) var isRemoved: Bool = false
+        /// Whether the running turn leaves work for the next one.
+        private var hasMore: Bool = false
         /// The number of ticks that may skip the group, and the number that have skipped it.
         private(set) var quietTicks: Int = 0
         private var owedTicks: Int = 0
@@ -16,7 +19,16 @@ final class GroupSchedule {
             (exchange(&isDirty, with: true), exchange(&isAwake, with: true))
         }
 
-        fileprivate mutating func endTurn() { isDirty = false }
+        /// Asks for the next turn too. Call it during the group's turn.
+        mutating func noteMore() { hasMore = true }
+
+        /// - Returns: whether the group needs the next turn too.
+        fileprivate mutating func endTurn() -> Bool {
+            isDirty = false
+            return exchange(&hasMore, with: false)
+        }
+
+        fileprivate mutating func remove() { isRemoved = true }
 
         fileprivate mutating func sleep() { isAwake = false }
 
@@ -39,6 +51,7 @@ final class GroupSchedule {
 
     // Unchecked: every turn reads these lists several times, and nothing that changes one calls back into this type.
     @exclusivity(unchecked) private var dirty: [Group] = []
+    @exclusivity(unchecked) private var turn: [Group] = []
     @exclusivity(unchecked) private(set) var awake: [Group] = []
 
     /// Bytes of log that each group may cache in memory. Depends on the number of groups.
@@ -57,20 +70,19 @@ final class GroupSchedule {
         if !before.isAwake { awake.append(group) }
     }
 
-    /// Returns this turn's groups in the order in which they were touched. They stay dirty until `endTurn(_:)`, so
-    /// touching them again schedules no further turn.
-    func beginTurn() -> [Group] {
-        let turn = dirty
-        dirty.removeAll(keepingCapacity: true)
-        return turn
+    /// Calls `body` with this turn's groups in the order in which they were touched. They stay dirty until
+    /// `endTurn(of:)`, so touching them again schedules no further turn.
+    @inline(__always)
+    func withTurn(_ body: ([Group]) -> Void) {
+        swap(&turn, &dirty)
+        body(turn)
+        turn.moveEach { _ in }
     }
 
-    func endTurn(_ turn: [Group]) {
-        for group in turn {
-            assert(group.slot.isDirty && group.slot.isAwake, "a turn visits a group once, and only an awake one")
-            group.slot.endTurn()
-            group.planTicks()
-        }
+    func endTurn(of group: Group) {
+        assert(group.slot.isDirty && group.slot.isAwake, "a turn visits a group once, and only an awake one")
+        if group.slot.endTurn() { touch(group) }
+        group.planTicks()
     }
 
     /// Groups whose proposals are delayed.
@@ -96,6 +108,7 @@ final class GroupSchedule {
     }
 
     func remove(_ group: Group) {
+        group.slot.remove()
         dirty.removeAll { $0 === group }
         awake.removeAll { $0 === group }
         delayed.removeAll { $0 === group }

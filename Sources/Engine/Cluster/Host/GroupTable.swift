@@ -22,8 +22,6 @@ final class GroupTable: HostPart {
     private var unsealed: [Group] = []
     /// Groups that may hold entries in memory.
     private var unswept: [Group] = []
-    /// Counts removals, so that a turn can tell cheaply that all its groups still run.
-    private(set) var removals: Int = 0
     private(set) var outages: OutageTable = OutageTable()
     /// The removed groups whose files are still in use, and the calls that wait for those files.
     private var leaving: [Group] = []
@@ -34,7 +32,7 @@ final class GroupTable: HostPart {
     subscript(id: GroupID) -> Group? { byID[id] }
 
     /// Whether the group still runs. A failure may remove it in the middle of a turn.
-    func isRunning(_ group: Group) -> Bool { byID[group.id] === group }
+    func isRunning(_ group: Group) -> Bool { !group.slot.isRemoved }
 
     var needsNoTicks: Bool { unsealed.isEmpty && waiters.isEmpty }
 
@@ -52,7 +50,6 @@ final class GroupTable: HostPart {
     /// Stops running a group, and fails its requests as ``Group/failRequests(_:unknown:)`` does.
     func remove(_ group: Group, refusal: RequestError, unknown: String) {
         assert(isRunning(group), "a group is removed only once")
-        removals += 1
         all.removeAll { $0 === group }
         withSnapshots.removeAll { $0 === group }
         unsealed.removeAll { $0 === group }
@@ -79,6 +76,7 @@ final class GroupTable: HostPart {
 
     /// Lets `end` record that a task of another thread has ended, if its group has been removed.
     func endTask(ofRemoved id: GroupID, _ end: (Group) -> Void) {
+        guard !leaving.isEmpty else { return }
         for group in leaving where group.id == id { end(group) }
         leaving.removeAll { !$0.isInUse }
     }

@@ -50,7 +50,7 @@ extension HostEvent {
     }
 
     /// Fails the event if it is a proposal, a read or a request.
-    func refuse(_ error: RequestError) {
+    fileprivate func refuse(_ error: RequestError) {
         switch self {
         case .propose(_, let proposal): proposal.answer(.failure(error))
         case .read(_, let request): request.completion(.failure(error))
@@ -69,18 +69,28 @@ extension HostEvent {
         }
     }
 
-    /// The size of the messages that the event holds.
-    fileprivate var receivedBytes: Int {
-        if case .received(_, let messages) = self { messages.byteCount } else { 0 }
+    /// What the event counts for in an inbox.
+    fileprivate var size: Size {
+        switch self {
+        case .received(_, let messages): Size(bytes: messages.byteCount, receivedBytes: messages.byteCount)
+        case .propose(_, let proposal): Size(bytes: proposal.payload.count, chargedBytes: proposal.countedBytes)
+        case .fetched(let result): Size(bytes: result.frames.byteCount)
+        default: Size()
+        }
     }
 
-    /// The event's size in bytes, which counts against the turn's limit.
-    var byteCount: Int {
-        switch self {
-        case .received(_, let messages): messages.byteCount
-        case .propose(_, let proposal): proposal.payload.count
-        case .fetched(let result): result.frames.byteCount
-        default: 0
+    fileprivate struct Size {
+        /// The bytes that count against the turn's limit.
+        var bytes: Int = 0
+        /// Those of them that are messages of peers.
+        var receivedBytes: Int = 0
+        /// The bytes that count against the bound of unanswered proposals.
+        var chargedBytes: Int = 0
+
+        mutating func add(_ other: Size, times sign: Int = 1) {
+            bytes += sign * other.bytes
+            receivedBytes += sign * other.receivedBytes
+            chargedBytes += sign * other.chargedBytes
         }
     }
 }
@@ -129,11 +139,20 @@ public final class HostInbox: Sendable {
     /// Larger events are left to the host's own thread, so that the thread that brings them can fetch the next.
     static let deliveredBytesMax: Int = 64 * 1024
 
-    struct Content {
+    /// The events of one turn.
+    struct Events {
         var control: [HostEvent] = []
         var bulk: [HostEvent] = []
-        /// The bytes of the peers' messages in `bulk`.
-        var receivedBytes: Int = 0
+        /// False if more bulk events wait.
+        var isAll: Bool = true
+    }
+
+    /// A queued proposal is charged to `writeAccount`, but learns of it only when it leaves. Changing it inside its
+    /// event would copy it.
+    private struct Content {
+        var control: [HostEvent] = []
+        var bulk: [HostEvent] = []
+        var bulkSize: HostEvent.Size = HostEvent.Size()
         var closed = false
         /// True while the host is known to be awake, which saves a wake-up call.
         var awake = false
@@ -209,23 +228,34 @@ public final class HostInbox: Sendable {
 
     /// Queues an event. Proposals, reads and requests fail at once if the host is closed; proposals also fail if too
     /// many are waiting.
-    public func post(_ event: HostEvent, lane: PeerLane = .bulk) {
-        if let event = admit(event) { enqueue([event], lane: lane, rouse: wake) }
+    public func post(_ event: HostEvent, lane: PeerLane = .bulk) { post(moving: event, lane: lane) }
+
+    /// Like ``post(_:lane:)``, but does not copy the event.
+    package func post(moving event: consuming HostEvent, lane: PeerLane = .bulk) {
+        enqueue(event, lane: lane, mayTakeTurn: false)
     }
 
     /// Queues proposals of one group together, so that one turn, within its byte limit, can join them in one entry.
     public func post(_ proposals: [Proposal], to group: GroupID) {
-        enqueue(proposals.compactMap { admit(.propose(group, $0)) }, lane: .bulk, rouse: wake)
+        var events = proposals.map { HostEvent.propose(group, $0) }
+        enqueue(&events, lane: .bulk, mayTakeTurn: false)
     }
 
-    /// Queues events, and runs the turn on this thread if the host is idle.
+    /// Queues an event, and runs the turn on this thread if the host is idle.
     ///
     /// Any completion may run inside the call. So the caller must hold no lock, and must not run at low priority.
-    package func deliver(_ events: [HostEvent], lane: PeerLane = .bulk) {
-        // These loops use indexes, because copying an event would retain several references.
-        let isLarge = events.indices.reduce(0) { $0 + events[$1].byteCount } > Self.deliveredBytesMax
-        let hasProposals = events.indices.contains { if case .propose = events[$0] { true } else { false } }
-        enqueue(hasProposals ? events.compactMap(admit) : events, lane: lane, rouse: isLarge ? wake : takeTurn)
+    package func deliver(_ event: consuming HostEvent, lane: PeerLane = .bulk) {
+        enqueue(event, lane: lane, mayTakeTurn: true)
+    }
+
+    /// Delivers events together, and leaves the array empty for its next use. No completion may touch that array.
+    package func deliver(draining events: inout [HostEvent], lane: PeerLane = .bulk) {
+        enqueue(&events, lane: lane, mayTakeTurn: true)
+    }
+
+    /// Delivers events together.
+    package func deliver(_ events: consuming [HostEvent], lane: PeerLane = .bulk) {
+        deliver(draining: &events, lane: lane)
     }
 
     /// Lets an idle host sleep on while the caller posts several events.
@@ -234,8 +264,7 @@ public final class HostInbox: Sendable {
 
     /// Runs the turn that was held, under the rules of ``deliver(_:lane:)``.
     package func releaseTurn() {
-        let bytes = content.withLock { content in content.bulk.indices.reduce(0) { $0 + content.bulk[$1].byteCount } }
-        if bytes > Self.deliveredBytesMax { wake() } else { takeTurn() }
+        if content.withLock({ $0.bulkSize.bytes }) > Self.deliveredBytesMax { wake() } else { takeTurn() }
     }
 
     /// Waits for a short log write that is under way, and runs the turn that follows it on this thread. The rules of
@@ -246,40 +275,71 @@ public final class HostInbox: Sendable {
         releaseTurn()
     }
 
-    /// Charges a proposal to the budget, or refuses it.
-    private func admit(_ event: HostEvent) -> HostEvent? {
-        guard case .propose(let group, let proposal) = event else { return event }
-        if let admitted = proposal.admitted(by: writeAccount) { return .propose(group, admitted) }
-        event.refuse(Self.tooManyWrites)
-        return nil
+    /// Charges a proposal to the budget. Returns false if it must be refused.
+    private func admits(_ size: HostEvent.Size) -> Bool {
+        size.chargedBytes == 0 || writeAccount.admit(size.chargedBytes)
     }
 
     private static let tooManyWrites = RequestError.unavailable("too many writes are waiting on this node; slow down")
 
-    private func enqueue(_ events: [HostEvent], lane: PeerLane, rouse: () -> Void) {
-        let bytes = lane == .control ? 0 : events.indices.reduce(0) { $0 + events[$1].receivedBytes }
-        countReceived(bytes)
+    private func enqueue(_ event: consuming HostEvent, lane: PeerLane, mayTakeTurn: Bool) {
+        let size = event.size
+        guard admits(size) else { return event.refuse(Self.tooManyWrites) }
+        // A closure can't consume what it captures, so it leaves an event without references behind.
+        enqueue(size, lane: lane, mayTakeTurn: mayTakeTurn) { $0.append(exchange(&event, with: .connected(NodeID(0)))) }
+    }
+
+    private func enqueue(_ events: inout [HostEvent], lane: PeerLane, mayTakeTurn: Bool) {
+        var (sum, place) = (HostEvent.Size(), 0)
+        while place < events.count {
+            let size = events[place].size
+            if admits(size) {
+                sum.add(size)
+                place += 1
+            } else {
+                events.remove(at: place).refuse(Self.tooManyWrites)
+            }
+        }
+        enqueue(sum, lane: lane, mayTakeTurn: mayTakeTurn) { queue in events.moveEach { queue.append($0) } }
+    }
+
+    /// - Parameter move: appends the admitted events to a queue.
+    @inline(__always)
+    private func enqueue(_ size: HostEvent.Size, lane: PeerLane, mayTakeTurn: Bool, move: (inout [HostEvent]) -> Void) {
+        let receivedBytes = lane == .control ? 0 : size.receivedBytes
+        countReceived(receivedBytes)
         let mustWake: Bool? = content.withLock { content in
             if content.closed { return nil }
-            if lane == .control {
-                if content.control.isEmpty { content.control = events } else { content.control += events }
-            } else {
-                if content.bulk.isEmpty { content.bulk = events } else { content.bulk += events }
-                content.receivedBytes += bytes
-            }
+            if lane != .control { content.bulkSize.add(size) }
             // Decide under the lock: a host going to sleep either sees the event or has already said whether to wake
             // it.
-            guard !content.awake, events.indices.contains(where: { events[$0].rousesHost }) else { return false }
+            let isAsleep = !content.awake
+            func add(to queue: inout [HostEvent]) -> Bool {
+                let first = queue.count
+                move(&queue)
+                return isAsleep && (first..<queue.count).contains { queue[$0].rousesHost }
+            }
+            guard lane == .control ? add(to: &content.control) : add(to: &content.bulk) else { return false }
             content.awake = true
             return true
         }
         switch mustWake {
-        case true?: rouse()
+        case true?: if mayTakeTurn, size.bytes <= Self.deliveredBytesMax { takeTurn() } else { wake() }
         case false?: break
         case nil:
-            countReceived(-bytes)
-            for event in events { event.refuse(.unavailable("the node is shutting down")) }
+            countReceived(-receivedBytes)
+            var events: [HostEvent] = []
+            move(&events)
+            for event in events { refuseAtShutdown(event) }
         }
+    }
+
+    /// Refuses an event that this inbox has admitted.
+    func refuseAtShutdown(_ event: HostEvent) {
+        let error = RequestError.unavailable("the node is shutting down")
+        guard case .propose(_, var proposal) = event else { return event.refuse(error) }
+        proposal.noteCharged(to: writeAccount)
+        proposal.answer(.failure(error))
     }
 
     /// Call it outside the lock, because bytes that return may be granted to a waiter, which may post an event.
@@ -289,30 +349,34 @@ public final class HostInbox: Sendable {
         memory.change(.peers, by: bytes)
     }
 
-    /// Removes and returns all control events, and bulk events in order up to the turn's limit.
-    func drain() -> (control: [HostEvent], bulk: [HostEvent], isAll: Bool) {
-        var drainedBytes = 0
-        defer { countReceived(-drainedBytes) }
-        return content.withLock { content in
-            let control = content.control
-            content.control = []
-            var (bytes, count) = (0, 0)
-            while count < content.bulk.count, bytes < Self.turnBytesMax {
-                bytes += content.bulk[count].byteCount
-                count += 1
+    /// Removes all control events, and bulk events in order up to the turn's limit.
+    /// - Parameter events: must be empty. The inbox queues the next events in its arrays.
+    func drain(into events: inout Events) {
+        assert(events.control.isEmpty && events.bulk.isEmpty, "a turn handles all its events")
+        var size = HostEvent.Size()
+        content.withLock { content in
+            swap(&events.control, &content.control)
+            if content.bulkSize.bytes < Self.turnBytesMax {
+                swap(&events.bulk, &content.bulk)
+                size = content.bulkSize
+            } else {
+                while size.bytes < Self.turnBytesMax {
+                    events.bulk.append(content.bulk[events.bulk.count])
+                    size.add(events.bulk[events.bulk.count - 1].size)
+                }
+                content.bulk.removeFirst(events.bulk.count)
             }
-            guard count < content.bulk.count else {
-                let bulk = content.bulk
-                content.bulk = []
-                drainedBytes = exchange(&content.receivedBytes, with: 0)
-                return (control, bulk, true)
-            }
-            let bulk = Array(content.bulk[..<count])
-            content.bulk.removeFirst(count)
-            drainedBytes = bulk.reduce(0) { $0 + $1.receivedBytes }
-            content.receivedBytes -= drainedBytes
-            return (control, bulk, false)
+            content.bulkSize.add(size, times: -1)
+            events.isAll = content.bulk.isEmpty
         }
+        countReceived(-size.receivedBytes)
+    }
+
+    /// Like ``drain(into:)``, with new arrays.
+    func drain() -> Events {
+        var events = Events()
+        drain(into: &events)
+        return events
     }
 
     /// Says that the host is about to sleep. Returns false when something arrived meanwhile: take another turn.
@@ -331,9 +395,9 @@ public final class HostInbox: Sendable {
             let left = content.control + content.bulk
             content.control = []
             content.bulk = []
-            return (left, exchange(&content.receivedBytes, with: 0))
+            return (left, exchange(&content.bulkSize, with: HostEvent.Size()).receivedBytes)
         }
         countReceived(-bytes)
-        for event in left { event.refuse(.unavailable("the node is shutting down")) }
+        for event in left { refuseAtShutdown(event) }
     }
 }

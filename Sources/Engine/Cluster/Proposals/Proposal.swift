@@ -87,7 +87,7 @@ public struct Proposal: Sendable {
 
     /// The payload size that was charged; nil means the current size.
     private var countedPayload: Int?
-    private var countedBytes: Int { (countedPayload ?? payload.count) + Self.overheadBytes }
+    var countedBytes: Int { (countedPayload ?? payload.count) + Self.overheadBytes }
 
     /// Charges the proposal to the node's budget for unanswered proposals; nil if the budget is exhausted.
     func admitted(by account: WriteAccount) -> Proposal? {
@@ -96,6 +96,9 @@ public struct Proposal: Sendable {
         proposal.account = account
         return proposal
     }
+
+    /// Records that the inbox has charged ``countedBytes`` to `account`, so that the answer refunds them.
+    mutating func noteCharged(to account: WriteAccount) { self.account = account }
 
     /// Creates a proposal whose `operations` commands each get an answer of their own, with bytes.
     ///
