@@ -108,45 +108,64 @@ import Testing
         ReadRequest(mode, completion: answer.completion).accepted(at: 0, timeout: 100)
     }
 
+    private func served(_ reads: inout ReadQueue, applied: LogIndex) -> [ReadRequest.Mode] {
+        var modes: [ReadRequest.Mode] = []
+        reads.drainServable(applied: applied) { modes.append($0.mode) }
+        return modes
+    }
+
     @Test func aReadIsServedOnceItsIndexIsApplied() {
         var reads = ReadQueue(contextSeed: 70)
         reads.append(request(Answer()))
-        let context = reads.beginConfirming(reads.drain(holdsLease: false).byQuorum)
-        expectTrue(context == 71 && reads.confirmingCount == 1)
-        reads.confirm(ReadState(context: context, index: 9))
-        expectTrue(reads.drainServable(applied: 8).isEmpty)
-        expectTrue(reads.drainServable(applied: 9).count == 1 && reads.isEmpty)
+        expectTrue(reads.beginConfirming()?.context == 71 && reads.confirmingCount == 1 && !reads.hasWaiting)
+        reads.append(request(Answer()))
+        reads.confirm(ReadState(context: 71, index: 9))
+        expectTrue(served(&reads, applied: 8).isEmpty)
+        expectTrue(served(&reads, applied: 9).count == 1)
+        expectTrue(reads.hasWaiting && reads.beginConfirming()?.context == 72)
+        reads.confirm(ReadState(context: 72, index: 9))
+        expectTrue(served(&reads, applied: 9).count == 1 && reads.isEmpty)
     }
 
     /// A retried read must never use the confirmation of its earlier attempt.
     @Test func aReadThatLostItsLeaderAsksUnderANewContext() {
         var reads = ReadQueue(contextSeed: 0)
+        var impatient = request(Answer(), .lease)
+        impatient.asksAgain = false
+        reads.append(impatient)
         reads.append(request(Answer()))
-        let first = reads.beginConfirming(reads.drain(holdsLease: false).byQuorum)
-        expectTrue(reads.drop(context: first).isEmpty)
-        expectTrue(reads.drain(holdsLease: false).byQuorum.isEmpty && !reads.isEmpty)
+        expectTrue(reads.beginConfirming()?.context == 1)
+        expectTrue(reads.drop(context: 1).map(\.mode) == [.lease])
+        expectTrue(reads.beginConfirming() == nil && !reads.isEmpty)
         reads.retry()
-        let second = reads.beginConfirming(reads.drain(holdsLease: false).byQuorum)
-        reads.confirm(ReadState(context: first, index: 1))
-        expectTrue(second != first && reads.drainServable(applied: 5).isEmpty)
+        expectTrue(reads.hasWaiting && reads.beginConfirming()?.context == 2)
+        reads.confirm(ReadState(context: 1, index: 1))
+        expectTrue(served(&reads, applied: 5).isEmpty)
     }
 
     @Test func onlyReadsThatAskedForItAreAnsweredByALease() {
         var reads = ReadQueue(contextSeed: 0)
-        reads.append(request(Answer(), .lease))
         reads.append(request(Answer()))
-        let (byLease, byQuorum) = reads.drain(holdsLease: true)
-        expectTrue(byLease.map(\.mode) == [.lease] && byQuorum.map(\.mode) == [.confirmed])
+        reads.append(request(Answer(), .lease))
+        expectTrue(reads.beginConfirming(byLease: true)?.count == 1 && reads.hasWaiting)
+        expectTrue(reads.beginConfirming()?.count == 1 && !reads.hasWaiting)
+        reads.confirm(ReadState(context: 1, index: 1))
+        expectTrue(served(&reads, applied: 1) == [.lease])
+        reads.confirm(ReadState(context: 2, index: 1))
+        expectTrue(served(&reads, applied: 1) == [.confirmed])
     }
 
     @Test func whereverItWaitsAReadExpires() {
         var reads = ReadQueue(contextSeed: 0)
+        for _ in 1...3 {
+            reads.append(request(Answer()))
+            _ = reads.beginConfirming()
+        }
         reads.append(request(Answer()))
-        _ = reads.beginConfirming([request(Answer())])
-        let confirmed = reads.beginConfirming([request(Answer())])
-        reads.confirm(ReadState(context: confirmed, index: 9))
-        expectTrue(reads.drainExpired(now: 99).isEmpty)
-        expectTrue(reads.drainExpired(now: 100).count == 3 && reads.isEmpty)
+        reads.confirm(ReadState(context: 2, index: 9))
+        _ = reads.drop(context: 3)
+        expectTrue(reads.drainExpired(now: 99).isEmpty && reads.hasWaiting)
+        expectTrue(reads.drainExpired(now: 100).count == 4 && reads.isEmpty && !reads.hasWaiting)
     }
 }
 

@@ -133,7 +133,7 @@ final class DiskPressure: HostPart {
 
     /// Whether this follower is dropping entries, so that a linearizable read would wait in vain.
     func lacksEntries(_ group: Group) -> Bool {
-        refusedAppends[group.id] != nil && group.core.role != .leader && isFull(for: group)
+        group.core.role != .leader && refusedAppends[group.id] != nil && isFull(for: group)
     }
 
     // MARK: as a leader

@@ -37,24 +37,20 @@ final class GroupReads {
 
     // MARK: confirmed reads
 
-    func append(_ request: ReadRequest) { queue.append(request) }
+    func append(_ request: consuming ReadRequest) { queue.append(request) }
 
     /// Asks for confirmation of the reads that came in this turn.
     func confirmWaiting(in group: Group) {
-        guard queue.hasWaiting else { return }
         // These reads arrived before the turn read the clock. A lease that holds at that time therefore covers all of
         // them.
-        let (byLease, byQuorum) = queue.drain(holdsLease: group.core.holdsLease)
-        if !byLease.isEmpty {
-            HostCounters.add(byLease.reduce(0) { $0 + $1.count }, to: context.counters.leaseReads)
-            confirm(byLease, in: group) { .leaseRead(context: $0) }
+        if group.ask({ $0.holdsLease }), let (number, count) = queue.beginConfirming(byLease: true) {
+            HostCounters.add(count, to: context.counters.leaseReads)
+            HostCounters.add(count, to: context.counters.reads)
+            group.step(.leaseRead(context: number))
         }
-        if !byQuorum.isEmpty { confirm(byQuorum, in: group) { .readIndex(context: $0) } }
-    }
-
-    private func confirm(_ requests: [ReadRequest], in group: Group, with input: (UInt64) -> Input) {
-        HostCounters.add(requests.reduce(0) { $0 + $1.count }, to: context.counters.reads)
-        group.step(input(queue.beginConfirming(requests)))
+        guard let (number, count) = queue.beginConfirming() else { return }
+        HostCounters.add(count, to: context.counters.reads)
+        group.step(.readIndex(context: number))
     }
 
     func noteConfirmed(_ read: ReadState) { queue.confirm(read) }
@@ -69,10 +65,12 @@ final class GroupReads {
         allowUnconfirmed(in: group)
         assert(!isAlone || group.leadsAlone, "only a sole member reads without a confirmation")
         if lagsAnswers { serveHeld(in: group) }
-        for request in queue.drainServable(applied: group.applier.applied) { request.completion(.success(())) }
+        queue.drainServable(applied: group.applier.applied) { $0.completion(.success(())) }
     }
 
     func expire(now: UInt64) {
+        queue.releaseCapacity()
+        guard !isEmpty else { return }
         for request in queue.drainExpired(now: now) {
             request.completion(.failure(.unavailable("no leader confirmed the read in time")))
         }

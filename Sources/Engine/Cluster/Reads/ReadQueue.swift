@@ -4,82 +4,109 @@
 import Raft
 
 struct ReadQueue {
-    private var waiting: [ReadRequest] = []
-    /// Reads whose confirmation was lost; they go back in line with the next tick.
-    private var retrying: [ReadRequest] = []
-    private var confirming: [(context: UInt64, requests: [ReadRequest])] = []
-    private var confirmed: [(index: LogIndex, requests: [ReadRequest])] = []
+    /// The most reads for which an empty queue keeps space. A node may have thousands of queues.
+    private static let keptCapacityMax: Int = 16
+
+    private enum Stage: Equatable {
+        case waiting
+        /// The confirmation was lost; the read goes back in line with the next tick.
+        case retrying
+        case confirming(context: UInt64)
+        case confirmed(index: LogIndex)
+    }
+
+    /// Oldest first. A read keeps its place through all stages.
+    private var reads: [(request: ReadRequest, stage: Stage)] = []
+    /// Whether new reads still need a confirmation request.
+    private(set) var hasWaiting: Bool = false
     private var lastContext: UInt64
 
     /// - Parameter contextSeed: contexts count up from here. It differs between starts of a node, so that an answer
     ///   from before a restart matches no new read.
     init(contextSeed: UInt64) { lastContext = contextSeed }
 
-    /// Whether new reads still need a confirmation request.
-    var hasWaiting: Bool { !waiting.isEmpty }
-    var isEmpty: Bool { waiting.isEmpty && retrying.isEmpty && confirming.isEmpty && confirmed.isEmpty }
+    var isEmpty: Bool { reads.isEmpty }
     /// Reads that wait for a confirmation.
-    var confirmingCount: Int { confirming.lazy.flatMap(\.requests).reduce(0) { $0 + Int($1.count) } }
-
-    mutating func append(_ request: ReadRequest) { waiting.append(request) }
-
-    /// Removes the new reads and splits them into those that the lease can answer and those that need a quorum.
-    mutating func drain(holdsLease: Bool) -> (byLease: [ReadRequest], byQuorum: [ReadRequest]) {
-        guard !waiting.isEmpty else { return ([], []) }
-        defer { waiting = [] }
-        guard holdsLease else { return ([], waiting) }
-        return (waiting.filter { $0.mode == .lease }, waiting.filter { $0.mode != .lease })
+    var confirmingCount: Int {
+        var count = 0
+        for place in reads.indices {
+            if case .confirming = reads[place].stage { count += Int(reads[place].request.count) }
+        }
+        return count
     }
 
-    /// Notes reads for which a confirmation is about to be asked. Returns the context to ask under.
-    mutating func beginConfirming(_ requests: [ReadRequest]) -> UInt64 {
+    mutating func append(_ request: consuming ReadRequest) {
+        reads.append((request, .waiting))
+        hasWaiting = true
+    }
+
+    /// Notes that a confirmation is about to be asked for the new reads.
+    /// - Parameter byLease: takes only the reads that a lease may answer.
+    /// - Returns: the context to ask under and the number of clients' reads; nil if there is no such read.
+    mutating func beginConfirming(byLease: Bool = false) -> (context: UInt64, count: UInt64)? {
+        var count: UInt64?
+        hasWaiting = false
+        for place in reads.indices where reads[place].stage == .waiting {
+            if byLease, reads[place].request.mode != .lease {
+                hasWaiting = true
+            } else {
+                reads[place].stage = .confirming(context: lastContext + 1)
+                count = (count ?? 0) + reads[place].request.count
+            }
+        }
+        guard let count else { return nil }
         lastContext += 1
-        confirming.append((lastContext, requests))
-        return lastContext
+        return (lastContext, count)
     }
 
     mutating func confirm(_ read: ReadState) {
-        guard let position = confirming.firstIndex(where: { $0.context == read.context }) else { return }
-        confirmed.append((read.index, confirming.remove(at: position).requests))
+        move(from: .confirming(context: read.context), to: .confirmed(index: read.index))
     }
 
     /// Handles a failed confirmation. The reads retry in a later turn, under a new context.
     /// - Returns: the reads that must not retry.
     mutating func drop(context: UInt64) -> [ReadRequest] {
-        guard let position = confirming.firstIndex(where: { $0.context == context }) else { return [] }
-        let requests = confirming.remove(at: position).requests
-        retrying.append(contentsOf: requests.lazy.filter(\.asksAgain))
-        return requests.filter { !$0.asksAgain }
+        defer { move(from: .confirming(context: context), to: .retrying) }
+        return drain { request, stage in stage == .confirming(context: context) && !request.asksAgain }
     }
 
     /// Puts reads that lost their leader back in line; called once a tick while a leader is known.
     mutating func retry() {
-        guard !retrying.isEmpty else { return }
-        waiting.append(contentsOf: retrying)
-        retrying = []
+        if move(from: .retrying, to: .waiting) { hasWaiting = true }
     }
 
-    /// Takes out the confirmed reads whose index is applied.
-    mutating func drainServable(applied: LogIndex) -> [ReadRequest] {
-        guard confirmed.contains(where: { $0.index <= applied }) else { return [] }
-        defer { confirmed.removeAll { $0.index <= applied } }
-        return confirmed.filter { $0.index <= applied }.flatMap(\.requests)
+    /// Takes out the confirmed reads whose index is applied. `serve` must not use this queue.
+    mutating func drainServable(applied: LogIndex, _ serve: (ReadRequest) -> Void) {
+        guard !reads.isEmpty else { return }
+        reads.removeAll { request, stage in
+            guard case .confirmed(let index) = stage, index <= applied else { return false }
+            serve(request)
+            return true
+        }
     }
 
     /// Removes and returns the expired reads. Pass `.max` to get all.
     mutating func drainExpired(now: UInt64) -> [ReadRequest] {
-        var expired: [ReadRequest] = []
-        func drain(_ requests: inout [ReadRequest]) {
-            guard requests.contains(where: { $0.deadline <= now }) else { return }
-            expired += requests.filter { $0.deadline <= now }
-            requests.removeAll { $0.deadline <= now }
-        }
-        drain(&waiting)
-        drain(&retrying)
-        for position in confirming.indices { drain(&confirming[position].requests) }
-        confirming.removeAll { $0.requests.isEmpty }
-        for position in confirmed.indices { drain(&confirmed[position].requests) }
-        confirmed.removeAll { $0.requests.isEmpty }
-        return expired
+        defer { hasWaiting = hasWaiting && reads.contains { $0.stage == .waiting } }
+        return drain { request, _ in request.deadline <= now }
+    }
+
+    /// Gives back the space that a burst has left.
+    mutating func releaseCapacity() {
+        if reads.isEmpty, reads.capacity > Self.keptCapacityMax { reads = [] }
+    }
+
+    /// - Returns: whether any read was in that stage.
+    @discardableResult
+    private mutating func move(from old: Stage, to new: Stage) -> Bool {
+        var isFound = false
+        for place in reads.indices where reads[place].stage == old { (reads[place].stage, isFound) = (new, true) }
+        return isFound
+    }
+
+    private mutating func drain(where isOut: (ReadRequest, Stage) -> Bool) -> [ReadRequest] {
+        guard reads.contains(where: isOut) else { return [] }
+        defer { reads.removeAll(where: isOut) }
+        return reads.filter(isOut).map(\.request)
     }
 }

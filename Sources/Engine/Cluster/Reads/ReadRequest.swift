@@ -37,9 +37,8 @@ public struct ReadRequest: Sendable {
     }
 
     /// The request with its deadline.
-    func accepted(at now: UInt64, timeout: UInt64) -> ReadRequest {
-        var request = self
-        request.deadline = now + min(patience, timeout)
-        return request
+    consuming func accepted(at now: UInt64, timeout: UInt64) -> ReadRequest {
+        deadline = now + min(patience, timeout)
+        return self
     }
 }
