@@ -303,7 +303,7 @@ private final class RuntimeEnvironment: HostEnvironment {
     func canReach(_ peer: NodeID) -> Bool { transport.canReach(peer) }
 
     func storageBusySince() -> UInt64? {
-        storage.compactMap(\.busySince).min()
+        storage.reduce(nil) { oldest, thread in thread.busySince.map { min($0, oldest ?? $0) } ?? oldest }
     }
 
     func maintenanceStuckSince() -> UInt64? { maintenance.stuckSince }

@@ -157,7 +157,7 @@ extension ClusterHost {
     }
 
     /// Queues a read for confirmation. A follower answers a bounded-staleness read from its own state instead.
-    private func accept(_ request: ReadRequest, for id: GroupID) {
+    private func accept(_ request: consuming ReadRequest, for id: GroupID) {
         guard let group = groups[id] else {
             let error = groups.outages.outage(of: id)?.error ?? .unavailable("the group is not on this node yet")
             return request.completion(.failure(error))
@@ -218,7 +218,7 @@ extension ClusterHost {
         if disks.watchDisks() { reconciler.noteChange() }
         schedule.dropSleeping()
         schedule.awake.visit { if !$0.slot.skipsTick() { $0.tick() } }
-        for group in groups.withSnapshots { group.snapshots?.tick(in: group) }
+        groups.tickSnapshots()
         for (id, reason) in repairs.tick() { rebuild(id, because: reason) }
         scrubber.tick()
         // The turn publishes the others.

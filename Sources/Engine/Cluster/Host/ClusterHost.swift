@@ -248,7 +248,7 @@ public final class ClusterHost: HostPart {
         // A joining node replays memberships from before it was added. It must not conclude that it is no member.
         let knowsThisNode = declared.member(member.id) != nil || declared.removed.contains { $0.id == member.id }
         if knowsThisNode {
-            members.take(declared)
+            context.adopt(declared)
             membershipObserver(declared)
         }
         if isRemoved { handOver(patience: DesiredMembership.departureTime) { _ in } }

@@ -101,6 +101,18 @@ final class GroupSchedule {
         delayed.removeAll { $0.proposer.queue.releaseTime <= now }
     }
 
+    /// Before this time, no group's snapshots have anything to do on a tick.
+    private var snapshotsDue: UInt64 = 0
+
+    func noteSnapshots(dueAt time: UInt64) { snapshotsDue = min(snapshotsDue, time) }
+
+    /// Returns whether any group's snapshots are due. If so, all groups must note their times again.
+    func beginSnapshotTick(now: UInt64) -> Bool {
+        guard now >= snapshotsDue else { return false }
+        snapshotsDue = .max
+        return true
+    }
+
     func removeAll() {
         dirty = []
         awake = []

@@ -42,6 +42,7 @@ final class GroupTable: HostPart {
         all.sort { $0.id < $1.id }
         byID[group.id] = group
         if group.snapshots != nil { withSnapshots.append(group) }
+        group.snapshots?.wake()
         schedule.setGroupCount(all.count, within: inbox.memory)
         if !isSealed { noteUnsealed(group) }
         endOutage(of: group.id)
@@ -61,6 +62,11 @@ final class GroupTable: HostPart {
         context.replayReads.cancel(of: group.id)
         group.failRequests(refusal, unknown: unknown)
         if group.isInUse { leaving.append(group) }
+    }
+
+    /// Ticks the snapshot transfers and the trimmers, if any of them is due.
+    func tickSnapshots() {
+        if schedule.beginSnapshotTick(now: now) { withSnapshots.visit { $0.snapshots?.tick(in: $0) } }
     }
 
     // MARK: groups that don't run
@@ -86,8 +92,8 @@ final class GroupTable: HostPart {
 
     /// Starts the attempts to reopen groups that are due, and makes the calls whose files are free.
     func releaseFiles() {
+        if outages.isEmpty, waiters.isEmpty { return }
         for retry in outages.drainDue(now: now, isInUse: isInUse) { retry() }
-        guard !waiters.isEmpty else { return }
         let ready = waiters.filter { !isInUse($0.group) }
         waiters.removeAll { !isInUse($0.group) }
         for waiter in ready { waiter.body() }
@@ -106,7 +112,7 @@ final class GroupTable: HostPart {
     /// Lets the idle groups give their memory back, and returns all that may have done so.
     func sweep() -> [Group] {
         let swept = unswept
-        for group in swept { group.sweep() }
+        swept.visit { $0.sweep() }
         unswept.removeAll { $0.isWrittenSinceSweep == nil }
         return swept
     }

@@ -22,6 +22,9 @@ final class HostContext {
     let timer: (any WriteTimer)?
     /// The members whose disks were nearly full at the last tick.
     private(set) var lowMembers: Set<NodeID> = []
+    /// The ids of the cluster's other members and of its voters. Heartbeats read them without the lock of `members`.
+    private(set) var otherMembers: [NodeID] = []
+    private(set) var voters: [NodeID] = []
     /// The time of the current turn on the host's clock, in nanoseconds.
     private(set) var now: UInt64 = 0
     private var delayed: [(due: UInt64, body: () -> Void)] = []
@@ -43,11 +46,21 @@ final class HostContext {
         diagnostics = inbox.diagnostics
         diskBudget = inbox.diskBudget
         timer = inbox.timer
+        copyMembers()
+    }
+
+    /// See ``MembershipTable/take(_:)``.
+    func adopt(_ membership: ClusterMembership) {
+        members.take(membership)
+        copyMembers()
+    }
+
+    private func copyMembers() {
+        let current = members.current
+        (otherMembers, voters) = (current.members.map(\.member.id).filter { $0 != member.id }, current.voters)
     }
 
     func member(_ id: NodeID?) -> Member? { id.flatMap { members.current.member($0)?.member } }
-
-    var otherMembers: [NodeID] { members.current.members.map(\.member.id).filter { $0 != member.id } }
 
     /// See ``HostInbox/isDiskLow``.
     var isDiskLow: Bool { inbox.isDiskLow.load(ordering: .relaxed) }

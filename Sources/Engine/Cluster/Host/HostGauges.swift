@@ -38,10 +38,10 @@ final class HostGauges: HostPart {
     func refresh() {
         var waiting = router.parked.commandCount + router.forwarded.commandCount
         var bytes = 0
-        for group in schedule.awake {
+        schedule.awake.visit { group in
             waiting += group.proposer.queue.commandCount + group.proposer.writes.count
             waiting += group.reads.queue.confirmingCount
-            if group.core.role == .leader { bytes += group.core.bytesInFlight }
+            if group.core.role == .leader { bytes += group.ask { $0.bytesInFlight } }
         }
         context.counters.waitingRequests.store(UInt64(waiting), ordering: .relaxed)
         context.counters.bytesInFlight.store(UInt64(bytes), ordering: .relaxed)
@@ -66,12 +66,12 @@ final class HostGauges: HostPart {
     }
 
     private func refreshPeerBytes() {
-        let members = context.members.current.members.map(\.member)
+        let members = context.members.current.members
         let sent = outbox.bytesSent
         context.counters.peerBytes.withLock { counts in
             for (peer, bytes) in sent {
-                guard let member = members.first(where: { $0.id == peer }) else { continue }
-                counts[member.name] = bytes
+                guard let place = members.firstIndex(where: { $0.member.id == peer }) else { continue }
+                counts[members[place].member.name] = bytes
             }
         }
     }
@@ -85,7 +85,7 @@ final class HostGauges: HostPart {
             let missing = group.target(orElse: desired.target).voters.filter { node in
                 if node == group.core.id { return false }
                 guard group.core.configuration.voters.contains(node), liveness.isAlive(node) else { return true }
-                return (group.core.matchIndex(of: node) ?? 0) < expected
+                return (group.ask { $0.matchIndex(of: node) } ?? 0) < expected
             }
             if !missing.isEmpty { behind[group.id] = missing }
             next[group.id] = group.core.commitIndex

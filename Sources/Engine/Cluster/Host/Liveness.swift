@@ -80,10 +80,9 @@ final class Liveness: HostPart {
 
     /// Reports the loss and the return of a majority of the cluster's voters.
     func watchQuorum() {
+        guard context.voters.count > 1, let hasQuorum = peers.quorumChange(voters: context.voters, own: member.id)
+        else { return }
         let voters = context.members.current.members.filter { $0.role == .voter }.map(\.member)
-        guard voters.count > 1, let hasQuorum = peers.quorumChange(voters: voters.map(\.id), own: member.id) else {
-            return
-        }
         context.counters.hearsMajority.store(hasQuorum, ordering: .relaxed)
         let silent = voters.filter { !isAlive($0.id) }.map(\.name)
         let heard = "\(voters.count - silent.count) of \(voters.count) voters are heard"
@@ -183,15 +182,18 @@ final class Liveness: HostPart {
 
     /// Measures how far the replicas are behind, and tells the peers when this node begins or ceases to lag.
     func watchLag() {
-        var (behind, longest): ([GroupID], UInt64) = ([], 0)
-        for group in schedule.awake + lagging.compactMap({ groups[$0] }).filter({ !$0.slot.isAwake }) {
+        var longest: UInt64 = 0
+        func isBehind(_ group: Group) -> Bool {
             group.measureLag()
-            guard !group.lag.isEmpty else { continue }
-            behind.append(group.id)
+            guard !group.lag.isEmpty else { return false }
             // A partition applies at no cost, so its lag says nothing about the node's other groups.
             if group.machine.replay == .everyEntry { longest = max(longest, group.lag.nanoseconds) }
+            return true
         }
-        lagging = behind
+        // Measuring may wake a group, so this comes first.
+        let awake = schedule.awake
+        lagging.removeAll { groups[$0].map { $0.slot.isAwake || !isBehind($0) } ?? true }
+        awake.visit { if isBehind($0) { lagging.append($0.id) } }
         context.counters.applyLagMilliseconds.store(longest / 1_000_000, ordering: .relaxed)
         let isLagging = longest >= ApplyLag.noticeable || stalls.isStorageStalled || stalls.isMaintenanceStalled
         if exchange(&lags, with: isLagging) != isLagging {

@@ -37,7 +37,7 @@ public struct ReplicationProgress: Sendable, Hashable {
             guard group.core.role == .leader else { continue }
             let last = group.core.lastIndex
             for node in group.core.configuration.voters + group.core.configuration.learners where node != own {
-                let confirmed = group.core.matchIndex(of: node) ?? 0
+                let confirmed = group.ask { $0.matchIndex(of: node) } ?? 0
                 // A new leader does not know its followers' positions yet.
                 if confirmed == 0, group.core.isProbing(node), isAlive(node) { continue }
                 behind[node, default: 0] += last - min(last, confirmed)

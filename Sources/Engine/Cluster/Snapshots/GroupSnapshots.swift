@@ -8,7 +8,9 @@ import SegmentedLog
 final class GroupSnapshots {
     private let context: HostContext
     /// Before this time on the host's clock, a tick finds nothing to do.
-    private var nextTick: UInt64 = 0
+    private var nextTick: UInt64 = 0 {
+        didSet { context.schedule.noteSnapshots(dueAt: nextTick) }
+    }
     private let log: LogPipeline
     let source: SnapshotSource
     private(set) var sender: SnapshotSender
@@ -64,7 +66,7 @@ final class GroupSnapshots {
     /// Drives the transfers' timers and the trimmer.
     func tick(in group: Group) {
         // There may be thousands of groups, and few of them send or receive a snapshot.
-        guard context.now >= nextTick else { return }
+        guard context.now >= nextTick else { return context.schedule.noteSnapshots(dueAt: nextTick) }
         defer { nextTick = isIdle ? trimmer.nextCheck : 0 }
         if group.core.isAsleep, idleAt == group.applier.applied, !needsDiskSpace, !isLogDamaged {
             trimmer.postpone(now: context.now)
@@ -207,8 +209,11 @@ final class GroupSnapshots {
     /// The first entry that a live member needs from this leader, among the log's last `bytes`.
     private func firstNeededByLive(of group: Group, within bytes: UInt64, except skipped: [NodeID] = []) -> LogIndex {
         guard group.core.role == .leader else { return .max }
-        let live = group.core.progress.filter { $0.id != group.core.id && $0.recentActive && !skipped.contains($0.id) }
-        return max(live.map { $0.match + 1 }.min() ?? .max, log.file.index(leaving: bytes))
+        var first = LogIndex.max
+        for member in group.core.progress where member.recentActive && member.id != group.core.id {
+            if !skipped.contains(member.id) { first = min(first, member.match + 1) }
+        }
+        return max(first, log.file.index(leaving: bytes))
     }
 
     private var needsDiskSpace: Bool { context.diskBudget.isTight || context.diskBudget.isAnyMemberLow }
