@@ -4,6 +4,7 @@ import Base
 import Raft
 import SegmentedLog
 import SuiteTraits
+import Synchronization
 import Testing
 
 @testable import Cluster
@@ -56,5 +57,17 @@ import Testing
         let last = inbox.drain()
         #expect(groups(last.bulk) == [4] && last.isAll)
         #expect(inbox.prepareToSleep())
+    }
+
+    @Test func aClosedInboxRefundsTheProposalsThatItRefuses() {
+        let inbox = HostInbox {}
+        let (queued, late) = (Answer<UInt64>(), Answer<UInt64>())
+        inbox.deliver([.propose(.keyValue, Proposal(payload: [1], completion: queued.completion))])
+        let charged = inbox.counters.clientBytes.load(ordering: .relaxed)
+        inbox.close()
+        inbox.post(.propose(.keyValue, Proposal(payload: [2], completion: late.completion)))
+        let left = inbox.counters.clientBytes.load(ordering: .relaxed)
+        #expect(charged == Proposal.overheadBytes + 1 && left == 0)
+        #expect(queued.result != nil && late.result != nil)
     }
 }

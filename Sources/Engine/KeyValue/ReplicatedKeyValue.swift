@@ -184,7 +184,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
         }
         var request = ReadRequest(mode, completion: completion)
         request.count = UInt64(reads)
-        inbox.deliver([.read(.keyValue, request)])
+        inbox.deliver(.read(.keyValue, request))
     }
 
     package func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {

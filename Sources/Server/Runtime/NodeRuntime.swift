@@ -284,7 +284,7 @@ private final class RuntimeEnvironment: HostEnvironment {
 
     func submit(_ task: ApplyTask) {
         let inbox = inbox
-        applying.run { inbox.deliver([.applied(task.perform())], lane: .control) }
+        applying.run { inbox.deliver(.applied(task.perform()), lane: .control) }
     }
 
     func submit(_ task: SnapshotTask) {
