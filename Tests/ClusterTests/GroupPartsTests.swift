@@ -43,13 +43,28 @@ import Testing
     }
 }
 
+extension PendingWrites {
+    /// Adds the proposals of one entry.
+    fileprivate mutating func append(_ index: UInt64, term: UInt64, _ answers: [Answer<UInt64>]) {
+        for (offset, answer) in answers.enumerated() {
+            append(
+                Proposal(payload: [], completion: answer.completion).accepted(at: 0, timeout: 100),
+                at: WritePlace(index: index, term: term, offset: UInt64(offset)))
+        }
+    }
+
+    fileprivate mutating func drain(through index: UInt64 = .max) -> [(place: WritePlace, proposal: Proposal)] {
+        var drained: [(place: WritePlace, proposal: Proposal)] = []
+        while let write = popFirst(through: index) { drained.append(write) }
+        return drained
+    }
+}
+
 @Suite(.shared) struct PendingWritesTests {
-    private func entry(_ index: UInt64, term: UInt64, _ answers: [Answer<UInt64>]) -> PendingWrites.Entry {
-        PendingWrites.Entry(
-            index: index, term: term,
-            proposals: answers.enumerated().map { offset, answer in
-                (UInt64(offset), Proposal(payload: [], completion: answer.completion).accepted(at: 0, timeout: 100))
-            })
+    private func answer(_ index: UInt64, term: UInt64, _ answers: [Answer<UInt64>], after applied: AppliedEntry) {
+        var writes = PendingWrites()
+        writes.append(index, term: term, answers)
+        for (place, proposal) in writes.drain() { _ = proposal.answer(at: place, after: applied) }
     }
 
     private func applied(_ index: UInt64, term: UInt64, answers: [Result<UInt64, RequestError>] = []) -> AppliedEntry {
@@ -59,25 +74,25 @@ import Testing
     @Test func eachProposerIsAnsweredOnceWithItsOwnPlace() {
         var writes = PendingWrites()
         let answers = (0..<3).map { _ in Answer<UInt64>() }
-        writes.append(entry(5, term: 2, answers))
+        writes.append(5, term: 2, answers)
         expectTrue(writes.count == 3 && writes.drain(through: 4).isEmpty)
         let drained = writes.drain(through: 5)
         expectTrue(writes.isEmpty && writes.count == 0)
-        expectTrue(drained.map { $0.answer(applied(5, term: 2)) } == [3])
+        expectTrue(drained.map { $0.proposal.answer(at: $0.place, after: applied(5, term: 2)) } == [1, 1, 1])
         expectTrue(answers.map(\.result) == [.success(40), .success(41), .success(42)])
     }
 
     @Test func answersOfTheMachineGoBeforePlaces() {
         let answers = (0..<2).map { _ in Answer<UInt64>() }
-        _ = entry(5, term: 2, answers).answer(applied(5, term: 2, answers: [.success(7), .success(1)]))
+        answer(5, term: 2, answers, after: applied(5, term: 2, answers: [.success(7), .success(1)]))
         expectTrue(answers.map(\.result) == [.success(7), .success(1)])
     }
 
     /// Two cases: another leader overwrote the entry, and the applied index jumped past it.
     @Test func whatBecameOfAnEntryIsToldTruthfully() {
         let (overwritten, passedOver) = (Answer<UInt64>(), Answer<UInt64>())
-        _ = entry(5, term: 2, [overwritten]).answer(applied(5, term: 3))
-        _ = entry(5, term: 2, [passedOver]).answer(applied(9, term: 2))
+        answer(5, term: 2, [overwritten], after: applied(5, term: 3))
+        answer(5, term: 2, [passedOver], after: applied(9, term: 2))
         guard case .unavailable? = overwritten.error, case .unknown? = passedOver.error else {
             Issue.record("\(String(describing: overwritten.result)), \(String(describing: passedOver.result))")
             return
@@ -86,20 +101,32 @@ import Testing
 
     @Test func writesBeyondANewLeadersFirstEntryAreKnownToBeLost() {
         var writes = PendingWrites()
-        for index in UInt64(5)...7 { writes.append(entry(index, term: 1, [Answer()])) }
-        writes.append(entry(6, term: 3, [Answer()]))
-        expectTrue(writes.drainOverwritten(by: 1).isEmpty)
-        expectTrue(writes.drain(through: 5).map(\.index) == [5])
-        expectTrue(writes.drainOverwritten(by: 2).map(\.index) == [6, 7])
-        expectTrue(writes.count == 1 && writes.drain().map(\.term) == [3])
+        let answers = (0..<3).map { _ in Answer<UInt64>() }
+        for index in 5...7 { writes.append(UInt64(index), term: 1, [answers[index - 5]]) }
+        writes.append(6, term: 3, [Answer()])
+        expectTrue(writes.drainOverwritten(by: 1)?.isEmpty == true)
+        expectTrue(writes.drain(through: 5).map(\.place.index) == [5])
+        writes.drainOverwritten(by: 2)?.fail(Proposal.overwritten)
+        expectTrue(answers.map(\.error) == [nil, Proposal.overwritten, Proposal.overwritten])
+        expectTrue(writes.count == 1 && writes.drain().map(\.place.term) == [3])
     }
 
     @Test func entriesOfAnEarlierLeadershipKeepTheOrderOfTheLog() {
         var writes = PendingWrites()
-        writes.append(entry(8, term: 2, [Answer()]))
-        writes.append(entry(6, term: 4, [Answer()]))
-        expectTrue(writes.drain(through: 7).map(\.index) == [6])
-        expectTrue(writes.drain().map(\.index) == [8])
+        writes.append(5, term: 2, [Answer()])
+        writes.append(8, term: 2, [Answer(), Answer()])
+        expectTrue(writes.drain(through: 5).count == 1)
+        writes.append(6, term: 4, [Answer()])
+        expectTrue(writes.drain(through: 7).map(\.place.index) == [6])
+        expectTrue(writes.drain().map { [$0.place.index, $0.place.offset] } == [[8, 0], [8, 1]])
+    }
+
+    @Test func aWriteThatHasTimedOutKeepsOnlyItsPlace() {
+        var writes = PendingWrites()
+        writes.append(5, term: 2, [Answer(), Answer()])
+        expectTrue(writes.drainExpired(now: 99).isEmpty && writes.drainExpired(now: 100).count == 2)
+        expectTrue(writes.count == 0 && !writes.isEmpty)
+        expectTrue(writes.drain(through: 5).isEmpty && writes.isEmpty)
     }
 }
 

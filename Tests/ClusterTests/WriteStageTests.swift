@@ -64,18 +64,19 @@ private final class RecordingTimer: WriteTimer {
     }
 
     @Test(arguments: [(5, [1, 2, 2, 4]), (2, [1, 2, 0, 6])] as [(UInt64, [UInt64])])
-    func replicationIsTheWaitBeyondTheLeadersDisk(committed: UInt64, expected: [UInt64]) {
+    func replicationIsTheWaitBeyondTheLeadersDisk(committed: UInt64, expected: [UInt64]) throws {
         func time(_ milliseconds: UInt64) -> UInt64 { 1 + milliseconds * 1_000_000 }
         var (writes, proposal) = (PendingWrites(), Proposal(payload: []) { _ in })
         proposal.arrival = time(0)
         for index: LogIndex in 1...2 {
-            writes.append(.init(index: index, term: 1, proposals: [], times: EntryTimes(proposed: time(1))))
+            writes.append(proposal, at: WritePlace(index: index, term: 1, times: EntryTimes(proposed: time(1))))
         }
         writes.noteDurable(through: 1, at: time(3))
         writes.noteCommitted(through: 1, at: time(committed))
         writes.noteDurable(through: 2, at: time(7))
         writes.noteCommitted(through: 2, at: time(8))
-        timer.record(proposal, of: Self.partition, writes.drain(through: 1)[0].times, end: time(9))
+        let write = writes.popFirst(through: 1)
+        timer.record(proposal, of: Self.partition, try #require(write).place.times, end: time(9))
         #expect(sums == expected)
     }
 }

@@ -45,7 +45,7 @@ final class Applier {
         let before = applied
         waitsForStore = false
         guard before < target, !isWorking, group.snapshots?.expectsInstall != true else { return false }
-        let isStoreBehind = isStoreBehind(in: group)
+        let (isStoreBehind, kind) = (isStoreBehind(in: group), machine.frameKind)
         var bytes = 0
         var rest: CommittedEntry?
         while applied < target, bytes < Self.bytesPerTurn {
@@ -53,11 +53,11 @@ final class Applier {
                 fetchCommitted(from: applied + 1, through: target, in: group)
                 break
             }
-            if isStoreBehind, entry.header.kind == machine.frameKind {
+            if isStoreBehind, entry.header.kind == kind {
                 waitsForStore = true
                 break
             }
-            guard entry.header.kind != machine.frameKind || machine.appliesInMemory(entry, after: bytes) else {
+            guard entry.header.kind != kind || machine.appliesInMemory(entry, after: bytes) else {
                 rest = entry
                 break
             }
@@ -80,8 +80,8 @@ final class Applier {
     /// A leader's own entries never wait, because it stops proposing instead. Nor do any while the disk is nearly full:
     /// the store may then be unable to flush until a deletion is applied.
     private func isStoreBehind(in group: Group) -> Bool {
-        guard machine.needsBackpressure, !context.isDiskLow else { return false }
-        return group.core.role != .leader || group.core.term(at: applied + 1) != group.core.term
+        if group.core.role == .leader, group.ask({ $0.term(at: applied + 1) == $0.term }) { return false }
+        return machine.needsBackpressure && !context.isDiskLow
     }
 
     private func committedEntry(at index: LogIndex) -> CommittedEntry? {
@@ -101,7 +101,7 @@ final class Applier {
         }
         let result = try machine.apply(entry)
         advance(to: entry.index)
-        group.proposer.answer(AppliedEntry(entry, result: result, of: machine))
+        if !group.proposer.writes.isEmpty { group.proposer.answer(AppliedEntry(entry, result: result, of: machine)) }
         wakeWaiters()
     }
 

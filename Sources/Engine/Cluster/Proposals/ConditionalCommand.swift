@@ -20,9 +20,9 @@ package struct ConditionalCommand {
     }
 
     /// Nil if the payload has no condition.
-    init?(_ payload: [UInt8], for group: GroupID) {
+    init?(_ payload: borrowing [UInt8], for group: GroupID) {
         guard group == .controller, payload.first == Self.tag else { return nil }
-        var reader = ByteReader(payload.dropFirst())
+        var reader = ByteReader((copy payload).dropFirst())
         guard let previous = reader.read(UInt64.self) else { return nil }
         self.init(Array(reader.rest), behind: previous)
     }

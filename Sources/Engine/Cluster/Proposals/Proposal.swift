@@ -54,6 +54,8 @@ public struct Proposal: Sendable {
     var eachCompletion: (@Sendable (Result<[CommandAnswer], RequestError>) -> Void)?
     /// The account charged with the proposal's bytes until it is answered.
     private var account: WriteAccount?
+    /// The payload may be replaced or handed to the log before the answer, so its size does not tell the refund.
+    private var chargedBytes: Int = 0
     /// Nanoseconds that a proposal which can't be forwarded waits for a leader to be known before it is refused.
     public var leaderPatience: UInt64
     /// The time on the host's clock at which the proposal times out; set when the host accepts it.
@@ -85,20 +87,11 @@ public struct Proposal: Sendable {
     /// Bytes charged in addition to the payload, for the memory of the waiting request.
     static let overheadBytes = 256
 
-    /// The payload size that was charged; nil means the current size.
-    private var countedPayload: Int?
-    var countedBytes: Int { (countedPayload ?? payload.count) + Self.overheadBytes }
+    /// The bytes to charge to the node's budget for unanswered proposals.
+    var countedBytes: Int { payload.count + Self.overheadBytes }
 
-    /// Charges the proposal to the node's budget for unanswered proposals; nil if the budget is exhausted.
-    func admitted(by account: WriteAccount) -> Proposal? {
-        guard account.admit(countedBytes) else { return nil }
-        var proposal = self
-        proposal.account = account
-        return proposal
-    }
-
-    /// Records that the inbox has charged ``countedBytes`` to `account`, so that the answer refunds them.
-    mutating func noteCharged(to account: WriteAccount) { self.account = account }
+    /// Records that ``countedBytes`` were charged to `account`, so that the answer refunds them.
+    mutating func noteCharged(to account: WriteAccount) { (self.account, chargedBytes) = (account, countedBytes) }
 
     /// Creates a proposal whose `operations` commands each get an answer of their own, with bytes.
     ///
@@ -129,7 +122,7 @@ public struct Proposal: Sendable {
         eachCompletion(.success(answers))
     }
 
-    private func refund() { account?.refund(countedBytes) }
+    private func refund() { account?.refund(chargedBytes) }
 
     /// The proposal in the form that older members can read, when it has one.
     var older: Proposal? {
@@ -138,146 +131,32 @@ public struct Proposal: Sendable {
         proposal.payload = olderForm
         proposal.olderForm = nil
         proposal.requiredLevel = 0
-        // The answer must release the size that was charged, not the size of the older form.
-        proposal.countedPayload = payload.count
-        return proposal
-    }
-
-    /// A proposal for the controller as it enters the log: without its ``ConditionalCommand``'s condition.
-    var unconditional: Proposal {
-        guard let conditional = ConditionalCommand(payload, for: .controller) else { return self }
-        var proposal = self
-        proposal.payload = conditional.command
-        proposal.countedPayload = countedPayload ?? payload.count
         return proposal
     }
 
     /// The proposal with its deadlines.
-    func accepted(at now: UInt64, timeout: UInt64) -> Proposal {
-        var proposal = self
-        proposal.deadline = now + timeout
-        proposal.leaderDeadline = now + min(leaderPatience, timeout)
-        return proposal
+    consuming func accepted(at now: UInt64, timeout: UInt64) -> Proposal {
+        deadline = now + timeout
+        leaderDeadline = now + min(leaderPatience, timeout)
+        return self
     }
 }
 
 extension [Proposal] {
-    var commandCount: Int { reduce(0) { $0 + $1.commandCount } }
+    var commandCount: Int { indices.reduce(0) { $0 + self[$1].commandCount } }
 
     func fail(_ error: RequestError) {
         for proposal in self { proposal.answer(.failure(error)) }
     }
-}
 
-/// Proposed entries whose proposers wait for them to be applied, in log order. The caller answers after draining,
-/// because a proposer's callback may submit its next request at once.
-struct PendingWrites {
-    /// One entry, with the place of each proposal's first answer in it.
-    struct Entry {
-        var index: LogIndex
-        var term: Term
-        var proposals: [(offset: UInt64, proposal: Proposal)]
-        var times: EntryTimes = EntryTimes()
-
-        var commandCount: Int { proposals.indices.reduce(0) { $0 + proposals[$1].proposal.commandCount } }
-    }
-
-    private var entries: [Entry] = []
-    private var appliedTerm: Term = 0
-    /// Commands that wait, of all entries.
-    private(set) var count = 0
-
-    var isEmpty: Bool { entries.isEmpty }
-
-    /// Adds an entry. Overwritten proposals from an earlier term may still wait at this index or later. Their outcome
-    /// is known once their indexes or an entry of a later term are applied.
-    mutating func append(_ entry: Entry) {
-        let isBehind = entries.last.map { $0.index < entry.index } ?? true
-        entries.append(entry)
-        count += entry.commandCount
-        if !isBehind { entries.sort { ($0.index, $0.term) < ($1.index, $1.term) } }
-    }
-
-    mutating func releaseCapacity() { if entries.isEmpty { entries = [] } }
-
-    /// Notes when the entries up to an index reached this node's disk. Earlier notes stay.
-    mutating func noteDurable(through index: LogIndex, at time: UInt64) {
-        for place in entries.indices.reversed() where entries[place].index <= index {
-            guard entries[place].times.durable == 0 else { return }
-            entries[place].times.durable = time
+    /// Asks about each proposal once, in order, and keeps those for which `isKept` is true. It lends them by address,
+    /// because each copy would count all their references.
+    mutating func keep(where isKept: (inout Proposal) -> Bool) {
+        var kept = 0
+        for position in indices where isKept(&self[position]) {
+            if kept < position { swapAt(kept, position) }
+            kept += 1
         }
-    }
-
-    /// Notes when the entries up to an index were committed. Earlier notes stay.
-    mutating func noteCommitted(through index: LogIndex, at time: UInt64) {
-        for place in entries.indices.reversed() where entries[place].index <= index {
-            guard entries[place].times.committed == 0 else { return }
-            entries[place].times.committed = time
-        }
-    }
-
-    /// Takes out the entries up to an index, all of them by default.
-    mutating func drain(through index: LogIndex = .max) -> [Entry] {
-        guard let first = entries.first, first.index <= index else { return [] }
-        let drained = Array(entries.prefix { $0.index <= index })
-        entries.removeFirst(drained.count)
-        count -= drained.reduce(0) { $0 + $1.commandCount }
-        assert(entries.isEmpty ? count == 0 : count >= 0, "the count follows the entries")
-        return drained
-    }
-
-    /// Takes out the entries of terms before that of an applied entry, once those up to its index are drained. Terms
-    /// never fall along a log, so none of them can be committed any more.
-    mutating func drainOverwritten(by term: Term) -> [Entry] {
-        guard term > appliedTerm else { return [] }
-        appliedTerm = term
-        let overwritten = entries.filter { $0.term < term }
-        entries.removeAll { $0.term < term }
-        count -= overwritten.reduce(0) { $0 + $1.commandCount }
-        return overwritten
-    }
-
-    /// Takes out the proposals whose time is over; their entries may still be applied.
-    mutating func drainExpired(now: UInt64) -> [Proposal] {
-        var expired: [Proposal] = []
-        for position in entries.indices where entries[position].proposals.contains(where: { $0.1.deadline <= now }) {
-            expired += entries[position].proposals.map(\.proposal).filter { $0.deadline <= now }
-            entries[position].proposals.removeAll { $0.proposal.deadline <= now }
-        }
-        count -= expired.commandCount
-        return expired
-    }
-}
-
-extension PendingWrites.Entry {
-    /// Answers the proposers once their index or a later one is applied. The applied entry may come from another
-    /// leader.
-    /// - Returns: the number of commands acknowledged as committed.
-    func answer(_ applied: AppliedEntry) -> UInt64 {
-        guard index == applied.index else {
-            fail(.unknown("the entry was skipped in a replay of the log"))
-            return 0
-        }
-        guard term == applied.term else {
-            // A committed entry of another leader stands at its index, so this one can never be committed.
-            failAsOverwritten()
-            return 0
-        }
-        var committed: UInt64 = 0
-        for (offset, proposal) in proposals {
-            if case .success = applied.result { committed += UInt64(proposal.operations) }
-            if proposal.eachCompletion == nil {
-                proposal.answer(applied.result(at: offset))
-            } else {
-                proposal.answer(each: applied.answers(from: offset, count: proposal.operations))
-            }
-        }
-        return committed
-    }
-
-    func failAsOverwritten() { fail(.unavailable("leadership changed; the write was not applied")) }
-
-    func fail(_ error: RequestError) {
-        for (_, proposal) in proposals { proposal.answer(.failure(error)) }
+        if kept < count { removeLast(count - kept) }
     }
 }

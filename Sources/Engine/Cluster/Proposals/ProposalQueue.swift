@@ -27,27 +27,27 @@ struct ProposalQueue {
     /// The size of the oldest proposal.
     var firstBytes: Int { waiting.isEmpty ? 0 : waiting[0].payload.count }
 
-    mutating func append(_ proposal: Proposal) { waiting.append(proposal) }
+    mutating func append(_ proposal: consuming Proposal) { waiting.append(proposal) }
 
     /// Adds proposals that are older than all that wait.
     mutating func putInFront(_ proposals: [Proposal]) { waiting.insert(contentsOf: proposals, at: 0) }
 
-    mutating func drain() -> [Proposal] {
-        defer { waiting = [] }
-        return waiting
-    }
+    mutating func releaseCapacity() { if waiting.isEmpty { waiting = [] } }
 
-    /// Takes out the first proposal, and those after it that stay within `bytes`.
-    mutating func drain(upTo bytes: Int) -> [Proposal] {
+    mutating func drain() -> [Proposal] { exchange(&waiting, with: []) }
+
+    /// Moves the first proposal, and those after it that stay within `bytes`, into an empty list.
+    mutating func drain(upTo bytes: Int = .max, into due: inout [Proposal]) {
+        assert(due.isEmpty, "no proposal enters the queue by the swap")
         var (count, sum) = (0, 0)
         while count < waiting.count {
             sum += waiting[count].payload.count
             if sum > bytes, count > 0 { break }
             count += 1
         }
-        if count == waiting.count { return drain() }
-        defer { waiting.removeFirst(count) }
-        return Array(waiting[..<count])
+        if count == waiting.count { return swap(&waiting, &due) }
+        due.append(contentsOf: waiting[..<count])
+        waiting.removeFirst(count)
     }
 
     /// Takes out the proposals for which `isOut` is true.
@@ -87,8 +87,8 @@ struct ProposalQueue {
     }
 
     /// Whether the proposals must wait for the end of a reservation. Once that has come, it is the first.
-    mutating func awaitsReservation(now: UInt64, of machine: any ReservingMachine) -> Bool {
-        guard let (number, until) = reserved else { return false }
+    mutating func awaitsReservation(now: UInt64, of machine: (any ReservingMachine)?) -> Bool {
+        guard let (number, until) = reserved, let machine else { return false }
         let end = drain { machine.reservation(in: $0.payload) == .end(number) }
         guard !end.isEmpty || until <= now else { return true }
         putInFront(end)
@@ -98,14 +98,17 @@ struct ProposalQueue {
 
     /// Begins the first reservation that the drained proposals ask for, and returns whether there is one. It goes last,
     /// and the other reservations go back, so that no write waits for more than one.
-    mutating func beginReservation(in due: inout [Proposal], now: UInt64, of machine: any ReservingMachine) -> Bool {
-        func number(_ proposal: Proposal) -> UInt64? {
-            if case .begin(let number)? = machine.reservation(in: proposal.payload) { number } else { nil }
+    mutating func beginReservation(in due: inout [Proposal], now: UInt64, of machine: (any ReservingMachine)?) -> Bool {
+        guard let machine else { return false }
+        func number(_ payload: [UInt8]) -> UInt64? {
+            if case .begin(let number)? = machine.reservation(in: payload) { number } else { nil }
         }
-        guard let first = due.lazy.compactMap(number).first else { return false }
+        guard let place = due.indices.first(where: { number(due[$0].payload) != nil }),
+            let first = number(due[place].payload)
+        else { return false }
         assert(reserved == nil, "reservations never overlap")
-        let beginnings = due.filter { number($0) != nil }
-        due = due.filter { number($0) == nil } + beginnings.prefix(1)
+        let beginnings = due.filter { number($0.payload) != nil }
+        due = due.filter { number($0.payload) == nil } + beginnings.prefix(1)
         putInFront(Array(beginnings.dropFirst()))
         reserved = (first, now + Reservation.nanosecondsMax)
         return true

@@ -15,6 +15,7 @@ final class ProposalRouter: HostPart {
     private let fence: FeatureFence
     let parked: ParkedProposals
     private(set) var forwarded: ForwardedProposals
+    private var batch: ProposalBatch = ProposalBatch()
     /// Makes the relays take turns, as one of them may not reach the leader either.
     private var relayCount: Int = 0
 
@@ -25,12 +26,12 @@ final class ProposalRouter: HostPart {
     }
 
     /// Accepts a proposal of this node or of its clients, and starts its timeout.
-    func accept(_ proposal: Proposal, for id: GroupID) {
+    func accept(_ proposal: consuming Proposal, for id: GroupID) {
         if proposal.findsLeader { return findLeader(for: proposal, of: id) }
         guard let leader = proposal.addressee else {
             return enqueue(proposal.accepted(at: now, timeout: settings.requestTimeout), for: id)
         }
-        let proposal = proposal.accepted(at: now, timeout: min(settings.requestTimeout, Proposal.addressedTimeout))
+        proposal = proposal.accepted(at: now, timeout: min(settings.requestTimeout, Proposal.addressedTimeout))
         if leader == member.id {
             enqueue(proposal, for: id)
         } else if environment.canReach(leader), !liveness.peers.isInDoubt(leader, now: now) {
@@ -63,13 +64,15 @@ final class ProposalRouter: HostPart {
             && !liveness.peers.isPassedOver(peer, now: now)
     }
 
-    private func enqueue(_ proposal: Proposal, for id: GroupID) {
+    private func enqueue(_ proposal: consuming Proposal, for id: GroupID) {
         guard let group = groups[id] else {
             if let outage = groups.outages.outage(of: id) { return proposal.answer(.failure(outage.error)) }
             return parked.append(proposal, for: id)
         }
-        if fence.refuseIfUnsupported(proposal) { return }
-        let proposal = fence.orOlderForm(proposal)
+        if fence.isFenced(proposal) {
+            if fence.refuseIfUnsupported(proposal) { return }
+            proposal = fence.orOlderForm(proposal)
+        }
         if fence.isFenced(proposal) || parked.blocks(proposal, of: id) { return parked.append(proposal, for: id) }
         group.proposer.enqueue(proposal)
         schedule.touch(group)
@@ -81,8 +84,10 @@ final class ProposalRouter: HostPart {
         guard !group.proposer.queue.isEmpty, !forwarded.mustKeepOrder(group.id, leader: group.core.leader) else {
             return
         }
-        let returned = group.proposer.proposeWaiting(in: group)
-        parked.prepend(returned, for: group.id) { proposal, isBehind in
+        defer { batch.removeAll() }
+        group.proposer.proposeWaiting(in: group, batch: &batch)
+        guard !batch.proposals.isEmpty else { return }
+        parked.prepend(batch.proposals, for: group.id) { proposal, isBehind in
             !forward(proposal, to: group, mustWait: isBehind)
         }
     }
@@ -145,10 +150,11 @@ final class ProposalRouter: HostPart {
         guard groups[id] != nil || proposal.addressee ?? member.id != member.id else {
             return proposal.answer(.failure(.notLeader(leader: nil)))
         }
-        guard let admitted = proposal.admitted(by: inbox.writeAccount) else {
+        guard inbox.writeAccount.admit(proposal.countedBytes) else {
             return proposal.answer(.failure(.unavailable("too many writes are waiting on the leader; slow down")))
         }
-        accept(admitted, for: forward.group)
+        proposal.noteCharged(to: inbox.writeAccount)
+        accept(proposal, for: forward.group)
     }
 
     // MARK: answers

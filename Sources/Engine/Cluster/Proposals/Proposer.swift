@@ -5,8 +5,6 @@ import Raft
 import SegmentedLog
 
 final class Proposer {
-    /// Bytes of joined commands in one entry; a single larger command still gets an entry of its own.
-    static let joinedBytesMax: Int = 1024 * 1024
     /// Bytes of one command; a larger one is refused before it reaches the log.
     static let commandBytesMax: Int = 32 * 1024 * 1024
 
@@ -31,7 +29,7 @@ final class Proposer {
 
     // MARK: the queue
 
-    func enqueue(_ proposal: Proposal) { queue.append(proposal) }
+    func enqueue(_ proposal: consuming Proposal) { queue.append(proposal) }
 
     /// Queues proposals that a leader has returned. They are older than those that wait, so they go first.
     func requeue(_ proposals: [Proposal]) { queue.putInFront(proposals) }
@@ -55,106 +53,86 @@ final class Proposer {
 
     // MARK: proposing
 
-    /// Proposes the queued commands. If this node does not lead, returns them instead.
-    func proposeWaiting(in group: Group) -> [Proposal] {
-        guard !queue.isEmpty else { return [] }
-        guard group.core.role == .leader else { return queue.drain() }
-        var due = group.isTransferring ? [] : drainDue(in: group)
-        if due.isEmpty { return [] }
-        due.removeAll { refuseUnreadable($0) || refuseGrowth($0) }
-        let (admitted, duplicates) = admit(due, in: group)
-        if admitted.isEmpty {
-            follow(duplicates, term: group.core.term)
-            return []
-        }
-        assert(admitted.allSatisfy { context.inbox.allows($0.requiredLevel) }, "no fenced command enters the log")
-        let entries = joined(id == .controller ? admitted.map(\.unconditional) : admitted)
-        let proposed = entries.map {
-            ProposedEntry(kind: .data, byteCount: UInt32(FrameHeader.byteCount + $0.payload.count))
-        }
+    /// Proposes the queued commands. If this node does not lead, leaves them in `batch` instead.
+    /// - Parameter batch: empty at the start.
+    func proposeWaiting(in group: Group, batch: inout ProposalBatch) {
+        guard group.core.role == .leader else { return queue.drain(into: &batch.proposals) }
+        if !group.isTransferring { drainDue(in: group, into: &batch.proposals) }
+        if batch.proposals.isEmpty { return }
+        batch.proposals.keep { !refuseUnreadable($0) && !refuseGrowth($0) }
+        let duplicates = admit(&batch.proposals, in: group)
+        if batch.proposals.isEmpty { return follow(duplicates, term: group.core.term) }
+        assert(
+            batch.proposals.allSatisfy { context.inbox.allows($0.requiredLevel) }, "no fenced command enters the log")
+        batch.join(for: id, by: machine)
         do throws(ProposalDropped) {
-            try group.propose(proposed) { first in
-                let frames = frame(entries, first: first, term: group.core.term)
-                context.diskBudget.spend(frames.byteCount)
-                return frames
-            }
+            try group.propose(batch.proposed) { first in frame(&batch, first: first, term: group.core.term) }
             follow(duplicates, term: group.core.term)
         } catch {
             machine.withdraw(from: group.core.lastIndex + 1)
-            let dropped = admitted + duplicates.map(\.proposal)
+            batch.proposals += duplicates.map(\.proposal)
             switch error {
-            case .notLeader: return dropped
-            case .transferring: dropped.fail(.unavailable("leadership is being handed over; try again"))
-            case .overloaded: dropped.fail(.unavailable("too many writes wait for a quorum; slow down"))
+            case .notLeader: return
+            case .transferring: batch.proposals.fail(.unavailable("leadership is being handed over; try again"))
+            case .overloaded: batch.proposals.fail(.unavailable("too many writes wait for a quorum; slow down"))
             }
+            batch.removeAll()
         }
-        return []
     }
 
-    /// Takes the proposals out of the queue that need not wait for the store, for the disk or for each other.
-    private func drainDue(in group: Group) -> [Proposal] {
-        var due: [Proposal] = []
+    /// Takes the proposals out of the queue that need not wait for the store, for the disk or for each other. The next
+    /// tick tries the rest again.
+    private func drainDue(in group: Group, into due: inout [Proposal]) {
         if context.diskBudget.isAnyMemberLow {
             // A refusal needs no wait.
             if context.isDiskLow { refuseGrowing(Self.diskIsLow) }
             due = queue.drain { $0.freesSpace || $0.frameKind == .prefixTrim }
         }
-        if due.isEmpty {
-            if machine.needsBackpressure { return [] }
-            let now = context.now
-            if reserving.map({ queue.awaitsReservation(now: now, of: $0) }) == true
-                || queue.isThrottled(now: now) || queue.lingers(now: now, isBusy: isBusyWriting)
-            {
-                context.schedule.delay(group)
-                return []
-            }
-            let proposable = context.logMemory.proposableBytes(in: group, first: queue.firstBytes)
-            let granted = min(group.grantedBytes, proposable)
-            if granted > 0 { due = queue.drain(upTo: granted) }
-            if !queue.isEmpty, granted == proposable {
-                queue.postpone(now: now)
-                context.schedule.delay(group)
-            }
-            if let reserving, queue.beginReservation(in: &due, now: now, of: reserving), !queue.isEmpty {
-                context.schedule.delay(group)
-            }
+        guard due.isEmpty, !machine.needsBackpressure else { return }
+        let now = context.now
+        if queue.awaitsReservation(now: now, of: reserving) || queue.isThrottled(now: now)
+            || queue.lingers(now: now, isBusy: isBusyWriting)
+        {
+            return context.schedule.delay(group)
         }
-        // The next tick tries the rest again.
-        return due
+        let proposable = context.logMemory.proposableBytes(in: group, first: queue.firstBytes)
+        let granted = min(group.grantedBytes, proposable)
+        if granted > 0 { queue.drain(upTo: granted, into: &due) }
+        if !queue.isEmpty, granted == proposable {
+            queue.postpone(now: now)
+            context.schedule.delay(group)
+        }
+        if queue.beginReservation(in: &due, now: now, of: reserving), !queue.isEmpty {
+            context.schedule.delay(group)
+        }
     }
 
-    /// Asks the state machine to admit each command. Commands that it can't judge yet go back into the queue.
-    /// - Returns: the commands to propose, and the duplicates that share the answer of a pending entry.
-    private func admit(
-        _ proposals: [Proposal], in group: Group
-    ) -> (admitted: [Proposal], duplicates: [(index: LogIndex, proposal: Proposal)]) {
+    /// Keeps the commands that the state machine admits. Those that it can't judge yet go back into the queue.
+    /// - Returns: the duplicates that share the answer of a pending entry.
+    private func admit(_ proposals: inout [Proposal], in group: Group) -> [(index: LogIndex, proposal: Proposal)] {
         var place = LogPlace(index: group.core.lastIndex + 1, term: group.core.term, baseOffset: log.nextOffset)
         var duplicates: [(index: LogIndex, proposal: Proposal)] = []
-        // Stays nil while every command is admitted, which is the common case.
-        var admitted: [Proposal]?
-        for (position, proposal) in proposals.enumerated() {
+        var postponed: [Proposal] = []
+        proposals.keep { proposal in
             let isCommand = proposal.frameKind == nil
-            let admission = isCommand ? admission(of: proposal.payload, at: place) : .propose
-            if case .propose = admission {
+            switch !postponed.isEmpty ? .wait : isCommand ? admission(of: proposal.payload, at: place) : .propose {
+            case .propose:
                 place.index += 1
                 if isCommand { place.baseOffset += UInt64(machine.recordCount(of: proposal.payload)) }
-                admitted?.append(proposal)
-                continue
-            }
-            if admitted == nil { admitted = Array(proposals[..<position]) }
-            switch admission {
-            case .propose: break
+                return true
             case .answer(let result): proposal.answer(result)
             case .refuse(let error): refuse(proposal, error, in: group)
             case .follow(let index): duplicates.append((index, proposal))
-            case .wait:
-                queue.putInFront(Array(proposals[position...]))
-                queue.postpone(now: context.now)
-                context.schedule.delay(group)
-                return (admitted ?? [], duplicates)
+            case .wait: postponed.append(proposal)
             }
+            return false
         }
-        return (admitted ?? proposals, duplicates)
+        if !postponed.isEmpty {
+            queue.putInFront(postponed)
+            queue.postpone(now: context.now)
+            context.schedule.delay(group)
+        }
+        return duplicates
     }
 
     private func admission(of payload: [UInt8], at place: LogPlace) -> Admission {
@@ -181,7 +159,7 @@ final class Proposer {
             var proposal = proposal
             // The original entry already counts these operations.
             proposal.operations = 0
-            writes.append(PendingWrites.Entry(index: index, term: term, proposals: [(0, proposal)]))
+            writes.append(proposal, at: WritePlace(index: index, term: term))
         }
     }
 
@@ -216,80 +194,43 @@ final class Proposer {
     private static let diskIsLow: RequestError = .unavailable(
         "the disk of the leader is nearly full; reads and deletions go on, and writes once there is room")
 
-    private struct JoinedEntry {
-        /// Nil means the state machine's frame kind.
-        var kind: FrameKind?
-        var payload: [UInt8]
-        /// Each proposal with the position of its first answer in the entry.
-        var proposals: [(offset: UInt64, proposal: Proposal)]
-    }
-
-    private func joined(_ proposals: [Proposal]) -> [JoinedEntry] {
-        var entries: [JoinedEntry] = []
-        var start = 0
-        while start < proposals.count {
-            var end = start
-            var bytes = 0
-            while end < proposals.count,
-                end == start
-                    || bytes + proposals[end].payload.count <= Self.joinedBytesMax
-                        && proposals[end].frameKind == nil && proposals[start].frameKind == nil
-            {
-                bytes += proposals[end].payload.count
-                end += 1
-            }
-            let run = proposals[start..<end]
-            if run.count > 1, let payload = machine.join(run.map(\.payload)) {
-                var offset: UInt64 = 0
-                var members: [(offset: UInt64, proposal: Proposal)] = []
-                members.reserveCapacity(run.count)
-                for proposal in run {
-                    members.append((offset, proposal))
-                    offset += UInt64(proposal.operations)
-                }
-                entries.append(JoinedEntry(payload: payload, proposals: members))
-            } else {
-                for proposal in run {
-                    entries.append(
-                        JoinedEntry(kind: proposal.frameKind, payload: proposal.payload, proposals: [(0, proposal)]))
-                }
-            }
-            start = end
-        }
-        return entries
-    }
-
-    /// Frames proposed entries and remembers who waits for them.
-    private func frame(_ entries: [JoinedEntry], first: LogIndex, term: Term) -> FrameBatch {
+    /// Frames the batch's entries, and moves its proposals to where they wait for their answers.
+    private func frame(_ batch: inout ProposalBatch, first: LogIndex, term: Term) -> FrameBatch {
         var frames = FrameBatch()
-        frames.reserveCapacity(bytes: entries.reduce(0) { $0 + FrameHeader.byteCount + $1.payload.count })
+        frames.reserveCapacity(bytes: batch.proposed.reduce(0) { $0 + Int($1.byteCount) })
         var offset = log.nextOffset
-        for (position, entry) in entries.enumerated() {
-            let index = first + UInt64(position)
-            var payload = entry.payload
-            let stamper = entry.kind == nil ? frameStamper : nil
-            if entry.kind == nil, stamper == nil { machine.stamp(&payload, baseOffset: offset, term: term) }
-            let records = entry.kind == nil ? machine.recordCount(of: payload) : 0
+        // An array gives up only its last element without a copy. Unsafe: a buffer reverses without copies too.
+        batch.proposals.withUnsafeMutableBufferPointer { $0.reverse() }
+        for position in batch.entries.indices {
+            let (index, next) = (first + UInt64(position), batch.proposals.count - 1)
+            let kind = batch.proposals[next].frameKind
+            var payload = batch.takePayload(ofEntry: position, place: next)
+            if kind == nil, frameStamper == nil { machine.stamp(&payload, baseOffset: offset, term: term) }
+            let records = kind == nil ? machine.recordCount(of: payload) : 0
             // Unsafe: both buffers are used only during the call.
             payload.withUnsafeBytes { payload in
                 frames.append(
-                    kind: entry.kind ?? machine.frameKind, index: index, term: term, baseOffset: offset,
+                    kind: kind ?? machine.frameKind, index: index, term: term, baseOffset: offset,
                     recordCount: records, payload: payload
-                ) { stamper?.stamp(framed: $0, records: records, baseOffset: offset, term: term) }
+                ) {
+                    if kind == nil { frameStamper?.stamp(framed: $0, records: records, baseOffset: offset, term: term) }
+                }
             }
-            let base = offset
-            for (_, proposal) in entry.proposals where proposal.wait == .appended {
-                log.whenDurable(answer: proposal, with: base, proposed: context.now)
-            }
-            let allWait = entry.proposals.allSatisfy { $0.proposal.wait == .applied }
-            let waiting = allWait ? entry.proposals : entry.proposals.filter { $0.proposal.wait == .applied }
-            if !waiting.isEmpty {
-                let times = EntryTimes(proposed: context.now)
-                writes.append(PendingWrites.Entry(index: index, term: term, proposals: waiting, times: times))
+            var place = WritePlace(index: index, term: term, times: EntryTimes(proposed: context.now))
+            for _ in 0..<batch.entries[position].proposalCount {
+                let proposal = batch.proposals.removeLast()
+                let operations = UInt64(proposal.operations)
+                if proposal.wait == .appended {
+                    log.whenDurable(answer: proposal, with: offset, proposed: context.now)
+                } else {
+                    writes.append(consume proposal, at: place)
+                }
+                place.offset += operations
             }
             offset += UInt64(records)
         }
-        return frames
+        context.diskBudget.spend(frames.byteCount)
+        return consume frames
     }
 
     // MARK: answers
@@ -300,25 +241,26 @@ final class Proposer {
 
     /// Answers the commands of an applied entry, and those that it shows to be overwritten.
     func answer(_ entry: AppliedEntry) {
-        for pending in writes.drain(through: entry.index) {
-            if let timer = context.timer, pending.index == entry.index, pending.term == entry.term {
-                let end = timer.now()
-                for place in pending.proposals.indices {
-                    timer.record(pending.proposals[place].proposal, of: id, pending.times, end: end)
-                }
+        var (end, committed): (UInt64, UInt64) = (0, 0)
+        while let (place, proposal) = writes.popFirst(through: entry.index) {
+            if let timer = context.timer, place.index == entry.index, place.term == entry.term {
+                if end == 0 { end = timer.now() }
+                timer.record(proposal, of: id, place.times, end: end)
             }
-            HostCounters.add(pending.answer(entry), to: context.counters.committedCommands)
+            committed += proposal.answer(at: place, after: entry)
         }
-        for pending in writes.drainOverwritten(by: entry.term) { pending.failAsOverwritten() }
+        HostCounters.add(committed, to: context.counters.committedCommands)
+        writes.drainOverwritten(by: entry.term)?.fail(Proposal.overwritten)
     }
 
     /// Answers "unknown" to the commands in the log up to `index`.
     func giveUp(through index: LogIndex, because reason: String) {
-        for entry in writes.drain(through: index) { entry.fail(.unknown(reason)) }
+        while let write = writes.popFirst(through: index) { write.proposal.answer(.failure(.unknown(reason))) }
     }
 
     func expire(now: UInt64, isLeader: Bool) {
-        writes.drainExpired(now: now).fail(.unknown("no quorum answered in time"))
+        if !writes.isEmpty { writes.drainExpired(now: now).fail(.unknown("no quorum answered in time")) }
+        guard !queue.isEmpty else { return }
         queue.drainExpired(now: now).fail(
             .unavailable(
                 isLeader
@@ -326,7 +268,10 @@ final class Proposer {
     }
 
     /// Frees the lists that a burst has made long.
-    func releaseCapacity() { writes.releaseCapacity() }
+    func releaseCapacity() {
+        queue.releaseCapacity()
+        writes.releaseCapacity()
+    }
 
     /// Fails the queued commands with `refusal`, and those in the log as unknown.
     func close(_ refusal: RequestError, unknown reason: String) {
