@@ -44,6 +44,10 @@ public struct Message: Hashable, Sendable {
 
     /// The message type, which determines the meaning of the other fields.
     public var kind: Kind
+    /// Whether a response refuses the request.
+    public var reject: Bool = false
+    /// A flag whose meaning depends on the kind.
+    public var force: Bool = false
     /// The sender.
     public var from: NodeID
     /// The receiver.
@@ -56,16 +60,18 @@ public struct Message: Hashable, Sendable {
     public var logTerm: Term = 0
     /// A commit index, or the recovery number in an append response.
     public var commit: LogIndex = 0
-    /// The headers of an append's entries. The host attaches their bytes.
-    public var entries: [EntryHeader] = []
-    /// Whether a response refuses the request.
-    public var reject: Bool = false
     /// In a rejected append, the last index at which the logs may agree. Other kinds reuse the field.
     public var rejectHint: LogIndex = 0
     /// A number that matches a response to its request; in a vote request, the term of entry `commit`.
     public var context: UInt64 = 0
-    /// A flag whose meaning depends on the kind.
-    public var force: Bool = false
+    /// The storage of ``entries``. Reading it allocates nothing.
+    package var headers: EntryHeaders = EntryHeaders()
+
+    /// The headers of an append's entries. The host attaches their bytes.
+    public var entries: [EntryHeader] {
+        get { headers.array }
+        set { headers = EntryHeaders(newValue) }
+    }
 
     /// Creates a message whose other fields are zero or empty.
     public init(_ kind: Kind, from: NodeID, to: NodeID, term: Term) {

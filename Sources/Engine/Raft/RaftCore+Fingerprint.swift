@@ -96,7 +96,7 @@ extension Message {
         print.add(link << 2 | (reject ? 2 : 0) | (force ? 1 : 0))
         print.add(term << 48 | logTerm << 32 | index << 16 | commit)
         print.add(rejectHint << 32 | context)
-        for entry in entries { entry.add(to: &print) }
+        for entry in headers { entry.add(to: &print) }
     }
 }
 

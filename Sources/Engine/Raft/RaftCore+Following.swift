@@ -14,7 +14,7 @@ extension RaftCore {
             reject(message, &ready)
             return
         }
-        let proven = message.index + UInt64(message.entries.count)
+        let proven = message.index + UInt64(message.headers.count)
         appendMissing(message, &ready)
         let bound = Mutant.isOn(.commitPastProof) ? lastIndex : proven
         advanceCommit(to: min(message.commit, bound), &ready)
@@ -28,11 +28,11 @@ extension RaftCore {
     private func uncommittedPart(of message: Message) -> Message? {
         if message.index >= commitIndex { return message }
         let committed = commitIndex - message.index
-        guard committed < UInt64(message.entries.count) else { return nil }
+        guard committed < UInt64(message.headers.count) else { return nil }
         var rest = message
         rest.index = commitIndex
-        rest.logTerm = message.entries[Int(committed) - 1].term
-        rest.entries.removeFirst(Int(committed))
+        rest.logTerm = message.headers[Int(committed) - 1].term
+        rest.headers = EntryHeaders(message.headers.dropFirst(Int(committed)))
         return rest
     }
 
@@ -40,7 +40,7 @@ extension RaftCore {
     private func isWellFormed(_ message: Message) -> Bool {
         var index = message.index
         var newest = message.logTerm
-        for entry in message.entries {
+        for entry in message.headers {
             if entry.index != index + 1 || entry.term < newest { return false }
             index = entry.index
             newest = entry.term
@@ -50,7 +50,7 @@ extension RaftCore {
 
     /// Skips what the log already has; only a different term at the same index is a conflict (hashicorp/raft #113).
     private mutating func appendMissing(_ message: Message, _ ready: inout Ready) {
-        let entries = message.entries
+        let entries = message.headers
         var position = 0
         if message.index < lastIndex {
             while position < entries.count, log.term(at: entries[position].index) == entries[position].term {
@@ -76,9 +76,11 @@ extension RaftCore {
             while position < entries.count && entries[position].term == term { position += 1 }
             log.append(term: term, count: UInt64(position - start))
         }
-        let missing = entries[Int(first - message.index - 1)...]
-        for entry in missing where entry.kind == .configuration { configurationEntries.append(entry.index) }
-        ready.entries.append(contentsOf: missing)
+        for position in Int(first - message.index - 1)..<entries.count {
+            let entry = entries[position]
+            if entry.kind == .configuration { configurationEntries.append(entry.index) }
+            ready.entries.append(entry)
+        }
     }
 
     /// Voids the entries from `index` on.
@@ -96,7 +98,7 @@ extension RaftCore {
     private func voidOutput(from index: LogIndex, _ ready: inout Ready) {
         while let last = ready.entries.last, last.index >= index { ready.entries.removeLast() }
         ready.messages.removeAll { message in
-            guard message.kind == .append, let last = message.entries.last else { return false }
+            guard message.kind == .append, let last = message.headers.last else { return false }
             return last.index >= index
         }
         ready.afterDurable.removeAll { $0.kind == .appendResponse && !$0.reject && $0.index >= index }

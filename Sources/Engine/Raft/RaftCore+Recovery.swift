@@ -73,9 +73,9 @@ extension RaftCore {
     /// has lost an acknowledged write unnoticed, or an operator who has accepted a loss.
     package func contradictsCommit(_ append: borrowing Message) -> Bool {
         guard append.index <= commitIndex, append.term >= term else { return false }
-        let count = Int(min(commitIndex - append.index, UInt64(append.entries.count)))
+        let count = Int(min(commitIndex - append.index, UInt64(append.headers.count)))
         guard let own = log.term(at: append.index + UInt64(count)) else { return false }
-        let other = count == 0 ? append.logTerm : append.entries[count - 1].term
+        let other = count == 0 ? append.logTerm : append.headers[count - 1].term
         return own != other && own < append.term
     }
 

@@ -46,29 +46,34 @@ extension RaftCore {
             requireSnapshot(slot, &ready)
             return false
         }
-        var entries: [EntryHeader] = []
+        var entries = EntryHeaders()
         var bytes = 0
         let isProbe = progress[slot].state == .probe
         if previous < lastIndex && (isProbe || !progress[slot].isWindowFull(settings)) {
             let open = progress[slot].openBytes
             let bytesMax = min(isProbe ? Self.probeBytesMax : max(open, Self.unheldBytesMax), settings.appendBytesMax)
-            switch readEntries(from: previous + 1, bytesMax: bytesMax, reader, ready) {
-            case .entries(let found):
-                precondition(found.first?.index == previous + 1, "the log reader answered with other entries")
-                entries = found
-            case .pending:
-                // A probe works just as well without entries.
-                if isProbe { break }
-                progress[slot].awaitsEntries = true
-                if open > 0 { return false }
-            case .compacted:
-                requireSnapshot(slot, &ready)
-                return false
+            let undrained = ready.entries.first?.index ?? lastIndex + 1
+            if previous + 1 >= undrained {
+                entries = undrainedEntries(from: Int(previous + 1 - undrained), bytesMax: bytesMax, ready)
+            } else {
+                switch reader.entries(from: previous + 1, through: undrained - 1, maxBytes: bytesMax) {
+                case .entries(let found):
+                    precondition(found.first?.index == previous + 1, "the log reader answered with other entries")
+                    entries = EntryHeaders(found)
+                case .pending:
+                    // A probe works just as well without entries.
+                    if isProbe { break }
+                    progress[slot].awaitsEntries = true
+                    if open > 0 { return false }
+                case .compacted:
+                    requireSnapshot(slot, &ready)
+                    return false
+                }
             }
             for entry in entries { bytes += Int(entry.byteCount) }
-            if isProbe && bytes > Self.probeBytesMax { (entries, bytes) = ([], 0) }
+            if isProbe && bytes > Self.probeBytesMax { (entries, bytes) = (EntryHeaders(), 0) }
             if !isProbe, open <= 0, progress[slot].window.bytes + bytes > Self.unheldBytesMax {
-                (entries, bytes, progress[slot].awaitsEntries) = ([], 0, true)
+                (entries, bytes, progress[slot].awaitsEntries) = (EntryHeaders(), 0, true)
             }
             // While entries are throttled, an empty append is only needed to reveal the loss of earlier ones.
             if progress[slot].awaitsEntries, progress[slot].window.sent.isEmpty { return false }
@@ -81,7 +86,7 @@ extension RaftCore {
         append.index = previous
         append.logTerm = previousTerm
         append.commit = commitIndex
-        append.entries = entries
+        append.headers = entries
         append.context = progress[slot].context
         append.rejectHint = progress[slot].recoveryTarget
         ready.messages.append(append)
@@ -96,7 +101,7 @@ extension RaftCore {
         guard progress[slot].state == .replicate, next <= lastIndex, let undrained = ready.entries.first?.index,
             next >= undrained, let place = lastUndrained(to: progress[slot].id, ready)
         else { return false }
-        let count = ready.messages[place].entries.count
+        let count = ready.messages[place].headers.count
         guard ready.messages[place].kind == .append, ready.messages[place].term == term, count > 0,
             ready.messages[place].index + UInt64(count) + 1 == next
         else { return false }
@@ -104,15 +109,16 @@ extension RaftCore {
         capacity = min(capacity, progress[slot].openBytes)
         var added = 0
         var bytes = 0
-        for position in Int(next - undrained)..<ready.entries.count {
+        let start = Int(next - undrained)
+        for position in start..<ready.entries.count {
             let size = Int(ready.entries[position].byteCount)
             if size > capacity { break }
-            ready.messages[place].entries.append(ready.entries[position])
             capacity -= size
             bytes += size
             added += 1
         }
         if added == 0 { return false }
+        ready.messages[place].headers.append(contentsOf: ready.entries[start..<start + added])
         ready.messages[place].commit = commitIndex
         let last = next + UInt64(added) - 1
         progress[slot].noteExtended(last: last, bytes: bytes, commit: min(commitIndex, last), settings: settings)
@@ -130,16 +136,9 @@ extension RaftCore {
         return nil
     }
 
-    /// Headers from `first` on, at least one and otherwise at most `bytesMax`: from `ready` where the host has not
-    /// drained them yet.
-    private func readEntries<Log: LogReader>(
-        from first: LogIndex, bytesMax: Int, _ reader: borrowing Log, _ ready: borrowing Ready
-    ) -> LogRead {
-        let undrained = ready.entries.first?.index ?? lastIndex + 1
-        if first < undrained {
-            return reader.entries(from: first, through: undrained - 1, maxBytes: bytesMax)
-        }
-        let start = Int(first - undrained)
+    /// Headers that the host has not drained yet, from a position in `ready` on: at least one, and otherwise at most
+    /// `bytesMax`.
+    private func undrainedEntries(from start: Int, bytesMax: Int, _ ready: borrowing Ready) -> EntryHeaders {
         var end = start
         var bytes = 0
         while end < ready.entries.count {
@@ -147,7 +146,7 @@ extension RaftCore {
             if end > start && bytes > bytesMax { break }
             end += 1
         }
-        return .entries(Array(ready.entries[start..<end]))
+        return EntryHeaders(ready.entries[start..<end])
     }
 
     /// Requests a snapshot for an active member. For a silent one, its next heartbeat response triggers the request.
