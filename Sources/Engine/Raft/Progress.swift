@@ -102,16 +102,13 @@ package struct Progress: Hashable, Sendable {
     /// Whether a response belongs to an earlier attempt. Peers of older versions echo 0, which never counts as late.
     func isLate(_ context: UInt64) -> Bool { context != 0 && context != self.context }
 
-    /// Whether an acknowledgement answers the current probe. An earlier one advances `match`, but more entries may
-    /// still be in transit and must not be resent.
+    /// While probing: whether an acknowledgement answers the current probe. An earlier one advances `match`, but more
+    /// entries may still be in transit and must not be resent.
     func isProbeAnswer(_ answer: Message) -> Bool {
-        guard state == .probe, !isLate(answer.context) else { return false }
+        guard !isLate(answer.context) else { return false }
         // Late answers may have moved `match` past the entry that the probe named.
         return answer.index + 1 >= next || answer.context != 0 && match + 1 >= next
     }
-
-    /// True when no append may be sent now.
-    var isPaused: Bool { isWaiting || awaitsEntries || state == .snapshot }
 
     /// Start of a leadership: nothing is known about the member.
     mutating func reset(next: LogIndex) {

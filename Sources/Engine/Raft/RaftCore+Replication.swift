@@ -39,7 +39,7 @@ extension RaftCore {
     mutating func sendAppend<Log: LogReader>(
         to slot: Int, evenIfEmpty: Bool, _ reader: borrowing Log, _ ready: inout Ready
     ) -> Bool {
-        if progress[slot].isPaused { return false }
+        if progress[slot].isWaiting || progress[slot].awaitsEntries || progress[slot].state == .snapshot { return false }
         if extendUndrained(slot, &ready) { return true }
         let previous = progress[slot].next - 1
         guard let previousTerm = log.term(at: previous) else {
@@ -196,7 +196,7 @@ extension RaftCore {
             if progress[slot].state == .probe { progress[slot].next = lastIndex + 1 }
             return
         }
-        let isProbeAnswer = progress[slot].isProbeAnswer(message)
+        let isProbeAnswer = progress[slot].state == .probe && progress[slot].isProbeAnswer(message)
         let isNews = progress[slot].update(match: message.index, endsWait: isProbeAnswer)
         guard isNews || isProbeAnswer else { return }
         switch progress[slot].state {
