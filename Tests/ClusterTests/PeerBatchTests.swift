@@ -31,7 +31,8 @@ import Testing
             PeerCodec.encode(message, group: GroupID(rawValue: 16), frames: frames, into: &writer)
         }
         #expect(batch.byteCount == writer.bytes.count)
-        let taken = batch.take()
+        let taken = batch.batch(countedIn: nil)
+        batch.removeAll()
         #expect(taken.joined == writer.bytes && taken.byteCount == writer.bytes.count)
         #expect(batch.isEmpty && taken.chunks.count > 3)
         #expect(PeerCodec.decode(taken.joined)?.count == 6)

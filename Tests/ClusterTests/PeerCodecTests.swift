@@ -39,7 +39,7 @@ import Testing
         expected.entries = frames(7...9).headers.map(EntryHeader.init)
         #expect(group == .keyValue)
         #expect(message == expected)
-        #expect(batch.bytes == frames(7...9).bytes)
+        #expect(batch?.bytes == frames(7...9).bytes)
     }
 
     @Test func everyKindOfMessageSurvives() throws {

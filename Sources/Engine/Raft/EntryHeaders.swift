@@ -14,8 +14,11 @@ package struct EntryHeaders: RandomAccessCollection, Hashable, Sendable {
 
     package init() { storage = .empty }
 
-    @inline(__always)
-    package init(_ headers: some Collection<EntryHeader>) {
+    package init(count: Int, header: (Int) -> EntryHeader) {
+        storage = count > 1 ? .several((0..<count).map(header)) : count == 1 ? .one(header(0)) : .empty
+    }
+
+    init(_ headers: some Collection<EntryHeader>) {
         storage = headers.count > 1 ? .several(Array(headers)) : headers.first.map(Storage.one) ?? .empty
     }
 

@@ -39,7 +39,9 @@ extension RaftCore {
     mutating func sendAppend<Log: LogReader>(
         to slot: Int, evenIfEmpty: Bool, _ reader: borrowing Log, _ ready: inout Ready
     ) -> Bool {
-        if progress[slot].isWaiting || progress[slot].awaitsEntries || progress[slot].state == .snapshot { return false }
+        if progress[slot].isWaiting || progress[slot].awaitsEntries || progress[slot].state == .snapshot {
+            return false
+        }
         if extendUndrained(slot, &ready) { return true }
         let previous = progress[slot].next - 1
         guard let previousTerm = log.term(at: previous) else {

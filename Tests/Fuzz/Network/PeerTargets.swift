@@ -83,9 +83,9 @@ private func sealTail(_ bytes: inout [UInt8]) {
 private func check(_ message: PeerMessage) {
     switch message {
     case .raft(let group, let message, let frames):
-        precondition(message.entries.count == frames.headers.count)
+        precondition(message.entries.count == frames?.headers.count ?? 0 && frames?.isEmpty != true)
         precondition(max(message.term, message.index, message.logTerm, message.commit) <= PeerCodecLimits.positionMax)
-        if let first = frames.headers.first, let last = frames.headers.last {
+        if let first = frames?.headers.first, let last = frames?.headers.last {
             precondition(first.index == message.index + 1 && last.term <= message.term)
             _ = last.endOffset
         }
@@ -94,7 +94,7 @@ private func check(_ message: PeerMessage) {
         guard case .raft(let group2, let message2, let frames2)? = PeerCodec.decode(writer.bytes)?.first else {
             preconditionFailure("a message that is read once is not read again")
         }
-        precondition(group2 == group && message2 == message && frames2.bytes == frames.bytes)
+        precondition(group2 == group && message2 == message && frames2?.bytes == frames?.bytes)
     case .snapshot(let message): use(message)
     default: break
     }

@@ -4,7 +4,7 @@ import SegmentedLog
 
 extension Group {
     /// See `RaftCore.contradictsCommit`.
-    func hasDiverged(from append: Message) -> Bool { append.kind == .append && ask { $0.contradictsCommit(append) } }
+    func hasDiverged(from append: Message) -> Bool { ask { $0.contradictsCommit(append) } }
 
     /// Checks the record offsets of an append. Returns the problem, or nil if they fit or the core will reject the
     /// append anyway.

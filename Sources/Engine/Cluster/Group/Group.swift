@@ -10,6 +10,9 @@ import SegmentedLog
 final class Group {
     let id: GroupID
     let context: HostContext
+    /// The context's. Each use through the context would retain them.
+    private let schedule: GroupSchedule
+    let outbox: Outbox
     /// The schedule's state for this group. It is stored here so that a tick needs no lookup.
     var slot: GroupSchedule.Slot = GroupSchedule.Slot()
 
@@ -50,6 +53,7 @@ final class Group {
         context: HostContext, seed: UInt64
     ) {
         (id, self.log, self.machine, self.context) = (log.group, log, machine, context)
+        (schedule, outbox) = (context.schedule, context.outbox)
         let (recovery, applied) = (log.file.recovery, machine.appliedAtStart)
         let restored = RaftCore.Restored(
             hardState: hardState, snapshot: SnapshotPoint(index: recovery.firstIndex - 1, term: recovery.previousTerm),
@@ -77,7 +81,7 @@ final class Group {
     /// - Parameter frames: the frames of a received append's entries.
     func step(_ input: Input, frames: FrameBatch? = nil) {
         feed(input)
-        context.schedule.touch(self)
+        schedule.touch(self)
         absorb(frames: frames)
     }
 
@@ -85,7 +89,7 @@ final class Group {
     func stepRoutinely(_ input: Input) {
         feed(input)
         if slot.isAwake, isIdlePartition, Self.isEmpty(&ready) { return planTicks() }
-        context.schedule.touch(self)
+        schedule.touch(self)
         absorb(frames: nil)
     }
 
@@ -103,7 +107,7 @@ final class Group {
         catchUpTicks()
         let first = try core.propose(entries, log: log, into: &ready)
         followers.count(&core, of: self)
-        context.schedule.touch(self)
+        schedule.touch(self)
         absorb(frames: frame(first))
     }
 
@@ -119,7 +123,7 @@ final class Group {
         frames.append(
             kind: .membership, index: index, term: core.term, baseOffset: log.nextOffset, recordCount: 0,
             payload: payload)
-        context.schedule.touch(self)
+        schedule.touch(self)
         absorb(frames: frames)
     }
 
@@ -197,13 +201,13 @@ final class Group {
         if !ready.afterDurable.isEmpty {
             for message in log.hold(ready.afterDurable) { send(message) }
         }
-        for message in ready.messages { send(message) }
+        for place in ready.messages.indices { send(ready.messages[place]) }
         if let commit = ready.commit { applier.commit(through: commit) }
         assert(applier.committed <= core.commitIndex, "the core never takes a commit back")
-        for read in ready.reads { reads.noteConfirmed(read) }
-        let lost = ready.droppedReads.isEmpty ? [] : reads.drop(ready.droppedReads)
+        for place in ready.reads.indices { reads.noteConfirmed(ready.reads[place]) }
         if let softState = ready.softState { note(softState) }
-        let needed = ready.snapshotsNeeded
+        if ready.droppedReads.isEmpty, ready.snapshotsNeeded.isEmpty { return ready.removeAll() }
+        let (lost, needed) = (reads.drop(ready.droppedReads), ready.snapshotsNeeded)
         ready.removeAll()
         for request in lost { request.completion(.failure(.unavailable("the leader was lost"))) }
         guard !needed.isEmpty else { return }
@@ -220,14 +224,12 @@ final class Group {
         if let from = ready.truncateFrom { truncate(from: from, for: frames) }
         if let hardState = ready.hardState { log.store(hardState) }
         guard let first = ready.entries.first, let last = ready.entries.last else { return }
-        if let frames, !frames.isEmpty {
-            log.append(
-                frames.firstIndex == first.index && frames.lastIndex == last.index
-                    ? frames : frames.slice(from: first.index, through: last.index),
-                isReceived: core.role != .leader)
-        } else {
-            log.append(framesOfCore())
+        guard let frames, !frames.isEmpty else { return log.append(framesOfCore()) }
+        let isReceived = core.role != .leader
+        if frames.firstIndex == first.index, frames.lastIndex == last.index {
+            return log.append(frames, isReceived: isReceived)
         }
+        log.append(frames.slice(from: first.index, through: last.index), isReceived: isReceived)
     }
 
     /// Frames the entries that the core has made itself, which have no payload.
@@ -302,7 +304,7 @@ final class Group {
     /// Frees the memory of entries that neither the state machine nor a follower is likely to need.
     func evict() {
         guard log.memoryBytes > LogTail.spareBytes else { return }
-        let kept = context.logMemory.hasSpace ? context.schedule.tailBytes : 0
+        let kept = context.logMemory.hasSpace ? schedule.tailBytes : 0
         log.evict(applied: applier.applied, replicated: ask { $0.replicatedIndex }, keeping: kept)
         // A leader slows its writers down for its own store, but not for a follower's. So a follower that is far
         // behind with applying reads its entries from disk, as after a restart.
@@ -341,7 +343,7 @@ final class Group {
             return nil
         }
         log.seal(seal, commit: sealedCommit)
-        context.schedule.touch(self)
+        schedule.touch(self)
         return seal
     }
 
@@ -351,7 +353,7 @@ final class Group {
 
     func noteDamage(_ reason: String) {
         damage = reason
-        context.schedule.touch(self)
+        schedule.touch(self)
     }
 
     // MARK: leadership
@@ -378,7 +380,7 @@ final class Group {
     func measureLag() {
         let wasBehind = isBehind
         lag.sample(committed: applier.committed, applied: applier.applied, now: context.now)
-        if isBehind != wasBehind { context.schedule.touch(self) }
+        if isBehind != wasBehind { schedule.touch(self) }
     }
 
     /// Starts ``ledSince`` again, so that a transfer that fails is not repeated at once.
@@ -439,53 +441,4 @@ final class Group {
 
     /// Whether a log write, an apply task or a snapshot task is running. Log reads don't count.
     var isInUse: Bool { log.isWriting || applier.isWorking || snapshots?.hasTasks == true }
-
-    // MARK: messages to and from peers
-
-    /// Hands a message to the outbox, with its frames when it carries entries.
-    private func send(_ message: Message) {
-        guard let first = message.entries.first, let last = message.entries.last else {
-            var message = message
-            // In a heartbeat, `rejectHint` carries the first offset kept, so that a full follower can free space.
-            // `logTerm` carries the commit index, so that a follower knows how far it is behind. `reject` tells it
-            // not to give up its files now, even if they are damaged.
-            if message.kind == .heartbeat {
-                (message.rejectHint, message.logTerm) = (machine.startOffset, applier.committed)
-                message.reject = damage != nil || ask { [to = message.to] in !$0.canSpare(to) }
-            }
-            guard mustStayBehindEntries(message) else { return context.outbox.add(control: message, of: id) }
-            return sendInOrder(message, frames: FrameBatch())
-        }
-        // Drop the message if its frames were evicted. The follower's next answer makes the core resend them.
-        guard let frames = log.frames(from: first.index, through: last.index) else { return }
-        sendInOrder(message, frames: frames)
-    }
-
-    /// Queues a message behind earlier entries. While processors are short, an append that no commit needs may wait.
-    private func sendInOrder(_ message: Message, frames: FrameBatch) {
-        guard context.isShortOfProcessors, message.kind == .append, let delay = spareTime(for: message.to),
-            ask({ $0.isSpare(message.to) })
-        else { return context.outbox.add(message, of: id, frames: frames) }
-        HostCounters.add(to: context.counters.spareAppends)
-        context.outbox.add(spare: message, of: id, frames: frames, due: context.now + delay)
-    }
-
-    /// How long an append that no commit needs may wait; nil if requests on the follower may be waiting for it.
-    private func spareTime(for follower: NodeID) -> UInt64? {
-        guard machine.isReadOnFollowers else { return Outbox.spareTimeMax }
-        return id == .keyValue && !context.outbox.isAsking(follower, now: context.now) ? Outbox.keysSpareTimeMax : nil
-    }
-
-    /// Whether a message without entries must not overtake those that carry some.
-    private func mustStayBehindEntries(_ message: Message) -> Bool {
-        var isAhead: Bool { message.index > ask { $0.matchIndex(of: message.to) } ?? 0 }
-        switch message.kind {
-        // A member obeys TimeoutNow only if it already has the log end that the message names.
-        case .timeoutNow: return isAhead
-        // The follower rejects an append or probe that overtakes entries still in transit, and the leader would then
-        // resend those entries.
-        case .append: return isAhead || ask { $0.isProbing(message.to) }
-        default: return false
-        }
-    }
 }

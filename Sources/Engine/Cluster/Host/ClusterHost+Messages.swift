@@ -11,7 +11,7 @@ extension ClusterHost {
                 .undecodableBatch,
                 "a batch of \(received.byteCount) bytes from \(peer) can't be decoded and is dropped")
         }
-        for message in messages { receive(message, from: peer) }
+        for place in messages.indices { receive(messages[place], from: peer) }
     }
 
     func receive(_ message: PeerMessage, from peer: NodeID) {
@@ -28,27 +28,21 @@ extension ClusterHost {
         }
     }
 
-    private func receive(_ message: Message, _ frames: FrameBatch, of id: GroupID, from peer: NodeID) {
+    private func receive(_ message: Message, _ frames: FrameBatch?, of id: GroupID, from peer: NodeID) {
         // Only this host may give the core a snapshot message, after all files have arrived.
-        guard let group = groups[id], message.from == peer, message.to == member.id, message.kind != .snapshot else {
+        guard let group = groups[id], message.from == peer, message.to == group.core.id, message.kind != .snapshot
+        else {
             return
         }
         if message.kind == .readIndex, id == .keyValue { outbox.noteAsking(peer, now: now) }
-        if group.hasDiverged(from: message) { return repairs.noteDivergence(of: group) }
-        if disks.lacksRoom(for: message, frames, of: group) { return }
-        if !frames.isEmpty, let problem = group.contradiction(in: frames, of: message) {
-            return diagnostics.report(.undecodableBatch, "an append of \(peer) to group \(id) is dropped: \(problem)")
-        }
-        if frames.byteCount <= group.grantedBytes || frames.isEmpty {
-            context.diskBudget.spend(frames.byteCount)
-            if message.kind == .heartbeatResponse {
-                group.stepRoutinely(.receive(message))
-            } else {
-                group.step(.receive(message), frames: frames)
-                group.noteCommits(at: now)
-            }
+        if message.kind == .append, !admits(message, frames, in: group) { return }
+        if let frames {
+            receiveEntries(of: message, frames, in: group)
+        } else if message.kind == .heartbeatResponse {
+            group.stepRoutinely(.receive(message))
         } else {
-            disks.receiveGrantedPart(of: message, frames, in: group)
+            group.step(.receive(message))
+            group.noteCommits(at: now)
         }
         // Only these two tell what the leader has committed.
         guard message.from == group.core.leader, message.kind == .heartbeat || message.kind == .append else { return }
@@ -56,6 +50,27 @@ extension ClusterHost {
         group.note(fromLeader: message)
         // After a pause of this process, a message may be as old as the pause.
         if !liveness.peers.isInDoubt(peer, now: now) { group.reads.noteContact(message, in: group) }
+    }
+
+    /// Whether the core may see an append.
+    private func admits(_ append: Message, _ frames: FrameBatch?, in group: Group) -> Bool {
+        if group.hasDiverged(from: append) {
+            repairs.noteDivergence(of: group)
+            return false
+        }
+        if disks.lacksRoom(for: append, frames, of: group) { return false }
+        guard let frames, let problem = group.contradiction(in: frames, of: append) else { return true }
+        diagnostics.report(.undecodableBatch, "an append of \(append.from) to group \(group.id) is dropped: \(problem)")
+        return false
+    }
+
+    private func receiveEntries(of append: Message, _ frames: FrameBatch, in group: Group) {
+        guard frames.byteCount <= group.grantedBytes else {
+            return disks.receiveGrantedPart(of: append, frames, in: group)
+        }
+        context.diskBudget.spend(frames.byteCount)
+        group.step(.receive(append), frames: frames)
+        group.noteCommits(at: now)
     }
 
     private func receive(_ echo: Echo, from peer: NodeID) {

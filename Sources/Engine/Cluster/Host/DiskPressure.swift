@@ -48,14 +48,14 @@ final class DiskPressure: HostPart {
 
     /// Whether to drop an append because the disk is full. Later appends are dropped too, because each answer would
     /// make the leader resend a whole window. Without answers it sends one small append per heartbeat.
-    func lacksRoom(for append: Message, _ frames: FrameBatch, of group: Group) -> Bool {
-        guard append.kind == .append else { return false }
-        let entryBytes = frames.byteCount > context.diskBudget.commandBytesMax ? frames.payload(0).count : 0
+    func lacksRoom(for append: Message, _ frames: FrameBatch?, of group: Group) -> Bool {
+        let isLarge = frames?.byteCount ?? 0 > context.diskBudget.commandBytesMax
+        let entryBytes = isLarge ? frames?.payload(0).count ?? 0 : 0
         guard isFull(for: group) || entryBytes > context.diskBudget.commandBytesMax else {
             if !refusedAppends.isEmpty { refusedAppends[group.id] = nil }
             return group.grantedBytes <= 0
         }
-        if frames.isEmpty || append.index > group.core.lastIndex {
+        guard let frames, append.index <= group.core.lastIndex else {
             guard let refused = refusedAppends[group.id], refused.term == append.term else { return false }
             // If the reserve allows it, answer: the leader then resends the dropped entries.
             return !mayTakeFromReserve(refused.byteCount, for: group)

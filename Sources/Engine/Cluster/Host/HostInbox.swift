@@ -38,7 +38,8 @@ public enum HostEvent: Sendable {
 extension HostEvent {
     /// Decodes a peer's batch into an event. Call it on the receiving thread.
     public static func received(from peer: NodeID, messages: [UInt8]) -> HostEvent {
-        .received(from: peer, ReceivedMessages(decoding: messages))
+        var decoder = PeerDecoder()
+        return .received(from: peer, decoder.decode(messages))
     }
 
     /// Runs `body` on the host's thread, or fails `completion` if the host is closed.
@@ -92,23 +93,6 @@ extension HostEvent {
             receivedBytes += sign * other.receivedBytes
             chargedBytes += sign * other.chargedBytes
         }
-    }
-}
-
-/// A batch of a peer's messages, checked.
-public struct ReceivedMessages: Sendable {
-    /// Nil when anything in the batch is malformed.
-    let messages: [PeerMessage]?
-    let byteCount: Int
-
-    init(decoding bytes: [UInt8]) {
-        messages = PeerCodec.decode(bytes)
-        byteCount = bytes.count
-    }
-
-    /// Says that the peer is alive, and nothing else.
-    fileprivate var isOnlySignOfLife: Bool {
-        messages?.allSatisfy { if case .heartbeat = $0 { true } else { false } } ?? false
     }
 }
 

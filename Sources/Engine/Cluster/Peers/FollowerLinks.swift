@@ -48,7 +48,7 @@ final class FollowerLinks {
 
     /// Counts what the core has in flight, and queues the group for the followers that wait for entries.
     func count(_ core: inout RaftCore, of group: Group) {
-        let count = isClosed ? 0 : core.followerCount
+        let count = isClosed || core.role != .leader ? 0 : core.followerCount
         if count != links.count { relink(&core, of: group) }
         for place in 0..<count {
             let flow = core.flow(toFollower: place)
@@ -57,12 +57,11 @@ final class FollowerLinks {
                 (links[place].sweptMatch, links[place].isStalled) = (nil, false)
             }
             let sent = links[place].isStalled ? 0 : flow.bytes
-            if sent != links[place].sentBytes {
-                links[place].window.change(by: sent - exchange(&links[place].sentBytes, with: sent))
-            }
+            let more = sent - exchange(&links[place].sentBytes, with: sent)
+            if more != 0 { links[place].window.change(by: more) }
             if flow.awaitsEntries, !links[place].isQueued, links[place].mayTakeTurn {
                 links[place].isQueued = true
-                links[place].window.enqueue(group)
+                context.windows.enqueue(group, in: links[place].window)
             }
         }
     }
@@ -132,11 +131,11 @@ final class FollowerLinks {
         group.log.offer(isCurrent ? result.frames : FrameBatch()) { group.step(.entriesAvailable) }
     }
 
-    var isReadingPaused: Bool { links.contains { $0.pausedUntil != nil } }
+    var isReadingPaused: Bool { links.indices.contains { links[$0].pausedUntil != nil } }
 
     /// Whether a pause after a failed read has just ended.
     func resumesReading(now: UInt64) -> Bool {
-        guard let place = links.firstIndex(where: { $0.pausedUntil ?? .max <= now }) else { return false }
+        guard let place = links.indices.first(where: { links[$0].pausedUntil ?? .max <= now }) else { return false }
         links[place].pausedUntil = nil
         return true
     }

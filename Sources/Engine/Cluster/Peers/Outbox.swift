@@ -55,7 +55,7 @@ final class Outbox {
     }
 
     private func position(of peer: NodeID) -> Int {
-        if let position = peers.firstIndex(where: { $0.id == peer }) { return position }
+        for position in peers.indices where peers[position].id == peer { return position }
         peers.append(Peer(id: peer, backlog: PeerBacklog(memory: memory)))
         return peers.count - 1
     }
@@ -63,18 +63,18 @@ final class Outbox {
     /// Adds a message of a group that carries no entries, and may overtake those that do.
     func add(control message: Message, of group: GroupID) {
         let position = position(of: message.to)
-        PeerCodec.encode(message, group: group, frames: FrameBatch(), into: &peers[position].control)
+        PeerCodec.encodeHead(of: message, group: group, frameBytes: 0, into: &peers[position].control)
     }
 
     /// Adds a message of a group with the frames of its entries.
-    func add(_ message: Message, of group: GroupID, frames: FrameBatch) {
+    func add(_ message: Message, of group: GroupID, frames: FrameBatch?) {
         let position = position(of: message.to)
         peers[position].bulk.add(message, of: group, frames: frames)
         if peers[position].bulk.byteCount >= Self.batchBytesMax { sendBulk(position) }
     }
 
     /// Adds an append that no commit waits for. Any other message of the bulk lane takes it along.
-    func add(spare message: Message, of group: GroupID, frames: FrameBatch, due: UInt64) {
+    func add(spare message: Message, of group: GroupID, frames: FrameBatch?, due: UInt64) {
         let position = position(of: message.to)
         let before = peers[position].bulk.byteCount
         peers[position].spareDue = before == 0 ? due : min(due, peers[position].spareDue)
@@ -149,7 +149,7 @@ final class Outbox {
         for position in peers.indices where !peers[position].control.bytes.isEmpty {
             peers[position].bytesSent += UInt64(peers[position].control.bytes.count)
             environment.send(PeerBatch(peers[position].control.bytes), lane: .control, to: peers[position].id)
-            peers[position].control = ByteWriter()
+            peers[position].control.reuse()
         }
         for position in peers.indices where !peers[position].bulk.isEmpty && !peers[position].mayWait(now: now) {
             sendBulk(position)
@@ -158,10 +158,10 @@ final class Outbox {
 
     private func sendBulk(_ position: Int) {
         assert(peers[position].spareBytes <= peers[position].bulk.byteCount, "spare appends are part of the batch")
-        var batch = peers[position].bulk.take()
-        batch.backlog = peers[position].backlog
         peers[position].spareBytes = 0
-        peers[position].bytesSent += UInt64(batch.byteCount)
-        environment.send(batch, lane: .bulk, to: peers[position].id)
+        peers[position].bytesSent += UInt64(peers[position].bulk.byteCount)
+        environment.send(
+            peers[position].bulk.batch(countedIn: peers[position].backlog), lane: .bulk, to: peers[position].id)
+        peers[position].bulk.removeAll()
     }
 }

@@ -6,8 +6,12 @@ import SegmentedLog
 
 /// Encoded messages for one peer on one lane, in parts that follow each other on the wire.
 public struct PeerBatch: Sendable {
-    /// The parts, in wire order.
-    public let chunks: [[UInt8]]
+    fileprivate enum Content {
+        case whole([UInt8])
+        case parts([[UInt8]])
+    }
+
+    private let content: Content
     /// The total size of the parts in bytes.
     public let byteCount: Int
     /// Where the batch counts while it waits.
@@ -15,12 +19,24 @@ public struct PeerBatch: Sendable {
 
     /// Creates a batch with a single part.
     public init(_ bytes: [UInt8]) {
-        self.init(chunks: [bytes])
+        (content, byteCount) = (.whole(bytes), bytes.count)
     }
 
-    init(chunks: [[UInt8]]) {
-        self.chunks = chunks
-        byteCount = chunks.reduce(0) { $0 + $1.count }
+    fileprivate init(_ content: Content, byteCount: Int, backlog: PeerBacklog?) {
+        (self.content, self.byteCount, self.backlog) = (content, byteCount, backlog)
+    }
+
+    /// The parts, in wire order.
+    public var chunks: [[UInt8]] {
+        switch content {
+        case .whole(let bytes): [bytes]
+        case .parts(let parts): parts
+        }
+    }
+
+    /// The same batch, but it counts in `backlog` while it waits.
+    package func counted(in backlog: PeerBacklog?) -> PeerBatch {
+        PeerBatch(content, byteCount: byteCount, backlog: backlog)
     }
 
     /// Counts the batch until the result is released. A transport calls it when it can't write the batch at once.
@@ -28,7 +44,7 @@ public struct PeerBatch: Sendable {
 
     /// The batch as one array. Copies if there are several parts.
     public var joined: [UInt8] {
-        if chunks.count == 1 { return chunks[0] }
+        if case .whole(let bytes) = content { return bytes }
         var bytes: [UInt8] = []
         bytes.reserveCapacity(byteCount)
         for chunk in chunks { bytes.append(contentsOf: chunk) }
@@ -50,8 +66,8 @@ struct PeerBatchWriter {
     var isEmpty: Bool { byteCount == 0 }
 
     /// Adds a message of a group with the frames of its entries.
-    mutating func add(_ message: Message, of group: GroupID, frames: FrameBatch) {
-        guard frames.byteCount >= Self.referencedBytesMin else {
+    mutating func add(_ message: Message, of group: GroupID, frames: FrameBatch?) {
+        guard let frames, frames.byteCount >= Self.referencedBytesMin else {
             PeerCodec.encode(message, group: group, frames: frames, into: &end)
             return
         }
@@ -62,10 +78,24 @@ struct PeerBatchWriter {
         end = ByteWriter()
     }
 
-    /// Returns the batch and resets the writer.
-    mutating func take() -> PeerBatch {
-        if !end.bytes.isEmpty { chunks.append(end.bytes) }
-        defer { self = PeerBatchWriter() }
-        return PeerBatch(chunks: chunks)
+    /// What was added. It shares the writer's memory.
+    func batch(countedIn backlog: PeerBacklog?) -> PeerBatch {
+        if chunks.isEmpty { return PeerBatch(.whole(end.bytes), byteCount: byteCount, backlog: backlog) }
+        return PeerBatch(
+            .parts(end.bytes.isEmpty ? chunks : chunks + [end.bytes]), byteCount: byteCount, backlog: backlog)
+    }
+
+    mutating func removeAll() {
+        if !chunks.isEmpty { (chunks, chunkBytes) = ([], 0) }
+        end.reuse()
+    }
+}
+
+extension ByteWriter {
+    /// Empties the writer after its bytes were sent. A transport writes a small batch at once and keeps no reference,
+    /// so the next batch can use the same memory.
+    mutating func reuse() {
+        // A batch that has to wait keeps its whole capacity, which must therefore stay near the batches' size.
+        bytes.removeAll(keepingCapacity: bytes.capacity <= min(max(4 * bytes.count, 4096), 32 * 1024))
     }
 }

@@ -7,7 +7,8 @@ import SegmentedLog
 
 /// A message between two hosts.
 enum PeerMessage {
-    case raft(GroupID, Message, FrameBatch)
+    /// The frames are nil unless the message has entries.
+    case raft(GroupID, Message, FrameBatch?)
     case forward(ForwardedProposal)
     case forwardResult(ForwardedResult)
     /// The sender's node is alive; it says nothing about any group.
@@ -99,11 +100,13 @@ enum PeerCodec {
         case forwardForEach = 9, forwardAnswers = 10, forwardApplied = 11, relay = 12
     }
 
-    static func encode(
-        _ message: Message, group: GroupID, frames: FrameBatch, into writer: inout ByteWriter
-    ) {
-        encodeHead(of: message, group: group, frameBytes: frames.byteCount, into: &writer)
-        writer.bytes.append(contentsOf: frames.bytes)
+    /// The size of a node's heartbeat, and of a Raft message without frames. Both include their length.
+    static let heartbeatBytes: Int = 5
+    private static let headBytes: Int = 80
+
+    static func encode(_ message: Message, group: GroupID, frames: FrameBatch?, into writer: inout ByteWriter) {
+        encodeHead(of: message, group: group, frameBytes: frames?.byteCount ?? 0, into: &writer)
+        if let frames { writer.bytes.append(contentsOf: frames.bytes) }
     }
 
     /// All of a message but its frames, which are to follow.
@@ -116,7 +119,7 @@ enum PeerCodec {
         // The first word holds the length, and a byte each for the tag, the kind, the flags and nothing.
         let kind = UInt64(Tag.raft.rawValue) | UInt64(message.kind.rawValue) << 8 | flags << 16
         var words: InlineArray<10, UInt64> = [
-            UInt64(UInt32(10 * 8 - 4 + frameBytes)) | kind << 32, group.rawValue, message.from.rawValue,
+            UInt64(UInt32(headBytes - 4 + frameBytes)) | kind << 32, group.rawValue, message.from.rawValue,
             message.to.rawValue, message.term, message.index, message.logTerm, message.commit, message.rejectHint,
             message.context,
         ]
@@ -201,7 +204,7 @@ enum PeerCodec {
         message.commit = echo.lacksController ? 1 : 0
         message.index = echo.lags ? 1 : 0
         message.rejectHint = min(echo.wallTime, PeerCodecLimits.positionMax)
-        encode(message, group: .echo, frames: FrameBatch(), into: &writer)
+        encode(message, group: .echo, frames: nil, into: &writer)
     }
 
     static func encode(_ message: SnapshotMessage, into writer: inout ByteWriter) {
@@ -228,17 +231,35 @@ enum PeerCodec {
 
     /// Decodes one batch; nil when anything in it is malformed.
     static func decode(_ bytes: [UInt8]) -> [PeerMessage]? {
-        var reader = ByteReader(bytes[...])
         var messages: [PeerMessage] = []
-        // A message of Raft has 80 bytes or more.
-        messages.reserveCapacity(min(bytes.count / 80 + 1, 16))
-        while !reader.isAtEnd {
-            guard messages.count < PeerCodecLimits.messagesMax, let body = reader.readCounted(),
-                let message = decodeOne(body)
-            else { return nil }
+        return decode(bytes, into: &messages) ? messages : nil
+    }
+
+    /// Decodes one batch into an empty array. Returns false when anything in it is malformed.
+    static func decode(_ bytes: [UInt8], into messages: inout [PeerMessage]) -> Bool {
+        messages.reserveCapacity(min(bytes.count / headBytes + 1, 16))
+        var start = 0
+        while start < bytes.count {
+            guard messages.count < PeerCodecLimits.messagesMax, bytes.count - start > 4 else { return false }
+            let count = Int(integer(UInt32.self, in: bytes, at: start))
+            guard count <= bytes.count - start - 4 else { return false }
+            let end = start + 4 + count
+            let isRaft = bytes[start + 4] == Tag.raft.rawValue
+            guard let message = isRaft ? decodeRaft(bytes, start..<end) : decodeOne(bytes[start + 4..<end]) else {
+                return false
+            }
             messages.append(message)
+            start = end
         }
-        return messages
+        return true
+    }
+
+    @inline(__always)
+    private static func integer<Value: FixedWidthInteger & BitwiseCopyable>(
+        _ type: Value.Type, in bytes: [UInt8], at position: Int
+    ) -> Value {
+        // Unsafe only in its name: the span checks the bounds, and any bytes are an integer.
+        Value(littleEndian: bytes.span.bytes.unsafeLoadUnaligned(fromByteOffset: position, as: type))
     }
 
     /// The head of a batch that holds one chunk of a file and nothing else; nil when it is something else.
@@ -251,12 +272,11 @@ enum PeerCodec {
         return message
     }
 
+    /// Decodes any message but one of Raft.
     private static func decodeOne(_ body: ArraySlice<UInt8>) -> PeerMessage? {
         var reader = ByteReader(body)
         let tag = reader.read(UInt8.self).flatMap(Tag.init(rawValue:))
         switch tag {
-        case .raft:
-            return decodeRaft(&reader)
         case .forward, .forwardForEach, .relay:
             guard let request = reader.read(UInt64.self), let group = reader.read(UInt64.self),
                 let operations = reader.read(UInt32.self),
@@ -290,7 +310,7 @@ enum PeerCodec {
             return .transfer(TransferRequest(group: GroupID(rawValue: group), target: NodeID(target)))
         case .leads:
             return decodeLeads(&reader).map { .leads($0) }
-        case nil:
+        case .raft, nil:
             return nil
         }
     }
@@ -327,38 +347,32 @@ enum PeerCodec {
         return led
     }
 
-    private static func decodeRaft(_ reader: inout ByteReader) -> PeerMessage? {
-        guard let kind = reader.read(UInt8.self).flatMap(Message.Kind.init(rawValue:)),
-            let flags = reader.read(UInt8.self), reader.read(UInt8.self) != nil,
-            let group = reader.read(UInt64.self), let from = reader.read(UInt64.self),
-            let to = reader.read(UInt64.self), let term = reader.read(UInt64.self),
-            let index = reader.read(UInt64.self), let logTerm = reader.read(UInt64.self),
-            let commit = reader.read(UInt64.self), let rejectHint = reader.read(UInt64.self),
-            let context = reader.read(UInt64.self),
-            max(term, index, logTerm, commit, rejectHint) <= PeerCodecLimits.positionMax
-        else { return nil }
-        var message = Message(kind, from: NodeID(from), to: NodeID(to), term: term)
-        message.index = index
-        message.logTerm = logTerm
-        message.commit = commit
-        message.reject = flags & 1 != 0
-        message.force = flags & 2 != 0
-        message.rejectHint = rejectHint
-        message.context = context
-        if group == GroupID.echo.rawValue {
-            let isAnswer = kind == .heartbeatResponse
+    /// Decodes the words of ``encodeHead(of:group:frameBytes:into:)`` and the frames behind them.
+    @inline(__always)
+    private static func decodeRaft(_ bytes: [UInt8], _ range: Range<Int>) -> PeerMessage? {
+        let start = range.lowerBound
+        guard range.count >= headBytes, let kind = Message.Kind(rawValue: bytes[start + 5]) else { return nil }
+        let words = InlineArray<10, UInt64> { integer(UInt64.self, in: bytes, at: start + 8 * $0) }
+        let (group, flags) = (GroupID(rawValue: words[1]), bytes[start + 6])
+        guard (4...8).allSatisfy({ words[$0] <= PeerCodecLimits.positionMax }) else { return nil }
+        var message = Message(kind, from: NodeID(words[2]), to: NodeID(words[3]), term: words[4])
+        (message.index, message.logTerm, message.commit) = (words[5], words[6], words[7])
+        (message.rejectHint, message.context) = (words[8], words[9])
+        (message.reject, message.force) = (flags & 1 != 0, flags & 2 != 0)
+        if group == .echo {
             return .echo(
                 Echo(
-                    time: context, isAnswer: isAnswer, lacksRoom: message.reject, isFarewell: message.force,
-                    lacksController: message.commit == 1, lags: message.index == 1, wallTime: message.rejectHint))
+                    time: message.context, isAnswer: kind == .heartbeatResponse, lacksRoom: message.reject,
+                    isFarewell: message.force, lacksController: message.commit == 1, lags: message.index == 1,
+                    wallTime: message.rejectHint))
         }
-        guard !reader.isAtEnd else { return .raft(GroupID(rawValue: group), message, FrameBatch()) }
+        guard range.count > headBytes else { return .raft(group, message, nil) }
         // No overflow: the index is at most `positionMax`.
-        guard kind == .append, let frames = try? FrameBatch(validating: Array(reader.bytes[reader.position...])),
-            frames.firstIndex == index + 1, isPlausible(frames, after: logTerm, in: term)
+        guard kind == .append, let frames = try? FrameBatch(validating: Array(bytes[range.dropFirst(headBytes)])),
+            frames.firstIndex == message.index + 1, isPlausible(frames, after: message.logTerm, in: message.term)
         else { return nil }
-        message.entries = (0..<frames.count).map { EntryHeader(frames.header($0)) }
-        return .raft(GroupID(rawValue: group), message, frames)
+        message.headers = EntryHeaders(count: frames.count) { EntryHeader(frames.header($0)) }
+        return .raft(group, message, frames)
     }
 }
 

@@ -36,7 +36,9 @@ final class SendWindow {
         assert(bytes >= 0, "bytes leave a window once")
     }
 
-    func enqueue(_ group: Group) { waiting.append(group) }
+    fileprivate var hasWaiting: Bool { !waiting.isEmpty }
+
+    fileprivate func enqueue(_ group: Group) { waiting.append(group) }
 
     func remove(_ group: Group) { waiting.removeAll { $0 === group } }
 
@@ -62,6 +64,8 @@ final class SendWindows {
     private let shareBytes: Int
     private var peerCount: Int
     private var windows: [SendWindow] = []
+    /// False only if no group waits in any window.
+    private var mayHaveWaiting: Bool = false
 
     init(outbox: Outbox, memory: MemoryBudget, peerCount: Int) {
         (self.outbox, shareBytes, self.peerCount) = (outbox, memory.shareBytes(of: .peers), peerCount)
@@ -83,12 +87,20 @@ final class SendWindows {
         return window
     }
 
+    /// Lets a group wait for its turn.
+    func enqueue(_ group: Group, in window: SendWindow) {
+        window.enqueue(group)
+        mayHaveWaiting = true
+    }
+
     /// Whether ``serve()`` has something to do.
-    var hasTurns: Bool { windows.contains { $0.hasTurn } }
+    var hasTurns: Bool { mayHaveWaiting && windows.contains { $0.hasTurn } }
 
     /// Gives the waiting groups their turns, as far as the windows have space.
     func serve() {
+        guard mayHaveWaiting else { return }
         for window in windows where window.hasTurn { window.serve() }
+        mayHaveWaiting = windows.contains { $0.hasWaiting }
     }
 
     /// Lets go of the waiting groups.
