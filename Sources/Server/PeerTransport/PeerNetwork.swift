@@ -33,10 +33,15 @@ package final class PeerNetwork: PeerTransport {
     /// The connect time-out is short, so that peers reconnect quickly after a network partition heals.
     package static let liveness = SocketLiveness(connectTimeout: .milliseconds(500), unacknowledgedMax: .seconds(10))
 
-    private struct Connection {
-        var link: PeerLink
-        var channel: any PeerChannel
-        var route: Route
+    /// A class, because every send looks one up.
+    private final class Connection: Sendable {
+        let link: PeerLink
+        let channel: any PeerChannel
+        let route: Route
+
+        init(link: PeerLink, channel: any PeerChannel, route: Route) {
+            (self.link, self.channel, self.route) = (link, channel, route)
+        }
     }
 
     /// A peer's address as it was given, and with the IP address that was dialled for it.
@@ -80,9 +85,7 @@ package final class PeerNetwork: PeerTransport {
     }
 
     package func send(_ messages: PeerBatch, lane: PeerLane, to peer: NodeID) {
-        var messages = messages
-        if lane != .bulk { messages.backlog = backlog }
-        connections.withLock { $0[peer]?.channel }?.push(messages, lane: lane)
+        connections.withLock { $0[peer] }?.channel.push(messages, lane: lane)
         if sends.wrappingAdd(1, ordering: .relaxed).newValue.isMultiple(of: Self.sendsPerLook) { reportDrops() }
     }
 
@@ -280,7 +283,7 @@ package final class PeerNetwork: PeerTransport {
                 let lanes = try await handshake.locate(ListenAddress(host: host, port: greeted.tcpPort))
                 let channel = try await TCPPeerChannel(
                     host: lanes.host, port: lanes.port, identity: identity, dial: dial, group: group,
-                    liveness: Self.liveness)
+                    liveness: Self.liveness, backlog: backlog)
                 return try await serve(channel, to: greeted.member, by: route, as: link)
             }
         }
@@ -299,7 +302,8 @@ package final class PeerNetwork: PeerTransport {
                     throw PeerRefusal(reason: "two nodes answer at this address", isFinal: false)
                 }
                 let channel = GRPCPeerChannel(
-                    peer: peer, snapshotPeer: snapshotPeer, identity: identity, connection: connection)
+                    peer: peer, snapshotPeer: snapshotPeer, identity: identity, connection: connection,
+                    backlog: backlog)
                 try await serve(channel, to: member, by: route, as: link)
             }
         }

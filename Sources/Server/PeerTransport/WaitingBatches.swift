@@ -48,6 +48,7 @@ struct WaitingBatches {
     /// Everything that waits, joined into batches of at most `batchBytesMax` unless a single one is larger.
     /// Call it again once those are written.
     mutating func take(batchBytesMax: Int) -> [[UInt8]] {
+        if waiting.isEmpty, taken.isEmpty { return [] }
         let batches = waiting
         waiting = []
         taken = batches.compactMap(\.share)

@@ -17,6 +17,8 @@ final class GRPCPeerChannel<Transport: ClientTransport>: PeerChannel {
     private let identity: Strata_V1_PeerIdentity
     /// The TCP connection of `peer`.
     private let connection: ClientConnection
+    /// Counts what waits on the control and snapshot lanes.
+    private let backlog: PeerBacklog
     /// Snapshot batches are enqueued from this event loop. Waking a stream may start a thread in the pool that serves
     /// clients, and on Linux that thread would inherit the low priority of the snapshot reader.
     private let loop = PeerLoops.group.next()
@@ -24,8 +26,9 @@ final class GRPCPeerChannel<Transport: ClientTransport>: PeerChannel {
     /// `snapshotPeer` is a second client to the same node. `connection` belongs to `peer`.
     init(
         peer: Strata_V1_Peer.Client<Transport>, snapshotPeer: Strata_V1_Peer.Client<Transport>,
-        identity: Strata_V1_PeerIdentity, connection: ClientConnection
+        identity: Strata_V1_PeerIdentity, connection: ClientConnection, backlog: PeerBacklog
     ) {
+        self.backlog = backlog
         self.connection = connection
         self.peer = peer
         self.snapshotPeer = snapshotPeer
@@ -34,9 +37,9 @@ final class GRPCPeerChannel<Transport: ClientTransport>: PeerChannel {
 
     func push(_ batch: PeerBatch, lane: PeerLane) {
         switch lane {
-        case .control: control.push(batch)
+        case .control: control.push(batch.counted(in: backlog))
         case .bulk: bulk.push(batch)
-        case .snapshot: loop.execute { [snapshot] in snapshot.push(batch) }
+        case .snapshot: loop.execute { [snapshot, backlog] in snapshot.push(batch.counted(in: backlog)) }
         }
     }
 

@@ -69,10 +69,12 @@ final class ControlLane: Sendable {
     }
 
     private let writer: LaneWriter
+    private let backlog: PeerBacklog?
     private let state = Mutex(State())
 
-    init(_ writer: LaneWriter) {
-        self.writer = writer
+    /// - Parameter backlog: counts the batches that wait.
+    init(_ writer: LaneWriter, backlog: PeerBacklog? = nil) {
+        (self.writer, self.backlog) = (writer, backlog)
     }
 
     /// Batches that did not fit.
@@ -83,21 +85,20 @@ final class ControlLane: Sendable {
         // Nothing waits unless a write is under way, so the first batch need not pass through the queue.
         let isSmall = batch.byteCount <= BulkLane.directBytesMax
         let isFirst = state.withLock { state in
-            guard isSmall && !state.isWriting || state.waiting.push(batch), !state.isWriting else { return false }
-            state.isWriting = true
-            return true
+            guard isSmall && !state.isWriting || state.waiting.push(batch.counted(in: backlog)) else { return false }
+            return !exchange(&state.isWriting, with: true)
         }
         guard isFirst else { return }
-        var first = isSmall ? [batch.joined] : nil
-        while let frames = first.take() ?? take() {
+        if isSmall, let rest = writer.writeNow(batch.joined) { return writeOnLoop(rest, then: []) }
+        while let frames = take() {
             for (position, frame) in frames.enumerated() {
-                guard let rest = writer.writeNow(frame) else { continue }
-                let later = frames[(position + 1)...]
-                return writer.channel.eventLoop.execute { [self] in
-                    write([rest] + later.map { writer.encode(PeerBatch($0)) })
-                }
+                if let rest = writer.writeNow(frame) { return writeOnLoop(rest, then: frames[(position + 1)...]) }
             }
         }
+    }
+
+    private func writeOnLoop(_ rest: ByteBuffer, then later: ArraySlice<[UInt8]>) {
+        writer.channel.eventLoop.execute { [self] in write([rest] + later.map { writer.encode(PeerBatch($0)) }) }
     }
 
     /// Drains the queue. Returns nil if it is empty; the next `push` then starts writing.

@@ -24,7 +24,7 @@ struct PeerFrameCutter {
     /// The length that is being read, and how many of its bytes are here.
     private var length: UInt32 = 0
     private var lengthBytes = 0
-    /// The frame that is being read, and how much it lacks.
+    /// The frame that is being read, and how much it lacks. A small one stays, so that the next can use its memory.
     private var frame: [UInt8] = []
     private var missing = 0
 
@@ -33,7 +33,7 @@ struct PeerFrameCutter {
     }
 
     /// The memory of the unfinished frame.
-    var heldBytes: Int { frame.capacity }
+    var heldBytes: Int { missing > 0 ? frame.capacity : 0 }
 
     enum Failure: Error, CustomStringConvertible {
         case tooLong(Int, limit: Int)
@@ -54,6 +54,7 @@ struct PeerFrameCutter {
                 if lengthBytes < 4 { continue }
                 guard Int(length) <= frameBytesMax else { throw .tooLong(Int(length), limit: frameBytesMax) }
                 missing = Int(length)
+                frame.removeAll(keepingCapacity: true)
                 frame.reserveCapacity(min(missing, PeerLimits.frameReservedBytes))
             } else {
                 let count = min(missing, bytes.readableBytes)
@@ -65,8 +66,7 @@ struct PeerFrameCutter {
                 missing -= count
             }
         }
-        let whole = frame
-        (frame, length, lengthBytes) = ([], 0, 0)
-        return whole
+        (length, lengthBytes) = (0, 0)
+        return frame.capacity <= MemoryBudget.smallBytesMax ? frame : exchange(&frame, with: [])
     }
 }

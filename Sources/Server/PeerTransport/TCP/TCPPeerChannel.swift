@@ -24,12 +24,15 @@ final class TCPPeerChannel: PeerChannel {
     private let bulk: BulkLane
     private let snapshots: SnapshotLane
     private let snapshotsEnded: EventLoopFuture<Void>
+    /// Counts what waits on the control and snapshot lanes.
+    private let backlog: PeerBacklog?
 
     /// Connects all lanes and sends the hello on each.
     init(
         host: String, port: Int, identity: Strata_V1_PeerIdentity, dial: PeerDial, group: any EventLoopGroup,
-        liveness: SocketLiveness
+        liveness: SocketLiveness, backlog: PeerBacklog? = nil
     ) async throws {
+        self.backlog = backlog
         var (lanes, writers): ([any Channel], [LaneWriter]) = ([], [])
         do {
             for lane in PeerLane.allCases {
@@ -52,7 +55,7 @@ final class TCPPeerChannel: PeerChannel {
                 try await channel.writeAndFlush(cipher?.seal(frame) ?? frame)
                 if lane != .snapshot { writers.append(try await LaneWriter(channel, cipher: cipher)) }
             }
-            control = ControlLane(writers[Int(PeerLane.control.rawValue)])
+            control = ControlLane(writers[Int(PeerLane.control.rawValue)], backlog: backlog)
             bulk = BulkLane(writers[Int(PeerLane.bulk.rawValue)])
             let made = try await Self.snapshotLane(
                 over: lanes[Int(PeerLane.snapshot.rawValue)], isEncrypted: dial.isEncrypted)
@@ -90,6 +93,7 @@ final class TCPPeerChannel: PeerChannel {
         case .control: control.push(batch)
         case .bulk: bulk.push(batch)
         case .snapshot:
+            let batch = batch.counted(in: backlog)
             switch snapshots {
             case .thread(let sender): sender.push(batch.joined, share: batch.beginWaiting())
             case .eventLoop(let sender): sender.push(batch)

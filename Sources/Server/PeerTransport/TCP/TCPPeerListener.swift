@@ -79,6 +79,9 @@ final class PeerFrameReceiver: ChannelDuplexHandler {
     private let refused: RefusedPeers
     private let logger: Logger
     private var cutter = PeerFrameCutter(frameBytesMax: PeerLimits.helloBytesMax)
+    private var decoder: PeerDecoder = PeerDecoder()
+    /// Empty; it keeps its capacity between reads.
+    private var spareEvents: [HostEvent] = []
     private var connection: IncomingConnection?
     private var hasLeft = false
     /// TLS may deliver decrypted bytes after the connection was closed.
@@ -130,7 +133,8 @@ final class PeerFrameReceiver: ChannelDuplexHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if isClosed { return }
         var bytes = unwrapInboundIn(data)
-        var events: [HostEvent] = []
+        var events = exchange(&spareEvents, with: [])
+        defer { swap(&spareEvents, &events) }
         do {
             if connection == nil, case .unauthenticated(let why) = directory.trust(in: accepted) {
                 throw Refusal(description: why)
@@ -146,12 +150,12 @@ final class PeerFrameReceiver: ChannelDuplexHandler {
                     continue
                 }
                 connection.note()
-                events.append(.received(from: connection.peer, messages: frame))
+                events.append(.received(from: connection.peer, decoder.decode(frame)))
             }
             grant.resize(to: cutter.heldBytes)
-            deliver(events, on: context.eventLoop)
+            deliver(&events, on: context.eventLoop)
         } catch {
-            deliver(events, on: context.eventLoop)
+            deliver(&events, on: context.eventLoop)
             // Framing errors name different lengths; rate-limit them as one reason.
             let kind = (error as? Refusal)?.description ?? "framing"
             if refused.isWorthALine("\(accepted?.host ?? "?") \(kind)", kind, now: MonotonicClock.now()) {
@@ -164,10 +168,13 @@ final class PeerFrameReceiver: ChannelDuplexHandler {
         }
     }
 
-    private func deliver(_ events: [HostEvent], on loop: any EventLoop) {
+    /// Nothing behind this handler needs to know.
+    func channelReadComplete(context: ChannelHandlerContext) {}
+
+    private func deliver(_ events: inout [HostEvent], on loop: any EventLoop) {
         guard let connection, !events.isEmpty else { return }
-        if events.contains(where: { $0.rousesHost }) { inbox.holdTurn(untilEndOfPassOn: loop) }
-        inbox.deliver(events, lane: connection.lane)
+        if events.indices.contains(where: { events[$0].rousesHost }) { inbox.holdTurn(untilEndOfPassOn: loop) }
+        inbox.deliver(draining: &events, lane: connection.lane)
     }
 
     func channelInactive(context: ChannelHandlerContext) {

@@ -107,11 +107,11 @@ final class FrameSocket: Sendable {
     /// Continues writing a frame after `sent` bytes, and returns the new total. Both counts include the length prefix.
     /// If `waits` is false, writes only as much as fits without blocking.
     func write(_ frame: [UInt8], sent: Int, waits: Bool) throws(Failure) -> Int {
-        let head = withUnsafeBytes(of: UInt32(frame.count).littleEndian) { [UInt8]($0) }
+        let length = UInt32(frame.count).littleEndian
         let flags = Int32(MSG_NOSIGNAL) | (waits ? 0 : Int32(MSG_DONTWAIT))
         var done = sent
-        while done < head.count + frame.count {
-            let count = head.withUnsafeBytes { head in
+        while done < Self.lengthBytes + frame.count {
+            let count = withUnsafeBytes(of: length) { head in
                 frame.withUnsafeBytes { body in
                     send(
                         UnsafeRawBufferPointer(rebasing: head[min(done, head.count)...]),
@@ -140,11 +140,12 @@ final class FrameSocket: Sendable {
     }
 
     private func send(_ head: UnsafeRawBufferPointer, _ body: UnsafeRawBufferPointer, _ flags: Int32) -> Int {
-        var parts = [
+        var parts: InlineArray<2, iovec> = [
             iovec(iov_base: UnsafeMutableRawPointer(mutating: head.baseAddress), iov_len: head.count),
             iovec(iov_base: UnsafeMutableRawPointer(mutating: body.baseAddress), iov_len: body.count),
         ]
-        return parts.withUnsafeMutableBufferPointer { parts in
+        var span = parts.mutableSpan
+        return span.withUnsafeMutableBufferPointer { parts in
             var message = msghdr()
             message.msg_iov = parts.baseAddress
             message.msg_iovlen = parts.count
