@@ -45,9 +45,12 @@ public struct Ready: Sendable {
     }
 
     /// Whether the host has nothing to carry out.
-    package var isEmpty: Bool {
-        messages.isEmpty && !needsStorage && afterDurable.isEmpty && commit == nil && reads.isEmpty
-            && droppedReads.isEmpty && configuration == nil && softState == nil && snapshotsNeeded.isEmpty
+    package var isEmpty: Bool { messages.isEmpty && hasOnlyMessages }
+
+    /// Whether the host has nothing to carry out but to send ``messages``.
+    package var hasOnlyMessages: Bool {
+        !needsStorage && afterDurable.isEmpty && commit == nil && reads.isEmpty && droppedReads.isEmpty
+            && configuration == nil && softState == nil && snapshotsNeeded.isEmpty
     }
 
     /// Clears all fields and keeps the arrays' capacity.

@@ -85,12 +85,14 @@ final class Group {
         absorb(frames: frames)
     }
 
-    /// Feeds the core an input that mostly has no output, such as a tick. An idle partition then needs no turn.
+    /// Feeds the core an input that mostly causes nothing but messages, such as a tick or a heartbeat. An idle
+    /// partition then needs no turn.
     func stepRoutinely(_ input: Input) {
         feed(input)
-        if slot.isAwake, isIdlePartition, Self.isEmpty(&ready) { return planTicks() }
-        schedule.touch(self)
+        let isRoutine = slot.isAwake && isIdlePartition && Self.hasOnlyMessages(&ready)
+        if !isRoutine { schedule.touch(self) }
         absorb(frames: nil)
+        if isRoutine { planTicks() }
     }
 
     private func feed(_ input: Input) {
@@ -131,7 +133,7 @@ final class Group {
     func compact(through index: LogIndex) { core.compact(through: min(index, core.commitIndex)) }
 
     /// Takes the output by address, because reading the property would copy all its arrays.
-    private static func isEmpty(_ ready: inout Ready) -> Bool { ready.isEmpty }
+    private static func hasOnlyMessages(_ ready: inout Ready) -> Bool { ready.hasOnlyMessages }
 
     /// Asks the core by address, for the same reason.
     func ask<Answer>(_ question: (inout RaftCore) -> Answer) -> Answer { question(&core) }
@@ -320,7 +322,7 @@ final class Group {
         guard exchange(&isWrittenSinceSweep, with: false) == false else { return }
         log.evict(applied: applier.applied, replicated: 0, keeping: 0)
         proposer.releaseCapacity()
-        if Self.isEmpty(&ready) { ready = Ready() }
+        if ready.isEmpty { ready = Ready() }
         if log.memoryBytes == 0 { isWrittenSinceSweep = nil }
     }
 

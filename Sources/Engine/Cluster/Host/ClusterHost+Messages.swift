@@ -38,12 +38,12 @@ extension ClusterHost {
         if message.kind == .append, !admits(message, frames, in: group) { return }
         if let frames {
             receiveEntries(of: message, frames, in: group)
-        } else if message.kind == .heartbeatResponse {
+        } else if message.kind == .heartbeat || message.kind == .heartbeatResponse {
             group.stepRoutinely(.receive(message))
         } else {
             group.step(.receive(message))
-            group.noteCommits(at: now)
         }
+        group.noteCommits(at: now)
         // Only these two tell what the leader has committed.
         guard message.from == group.core.leader, message.kind == .heartbeat || message.kind == .append else { return }
         if message.kind == .heartbeat { disks.discardRemoved(by: message, in: group) }
@@ -70,7 +70,6 @@ extension ClusterHost {
         }
         context.diskBudget.spend(frames.byteCount)
         group.step(.receive(append), frames: frames)
-        group.noteCommits(at: now)
     }
 
     private func receive(_ echo: Echo, from peer: NodeID) {
