@@ -38,6 +38,23 @@ import Testing
         #expect(PeerCodec.decode(taken.joined)?.count == 6)
     }
 
+    @Test func batchesThatWaitSurviveTheReuseOfTheirMemory() {
+        var (writer, decoder) = (PeerBatchWriter(), PeerDecoder())
+        var waiting: [(batch: PeerBatch, received: ReceivedMessages)] = []
+        for term in 1...3 as ClosedRange<Term> {
+            writer.add(Message(.heartbeat, from: NodeID(1), to: NodeID(2), term: term), of: .keyValue, frames: nil)
+            let batch = writer.batch(countedIn: nil)
+            waiting.append((batch, decoder.decode(batch.joined)))
+            writer.removeAll()
+        }
+        func terms(_ messages: [PeerMessage]?) -> [Term] {
+            (messages ?? []).compactMap { if case .raft(_, let message, nil) = $0 { message.term } else { nil } }
+        }
+        #expect(waiting.map { terms(PeerCodec.decode($0.batch.joined)) } == [[1], [2], [3]])
+        #expect(waiting.map { terms($0.received.messages) } == [[1], [2], [3]])
+        #expect(decoder.decode([1, 2, 3]).messages == nil)
+    }
+
     @Test func aTurnTakesInABoundedPartInOrder() {
         let inbox = HostInbox {}
         let half = HostInbox.turnBytesMax / 2
