@@ -375,7 +375,10 @@ let package = Package(
         support("RaftTrio", in: "Benchmarks/RaftTrio", ["Raft"], settings),
         program(
             "HotPaths", in: "Benchmarks/HotPaths",
-            node + ["RaftTrio", "SimulatedIO", "Memory", "Telemetry"], settings, exclude: ["counts.tsv"]),
+            node + [
+                "FrontEndKit", "GRPCFrontEnd", "KafkaFrontEnd", "KafkaProtocol", "Memory", "PeerNetworking", "RaftTrio",
+                "RESPFrontEnd", "ServerConfig", "SimulatedIO", "StrataProtocol", "Telemetry", embeddedNIO, logging,
+            ] + nio + [protobuf], settings, exclude: ["counts.tsv"]),
         program("ClientRate", in: "Benchmarks/ClientRate", ["StrataClient"], settings),
         tests("RaftTests", ["Raft", "RaftSimulation"], exclude: ["Scenarios"]),
         tests(
@@ -397,9 +400,7 @@ let package = Package(
         support(
             "NodeSimulation", in: "Tests/Simulation/NodeSimulation",
             node + ["LabKit", "ReplicatedStore", "SimulatedIO"], engineSettings),
-        tests(
-            "SimulationTests",
-            node + ["LabKit", "NodeSimulation", "SimulatedIO"]),
+        tests("SimulationTests", node + ["LabKit", "NodeSimulation", "SimulatedIO"]),
         tests("WholeClusterTests", node + ["NodeSimulation", "SimulatedIO"]),
         tests(
             "ServerTests",
@@ -427,9 +428,8 @@ let package = Package(
             ] + grpc),
         tests(
             "InterfaceTests",
-            [
-                "Server", "LoadGen", "LabKit", "SimulatedIO", "StrataProtocol", "TestSupport", protobuf,
-            ], exclude: ["full-run.json"]),
+            ["Server", "LoadGen", "LabKit", "SimulatedIO", "StrataProtocol", "TestSupport", protobuf],
+            exclude: ["full-run.json"]),
         tests(
             "StoredDataTests",
             ["LoadGen", "Server", "StrataClient", "StrataProtocol", "TestSupport", grpcTransport] + grpc),

@@ -6,7 +6,6 @@ import GroupService
 import KeyValue
 import Records
 import StrataNode
-import Synchronization
 
 private let topic = "events"
 private let recordCount = 10
@@ -20,11 +19,11 @@ private let batch: [UInt8] = {
 
 let brokerPaths = [
     HotPath(name: "node-produce", count: 500) {
-        let lone = try LoneNode.withTopic()
+        let lone = try VirtualCluster.withTopic()
         return { _ in lone.answer { node, answer in node.produce { answer.take($0) } } }
     },
     HotPath(name: "node-fetch", count: 1000) {
-        let lone = try LoneNode.withTopic()
+        let lone = try VirtualCluster.withTopic()
         let batchCount = 100
         for _ in 1..<batchCount { lone.answer { node, answer in node.produce { answer.take($0) } } }
         return { number in
@@ -32,14 +31,14 @@ let brokerPaths = [
         }
     },
     HotPath(name: "node-commit-offset", count: 500) {
-        let lone = try LoneNode.withTopic()
+        let lone = try VirtualCluster.withTopic()
         // The first commit creates the coordinators.
-        try lone.retry { node, done in node.commit(offset: 0, done) }
+        lone.retry { node, done in node.commit(offset: 0, done) }
         return { number in lone.answer { node, answer in node.commit(offset: number + 1) { answer.take($0) } } }
     },
 ]
 
-private typealias Completion = @Sendable (Result<Void, RequestError>) -> Void
+private typealias Completion = VirtualCluster.Completion
 
 extension Node {
     fileprivate func produce(_ done: @escaping Completion) {
@@ -59,37 +58,14 @@ extension Node {
     }
 }
 
-private final class LastResult: Sendable {
-    /// Nil while a request is under way.
-    let value = Mutex<Result<Void, RequestError>?>(.failure(.unavailable("not asked yet")))
-}
-
-extension LoneNode {
-    private static let turnsMax = 200_000
-
-    /// A node that leads the topic's only partition, which holds one batch.
-    fileprivate static func withTopic() throws -> LoneNode {
-        let lone = try LoneNode()
-        try lone.retry { node, done in
+extension VirtualCluster {
+    /// One node that leads the topic's only partition, which holds one batch.
+    fileprivate static func withTopic() throws -> VirtualCluster {
+        let lone = try VirtualCluster()
+        lone.retry { node, done in
             node.broker.createTopic(name: topic, partitions: 1, ifNotExists: true, completion: done)
         }
-        try lone.retry { node, done in node.produce(done) }
+        lone.retry { node, done in node.produce(done) }
         return lone
-    }
-
-    /// Repeats a request until it succeeds: a new Raft group refuses requests until it has a leader.
-    fileprivate func retry(_ request: (Node, @escaping Completion) -> Void) throws(RequestError) {
-        let last = LastResult()
-        for _ in 0..<Self.turnsMax {
-            switch last.value.withLock({ $0.take() }) {
-            case .success?: return
-            case .failure?: request(node) { result in last.value.withLock { $0 = result } }
-            case nil: break
-            }
-            turn()
-            // Resume requests that wait for their coordinator. A server has a thread for this.
-            node.consumerGroups.poll()
-        }
-        throw .unavailable("the request did not succeed in \(Self.turnsMax) turns")
     }
 }

@@ -1,11 +1,11 @@
-// Runs one hot path a given number of times. Tests/Scripts/hot-paths counts the instructions and allocations of a short
-// and a long run; the difference is the path's cost. Runs are deterministic and use no disk.
-import Base
+// Runs hot paths, each first to warm it up, and then as often again while Tests/Scripts/hot-paths counts. Runs are
+// deterministic and use no disk.
+import Glibc
 
 /// An operation whose cost is counted.
 struct HotPath: Sendable {
     var name: String
-    /// The iterations of the short run; enough to show one allocation per hundred iterations.
+    /// The iterations that are counted; enough to show one allocation per hundred iterations.
     var count: Int
     /// Sets the path up and returns the closure for one iteration.
     var prepare: @Sendable () throws -> (_ number: Int) throws -> Void
@@ -13,19 +13,27 @@ struct HotPath: Sendable {
 
 @main
 enum Main {
-    static let paths = storagePaths + logPaths + recordPaths + raftPaths + smallPaths + nodePaths + brokerPaths
+    static let paths =
+        storagePaths + logPaths + recordPaths + raftPaths + smallPaths + nodePaths + brokerPaths + requestPaths
 
-    /// `HotPaths` lists the paths with their counts; `HotPaths NAME COUNT` runs one.
+    /// `HotPaths` lists the paths with their counts; `HotPaths NAME…` runs some.
     static func main() throws {
-        let arguments = CommandLine.arguments.dropFirst()
-        guard let name = arguments.first, let count = arguments.last.flatMap({ Int($0) }) else {
-            for path in paths { print("\(path.name)\t\(path.count)") }
-            return
+        let names = CommandLine.arguments.dropFirst()
+        if names.isEmpty { for path in paths { print("\(path.name)\t\(path.count)") } }
+        let runs = try names.map { name in
+            guard let path = paths.first(where: { $0.name == name }) else { fatalError("no path is called \(name)") }
+            let run = try path.prepare()
+            for number in 0..<path.count { try run(number) }
+            markBoundary()
+            for number in path.count..<2 * path.count { try run(number) }
+            markBoundary()
+            return run
         }
-        guard let path = paths.first(where: { $0.name == name }) else {
-            preconditionFailure("no path is called \(name)")
-        }
-        let run = try path.prepare()
-        for number in 0..<count { try run(number) }
+        // Their connections are still open, and NIO checks that none is dropped.
+        withExtendedLifetime(runs) { exit(0) }
     }
+
+    /// The script finds this function by its name. The call inside keeps the compiler from removing it.
+    @inline(never)
+    private static func markBoundary() { _ = getppid() }
 }

@@ -6,7 +6,7 @@ private let value = [UInt8](repeating: 0x5A, count: 100)
 
 let nodePaths = [
     HotPath(name: "node-put", count: 1000) {
-        let lone = try LoneNode()
+        let lone = try VirtualCluster()
         return { number in
             lone.answer { node, answer in
                 node.keyValue.put(key: Array("key\(number)".utf8), value: value) { answer.take($0) }
@@ -14,7 +14,7 @@ let nodePaths = [
         }
     },
     HotPath(name: "node-get", count: 1000) {
-        let lone = try LoneNode()
+        let lone = try VirtualCluster()
         let key = Array("key".utf8)
         lone.answer { node, answer in node.keyValue.put(key: key, value: value) { answer.take($0) } }
         return { _ in

@@ -39,7 +39,7 @@ def all_tier() -> list[Job]:
     programs = build("Programs")
     tests = build("strataPackageTests", needs=[programs])
     others = build("EventStream", "KeyValueStore", "EmbeddedEngine", "ParserFuzz", needs=[tests])
-    # The engine as it is released. It has no large dependency.
+    # The engine and the front ends as they are released.
     released = build("HotPaths", "RaftCheck", needs=[others], variables="CONFIGURATION=release")
     checked = checked_build("strataPackageTests", released)
     raft = ".build/release/RaftCheck"
