@@ -303,7 +303,7 @@ public struct RaftCore: Hashable, Sendable {
     }
 
     /// Bytes of entries that this leader sent and that are unacknowledged, summed over the members, without probes.
-    public var bytesInFlight: Int { progress.reduce(0) { $0 + $1.window.bytes } }
+    public var bytesInFlight: Int { progress.indices.reduce(0) { $0 + progress[$1].window.bytes } }
 
     /// Handles one event and adds what follows from it to `ready`.
     public mutating func step<Log: LogReader>(_ input: Input, log reader: borrowing Log, into ready: inout Ready) {

@@ -67,10 +67,9 @@ final class HostGauges: HostPart {
 
     private func refreshPeerBytes() {
         let members = context.members.current.members
-        let sent = outbox.bytesSent
         context.counters.peerBytes.withLock { counts in
-            for (peer, bytes) in sent {
-                guard let place = members.firstIndex(where: { $0.member.id == peer }) else { continue }
+            for place in members.indices {
+                guard let bytes = outbox.bytesSent(to: members[place].member.id) else { continue }
                 counts[members[place].member.name] = bytes
             }
         }

@@ -42,11 +42,13 @@ final class Outbox {
     private let environment: any HostEnvironment
     private let memory: MemoryBudget
 
-    /// Bytes handed to the transport so far, by peer.
-    var bytesSent: [(peer: NodeID, bytes: UInt64)] { peers.map { ($0.id, $0.bytesSent) } }
-
     init(environment: any HostEnvironment, memory: MemoryBudget = .unlimited) {
         (self.environment, self.memory) = (environment, memory)
+    }
+
+    /// Bytes handed to the transport so far; nil for a node that is no known peer.
+    func bytesSent(to peer: NodeID) -> UInt64? {
+        peers.indices.first { peers[$0].id == peer }.map { peers[$0].bytesSent }
     }
 
     func backlog(of peer: NodeID) -> PeerBacklog {
