@@ -62,20 +62,21 @@ package final class PosixFile: File {
     package func write(
         _ buffers: [UnsafeRawBufferPointer], at position: UInt64, durability: WriteDurability
     ) throws(FileIOError) {
-        var vectors: [iovec] = []
-        vectors.reserveCapacity(buffers.count)
-        for buffer in buffers where buffer.count > 0 {
-            // iovec has no const; the kernel only reads through it in a write.
-            vectors.append(
-                iovec(iov_base: UnsafeMutableRawPointer(mutating: buffer.baseAddress), iov_len: buffer.count))
-        }
-        if vectors.isEmpty { return }
-        // One durable call covers one batch only; with more batches a single sync at the end is cheaper.
-        var isDurable = durability == .process
-        if durability == .power && vectors.count <= vectorsMax {
-            isDurable = try transfer(&vectors, at: position, durably: true)
-        } else {
-            _ = try transfer(&vectors, at: position, durably: false)
+        // Unsafe: the vectors are used only during the call, and only those that were set.
+        let isDurable = try withUnsafeTemporaryAllocation(of: iovec.self, capacity: buffers.count) {
+            space throws(FileIOError) in
+            var count = 0
+            for buffer in buffers where buffer.count > 0 {
+                // iovec has no const; the kernel only reads through it in a write.
+                let base = UnsafeMutableRawPointer(mutating: buffer.baseAddress)
+                space.initializeElement(at: count, to: iovec(iov_base: base, iov_len: buffer.count))
+                count += 1
+            }
+            if count == 0 { return true }
+            // One durable call covers one batch only; with more batches a single sync at the end is cheaper.
+            let durably = durability == .power && count <= vectorsMax
+            let isWhole = try transfer(space.extracting(..<count), at: position, durably: durably)
+            return durably ? isWhole : durability == .process
         }
         if !isDurable { try synchronize(.write) }
     }
@@ -83,7 +84,7 @@ package final class PosixFile: File {
     /// Writes everything that `vectors` describe; consumes them.
     /// - Returns: false when durability was asked for and at least a part went out without it.
     private func transfer(
-        _ vectors: inout [iovec], at position: UInt64, durably: Bool
+        _ vectors: UnsafeMutableBufferPointer<iovec>, at position: UInt64, durably: Bool
     ) throws(FileIOError) -> Bool {
         var first = 0
         var done = 0
@@ -91,16 +92,14 @@ package final class PosixFile: File {
         while first < vectors.count {
             let offset = try self.offset(position, plus: done, for: .write)
             let count = Int32(min(vectors.count - first, vectorsMax))
-            var written = -1
-            vectors.withUnsafeBufferPointer { all in
-                // The buffer is not empty, so it has a base.
-                let next = all.baseAddress! + first
-                if durably, isDurable, let result = kernel.durableWrite(descriptor, next, count, at: offset) {
-                    written = result
-                } else {
-                    isDurable = !durably
-                    written = pwritev(descriptor, next, count, offset)
-                }
+            // The buffer is not empty, so it has a base.
+            let next = vectors.baseAddress! + first
+            let written: Int
+            if durably, isDurable, let result = kernel.durableWrite(descriptor, next, count, at: offset) {
+                written = result
+            } else {
+                isDurable = !durably
+                written = pwritev(descriptor, next, count, offset)
             }
             if written < 0 {
                 if errno == EINTR { continue }
@@ -111,13 +110,13 @@ package final class PosixFile: File {
                     operation: .write, path: path, reason: .device, detail: "the kernel wrote 0 bytes without an error")
             }
             done += written
-            Self.advance(&vectors, &first, by: written)
+            Self.advance(vectors, &first, by: written)
         }
         return isDurable
     }
 
     /// Skips `count` bytes: whole vectors by moving `first`, the rest by shortening the one that was cut.
-    private static func advance(_ vectors: inout [iovec], _ first: inout Int, by count: Int) {
+    private static func advance(_ vectors: UnsafeMutableBufferPointer<iovec>, _ first: inout Int, by count: Int) {
         var rest = count
         while rest > 0 {
             let length = vectors[first].iov_len
