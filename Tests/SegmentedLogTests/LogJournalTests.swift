@@ -336,7 +336,7 @@ import Testing
         var memory = [UInt8](repeating: 0xFF, count: 4096)
         memory.withUnsafeMutableBytes { memory in
             var batch = JournalBatch(in: memory)
-            _ = batch.add(.write, path: "data/a-0/1", rootBytes: 5, position: 48, [7], [8, 9])
+            _ = batch.add(.write, path: "data/a-0/1", rootBytes: 5, position: 48, SyncMarkers([7]), [8, 9])
             _ = batch.finish(id: 0x0102, sequence: 3)
         }
         let header: [UInt8] = [

@@ -20,7 +20,7 @@ import Testing
             if random.chance(5, in: 100) {
                 try file.write(bytes: marker + frames, at: end)
             } else {
-                try file.writeBehind(marker, frames, at: end)
+                try file.writeBehind(SyncMarkers(marker), frames, at: end)
             }
             model += marker + frames
             let (start, wanted) = (max(0, model.count - random.below(30_000)), random.below(30_000))
@@ -35,7 +35,7 @@ import Testing
         let disk = SimulatedFileSystem(seed: 1)
         let plain = try disk.open("segment", .create)
         let file = SegmentFile(plain)
-        try file.writeBehind([1], [2, 3], at: 0)
+        try file.writeBehind(SyncMarkers([1]), [2, 3], at: 0)
         disk.failNext(operation: .write, reason: .device, pathSuffix: "segment")
         #expect(throws: FileIOError.self) { try file.sync() }
         #expect(try file.read(count: 9, at: 0) == [1, 2, 3])

@@ -27,13 +27,9 @@ struct LogWindow: Sendable {
     }
 
     /// Stores bytes, which the window must hold.
-    func store(_ bytes: [UInt8], at position: UInt64) {
-        // An empty array has no address.
-        guard !bytes.isEmpty else { return }
+    func store(_ bytes: UnsafeRawBufferPointer, at position: UInt64) {
+        guard let source = bytes.baseAddress, !bytes.isEmpty else { return }
         precondition(holds(position, count: bytes.count), "a store outside the mapped part of a log")
-        bytes.withUnsafeBytes { source in
-            guard let source = source.baseAddress else { return }
-            (mapping.base + Int(position - origin)).copyMemory(from: source, byteCount: bytes.count)
-        }
+        (mapping.base + Int(position - origin)).copyMemory(from: source, byteCount: bytes.count)
     }
 }

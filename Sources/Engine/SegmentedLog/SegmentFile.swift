@@ -22,21 +22,23 @@ final class SegmentFile: File {
 
     init(_ file: any File) { self.file = file }
 
-    /// Adds a sync marker and frames at the log's end. The caller must make them durable elsewhere, or call ``sync()``.
-    func writeBehind(_ marker: [UInt8], _ frames: [UInt8], at position: UInt64) throws(FileIOError) {
+    /// Adds sync markers and frames at the log's end. The caller must make them durable elsewhere, or call ``sync()``.
+    func writeBehind(_ markers: SyncMarkers, _ frames: [UInt8], at position: UInt64) throws(FileIOError) {
         try waiting.withLock { waiting throws(FileIOError) in
             assert(waiting.bytes.count < Self.waitingBytesMax, "too many bytes wait for their write")
             if waiting.end != position {
                 try flush(&waiting)
                 waiting.position = position
             }
-            guard waiting.bytes.count + marker.count + frames.count >= Self.waitingBytesMax else {
-                waiting.bytes += marker
-                waiting.bytes += frames
-                return
+            let count = markers.byteCount + frames.count
+            guard waiting.bytes.count + count >= Self.waitingBytesMax else {
+                return markers.withBytes(before: frames) { markers, frames in
+                    waiting.bytes.append(contentsOf: markers)
+                    waiting.bytes.append(contentsOf: frames)
+                }
             }
-            try write(waiting.bytes, marker, frames, at: waiting.position).get()
-            waiting.position = position + UInt64(marker.count + frames.count)
+            try write(waiting.bytes, markers, frames, at: waiting.position).get()
+            waiting.position = position + UInt64(count)
             waiting.bytes.removeAll(keepingCapacity: true)
         }
     }
@@ -50,20 +52,17 @@ final class SegmentFile: File {
     /// Also frees the memory, because the log may be idle from now on.
     private func flush(_ waiting: inout Waiting) throws(FileIOError) {
         if !waiting.bytes.isEmpty { try file.write(bytes: waiting.bytes, at: waiting.position) }
-        waiting = Waiting(position: waiting.end)
+        if waiting.bytes.capacity > 0 { waiting = Waiting(position: waiting.end) }
     }
 
     private func write(
-        _ first: [UInt8], _ second: [UInt8], _ third: [UInt8], at position: UInt64
+        _ first: [UInt8], _ markers: SyncMarkers, _ frames: [UInt8], at position: UInt64
     ) -> Result<Void, FileIOError> {
         // Unsafe: the buffers are used only during the call.
         first.withUnsafeBytes { first in
-            second.withUnsafeBytes { second in
-                third.withUnsafeBytes { third in
-                    Result { () throws(FileIOError) in
-                        try file.write(
-                            [first, second, third].filter { !$0.isEmpty }, at: position, durability: .process)
-                    }
+            markers.withBytes(before: frames) { second, third in
+                Result { () throws(FileIOError) in
+                    try file.write([first, second, third].filter { !$0.isEmpty }, at: position, durability: .process)
                 }
             }
         }

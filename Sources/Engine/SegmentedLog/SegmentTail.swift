@@ -22,10 +22,11 @@ struct SegmentTail: Sendable {
     private(set) var markedIndex: UInt64
     /// The sync marker at the log's end, if it is not durable. The next durable append rewrites it, because a durable
     /// write covers only its own pages, and a lost marker would hide the frames after it.
-    private var unsyncedMarker: [UInt8] = []
+    private var unsyncedMarker: SyncMarkers = SyncMarkers()
     private var access: Access
     /// Whether the file has bytes that only the journal makes durable.
     private var isJournaled: Bool = false
+    var buffers: WriteBuffers = WriteBuffers()
 
     /// Describes a file of `fileEnd` bytes whose frames end at `end`.
     init(end: UInt64, fileEnd: UInt64, markedIndex: UInt64, mapsFile: Bool = false) {
@@ -47,9 +48,9 @@ struct SegmentTail: Sendable {
 
     /// Stores a sync marker and frames in the mapped file.
     /// - Returns: false if the file is not mapped; the caller must then write them.
-    mutating func store(_ marker: [UInt8], _ frames: [UInt8], at position: UInt64, in file: SegmentFile) -> Bool {
+    mutating func store(_ markers: SyncMarkers, _ frames: [UInt8], at position: UInt64, in file: SegmentFile) -> Bool {
         guard case .mapped(var window) = access else { return false }
-        let count = marker.count + frames.count
+        let count = markers.byteCount + frames.count
         assert(position + UInt64(count) <= fileEnd, "a store lies outside the reserved space")
         if window?.holds(position, count: count) != true {
             // Unmap the old window first. If mapping fails for any reason, fall back to writes.
@@ -58,13 +59,15 @@ struct SegmentTail: Sendable {
             if window != nil { access = .mapped(window) }
         }
         guard let window else { return false }
-        window.store(marker, at: position)
-        window.store(frames, at: position + UInt64(marker.count))
+        markers.withBytes(before: frames) { markers, frames in
+            window.store(markers, at: position)
+            window.store(frames, at: position + UInt64(markers.count))
+        }
         return true
     }
 
     /// Prepares a durable append, and returns the last bytes of the log that it must write again.
-    mutating func beginDurableAppend() -> [UInt8] {
+    mutating func beginDurableAppend() -> SyncMarkers {
         access = .written
         return unsyncedMarker
     }
@@ -73,7 +76,7 @@ struct SegmentTail: Sendable {
     /// - Parameters:
     ///   - index: the entry up to which a sync marker in the write covers the log, if there was one.
     ///   - unsynced: that marker, if it is the last thing in the log and is not durable.
-    mutating func noteWrite(upTo end: UInt64, marking index: UInt64?, unsynced: [UInt8] = []) {
+    mutating func noteWrite(upTo end: UInt64, marking index: UInt64?, unsynced: SyncMarkers = SyncMarkers()) {
         assert(index ?? markedIndex >= markedIndex, "a sync marker covers less than an earlier one")
         markedIndex = index ?? markedIndex
         unsyncedMarker = unsynced

@@ -14,8 +14,8 @@ extension SegmentedLog {
         if batch.isEmpty { return }
         try mutate { writer throws(SegmentedLogError) in
             let append = try begin(&writer, batch, durability)
-            if !writer.store(append.marker, batch.bytes, at: append.start.position, in: append.start.file) {
-                try write(append, batch)
+            if !writer.store(append.markers, batch.bytes, at: append.start.position, in: append.start.file) {
+                try write(&writer, append, batch)
             }
             try finish(&writer, append, batch)
         }
@@ -33,8 +33,8 @@ extension SegmentedLog {
     /// An append that has its space but is not written yet.
     struct BegunAppend {
         fileprivate(set) var start: Start
-        /// The encoded sync markers to write before the batch; often empty.
-        fileprivate(set) var marker: [UInt8] = []
+        /// The sync markers to write before the batch.
+        fileprivate(set) var markers: SyncMarkers = SyncMarkers()
         /// The number of zeros to write after the batch.
         fileprivate(set) var zeroCount = 0
         fileprivate var completion: Completion
@@ -43,16 +43,11 @@ extension SegmentedLog {
         var ownDurability: WriteDurability { completion == .durableWrite ? .power : .process }
 
         /// Calls `body` with the buffers to write. They are valid only during the call.
-        func withBuffers(_ batch: FrameBatch, _ body: ([UnsafeRawBufferPointer]) -> Void) {
-            marker.withUnsafeBytes { marker in
-                batch.bytes.withUnsafeBytes { frames in
-                    SegmentedLog.zeros.withUnsafeBytes { zeros in
-                        var buffers = marker.isEmpty ? [frames] : [marker, frames]
-                        if zeroCount > 0 { buffers.append(UnsafeRawBufferPointer(rebasing: zeros[..<zeroCount])) }
-                        body(buffers)
-                    }
-                }
-            }
+        func withBuffers<Result>(
+            _ batch: FrameBatch, _ writer: inout SegmentTail, _ body: ([UnsafeRawBufferPointer]) -> Result
+        ) -> Result {
+            let zeros = UnsafeRawBufferPointer(rebasing: SegmentedLog.zeros[..<zeroCount])
+            return markers.withBytes(before: batch.bytes) { body(writer.buffers.list($0, $1, zeros)) }
         }
     }
 
@@ -68,16 +63,17 @@ extension SegmentedLog {
         // Leave room for a sync marker before the batch and one after it.
         try reserve(&writer, start, adding: UInt64(batch.byteCount + 2 * FrameHeader.byteCount))
         var append = BegunAppend(start: start, completion: .cachedWrite)
-        if start.durableIndex > writer.markedIndex {
-            append.marker =
-                Self.marker(end: start.end, durableIndex: start.durableIndex, position: start.position).encoded
-        }
         if durability == .power {
             append.completion = start.durableIndex == start.end.lastIndex ? .durableWrite : .writeAndSync
-            let repeated = writer.beginDurableAppend()
-            append.start.position -= UInt64(repeated.count)
-            append.marker = repeated + append.marker
-            append.zeroCount = zerosAhead(writer, append.start, adding: append.marker.count + batch.byteCount)
+            append.markers = writer.beginDurableAppend()
+            append.start.position -= UInt64(append.markers.byteCount)
+        }
+        if start.durableIndex > writer.markedIndex {
+            append.markers.append(
+                Self.marker(end: start.end, durableIndex: start.durableIndex, position: start.position))
+        }
+        if durability == .power {
+            append.zeroCount = zerosAhead(writer, append.start, adding: append.markers.byteCount + batch.byteCount)
         }
         return append
     }
@@ -87,10 +83,10 @@ extension SegmentedLog {
         if append.completion == .writeAndSync {
             try onDisk { () throws(FileIOError) in try append.start.file.sync() }
         }
-        let framesStart = append.start.position + UInt64(append.marker.count)
+        let framesStart = append.start.position + UInt64(append.markers.byteCount)
         writer.noteWrite(
             upTo: framesStart + UInt64(batch.byteCount + append.zeroCount),
-            marking: append.marker.isEmpty ? nil : append.start.durableIndex)
+            marking: append.markers.isEmpty ? nil : append.start.durableIndex)
         state.withLock {
             $0.publish(batch, at: framesStart, interval: options.indexIntervalBytes)
             if append.completion != .cachedWrite { $0.noteDurable(through: batch.lastIndex) }
@@ -150,7 +146,8 @@ extension SegmentedLog {
                 try file.write(bytes: marker, at: start.position, durability: durability)
             }
             writer.noteWrite(
-                upTo: start.position + UInt64(marker.count), marking: end, unsynced: durability == .power ? [] : marker)
+                upTo: start.position + UInt64(marker.count), marking: end,
+                unsynced: SyncMarkers(durability == .power ? [] : marker))
             state.withLock { $0.publishEndMarker() }
             return true
         }
@@ -208,17 +205,15 @@ extension SegmentedLog {
             baseOffset: end.nextOffset)
     }
 
-    private func write(_ append: BegunAppend, _ batch: FrameBatch) throws(SegmentedLogError) {
-        try onDisk { () throws(FileIOError) in
-            var failure: FileIOError?
-            append.withBuffers(batch) { buffers in
-                do throws(FileIOError) {
+    private func write(
+        _ writer: inout SegmentTail, _ append: BegunAppend, _ batch: FrameBatch
+    ) throws(SegmentedLogError) {
+        try append.withBuffers(batch, &writer) { buffers in
+            Result { () throws(SegmentedLogError) in
+                try onDisk { () throws(FileIOError) in
                     try append.start.file.write(buffers, at: append.start.position, durability: append.ownDurability)
-                } catch {
-                    failure = error
                 }
             }
-            if let failure { throw failure }
-        }
+        }.get()
     }
 }

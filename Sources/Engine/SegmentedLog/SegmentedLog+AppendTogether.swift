@@ -16,9 +16,13 @@ public struct LogAppend: Sendable {
     public var failure: SegmentedLogError?
     /// Whether the journal made it durable, and not a sync of its own file.
     package fileprivate(set) var isJournaled: Bool = false
-    fileprivate var isWritten: Bool = false
+    /// Set while the log's file has taken the append for the journal.
+    fileprivate(set) var record: LogJournal.Record?
 
-    fileprivate var isPending: Bool { !batch.isEmpty && !isWritten && failure == nil }
+    fileprivate var isPending: Bool {
+        guard case .none = record, case .none = failure else { return false }
+        return !batch.isEmpty
+    }
 
     fileprivate func suits(_ journal: LogJournal) -> Bool {
         log.journal === journal && durability == .power && isPending && batch.byteCount <= LogJournal.appendBytesMax
@@ -39,42 +43,51 @@ extension SegmentedLog {
     /// Appends to distinct logs and waits for all of them. One log's failure does not affect the others.
     /// - Complexity: one submission for up to 64 logs, on a backend that takes batches.
     public static func append(together appends: inout [LogAppend]) {
-        for place in appends.indices where appends[place].failure != nil { appends[place].failure = nil }
-        defer { for place in appends.indices { appends[place].isWritten = false } }
-        if let journal = appends.first?.log.journal, journal.isReady { append(&appends, through: journal) }
+        for place in appends.indices { appends[place].failure = nil }
+        defer { for place in appends.indices { appends[place].record = nil } }
+        if let journal = appends.isEmpty ? nil : appends[0].log.journal, journal.isReady {
+            append(&appends, through: journal)
+        }
         guard appends.indices.contains(where: { appends[$0].isPending }) else { return }
+        guard appends.count > 1 else {
+            do throws(SegmentedLogError) {
+                try appends[0].log.append(appends[0].batch, durability: appends[0].durability)
+            } catch {
+                appends[0].failure = error
+            }
+            return
+        }
+        var operations: [FileOperation] = []
+        operations.reserveCapacity(min(appends.count, togetherMax))
         for start in stride(from: 0, to: appends.count, by: togetherMax) {
-            var operations: [FileOperation] = []
+            operations.removeAll(keepingCapacity: true)
             stage(&appends, start..<min(start + togetherMax, appends.count), &operations)
         }
     }
 
     /// Performs the appends that gain from the journal.
     private static func append(_ appends: inout [LogAppend], through journal: LogJournal) {
-        var places = appends.indices.filter { appends[$0].suits(journal) }
         // A log that is alone would be written twice for the same single sync. It stays in the journal only until the
         // next checkpoint, which spares it a file that grows with each sync.
-        guard let first = places.first, places.count > 1 || journal.holdsUnsyncedBytes(of: appends[first].log.directory)
+        guard let first = appends.indices.first(where: { appends[$0].suits(journal) }),
+            (first + 1..<appends.count).contains(where: { appends[$0].suits(journal) })
+                || journal.holdsUnsyncedBytes(of: appends[first].log.directory)
         else { return }
-        var cached: [LogJournal.Append] = []
-        cached.reserveCapacity(places.count)
-        for place in places {
+        for place in first..<appends.count where appends[place].suits(journal) {
             do throws(SegmentedLogError) {
-                guard let append = try appends[place].log.appendBehind(appends[place].batch) else { continue }
-                cached.append(append)
-                appends[place].isWritten = true
+                appends[place].record = try appends[place].log.appendBehind(appends[place].batch)
             } catch {
                 appends[place].failure = error
             }
         }
-        places.removeAll { !appends[$0].isWritten }
         let committed = Result { () throws(SegmentedLogError) in
-            try onDisk { () throws(FileIOError) in try journal.commit(cached) }
+            try onDisk { () throws(FileIOError) in try journal.commit(appends.span) }
         }
-        for (number, place) in places.enumerated() {
+        for place in first..<appends.count {
+            guard case .some = appends[place].record else { continue }
             let (log, last) = (appends[place].log, appends[place].batch.lastIndex)
             do throws(SegmentedLogError) {
-                appends[place].isJournaled = try number < committed.get()
+                appends[place].isJournaled = try place < committed.get()
                 if appends[place].isJournaled {
                     log.state.withLock { $0.noteDurable(through: last) }
                 } else {
@@ -89,19 +102,18 @@ extension SegmentedLog {
 
     /// Appends a batch without making it durable, and perhaps without writing it yet.
     /// - Returns: its record for the journal; nil, and nothing is written, if older bytes need a sync of the file.
-    private func appendBehind(_ batch: FrameBatch) throws(SegmentedLogError) -> LogJournal.Append? {
+    private func appendBehind(_ batch: FrameBatch) throws(SegmentedLogError) -> LogJournal.Record? {
         try mutate { writer throws(SegmentedLogError) in
             let append = try begin(&writer, batch, .process)
             let start = append.start
             guard start.durableIndex == start.end.lastIndex, writer.suitsJournal else { return nil }
             try onDisk { () throws(FileIOError) in
-                try start.file.writeBehind(append.marker, batch.bytes, at: start.position)
+                try start.file.writeBehind(append.markers, batch.bytes, at: start.position)
             }
             try finish(&writer, append, batch)
-            return LogJournal.Append(
-                log: self, file: start.file, stem: state.withLock { $0.segments[$0.segments.count - 1].stem },
-                position: start.position, marker: append.marker, frames: batch.bytes,
-                isFirst: writer.noteJournaled())
+            return LogJournal.Record(
+                file: start.file, stem: state.withLock { $0.segments[$0.segments.count - 1].stem },
+                position: start.position, markers: append.markers, isFirst: writer.noteJournaled())
         }
     }
 
@@ -124,7 +136,7 @@ extension SegmentedLog {
                     let file = try onDisk { () throws(FileIOError) in try append.start.file.flushed() }
                     isStaged = true
                     let position = operations.count
-                    append.withBuffers(batch) { buffers in
+                    append.withBuffers(batch, &writer) { buffers in
                         operations.append(
                             FileOperation(
                                 file, .write(buffers, at: append.start.position, durability: append.ownDurability)))

@@ -9,7 +9,13 @@ let segmentBytesMax: UInt64 = 2 * 1024 * 1024 * 1024
 
 extension SegmentedLog {
     /// The most zeros that one append writes ahead, rounding included.
-    static let zeros = [UInt8](repeating: 0, count: 64 * 1024)
+    ///
+    /// Unsafe: the memory is never changed or freed.
+    nonisolated(unsafe) static let zeros: UnsafeRawBufferPointer = {
+        let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 * 1024, alignment: 16)
+        memory.initializeMemory(as: UInt8.self, repeating: 0)
+        return UnsafeRawBufferPointer(memory)
+    }()
     private static let pageBytes = 4096
 
     /// The number of zeros to write after a durable append of `count` bytes. It is 0 if earlier zeros suffice, or if

@@ -122,6 +122,8 @@ public final class SegmentedLog: Sendable {
     let directory: String
     /// The log's folder.
     public var path: String { directory }
+    /// The last characters of the folder's name as a number, which tells a topic's partitions apart.
+    let number: UInt64
     let fileSystem: any FileSystem
     let options: Options
     /// Makes small appends durable together with those of other logs.
@@ -139,6 +141,7 @@ public final class SegmentedLog: Sendable {
     {
         self.journal = journal
         self.directory = directory
+        number = directory.utf8.suffix(4).reduce(0) { $0 * 10 + UInt64($1) }
         self.fileSystem = fileSystem
         self.options = options
         recovery = recovered.report

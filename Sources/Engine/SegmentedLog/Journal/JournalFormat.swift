@@ -128,11 +128,11 @@ struct JournalBatch {
 
     /// Adds a record whose name is `path` without its first `rootBytes`. Returns false if it does not fit.
     mutating func add(
-        _ kind: JournalRecord.Kind, path: String, rootBytes: Int, position: UInt64 = 0, _ first: [UInt8] = [],
-        _ second: [UInt8] = []
+        _ kind: JournalRecord.Kind, path: String, rootBytes: Int, position: UInt64 = 0,
+        _ markers: SyncMarkers = SyncMarkers(), _ frames: [UInt8] = []
     ) -> Bool {
         var path = path
-        let (nameBytes, count) = (path.utf8.count - rootBytes, first.count + second.count)
+        let (nameBytes, count) = (path.utf8.count - rootBytes, markers.byteCount + frames.count)
         guard JournalRecord.headBytes + nameBytes + count <= memory.count - end else { return false }
         memory.set(kind.rawValue, at: end)
         memory.set(UInt32(nameBytes), at: end + 4)
@@ -140,8 +140,10 @@ struct JournalBatch {
         memory.set(UInt32(count), at: end + 12)
         end += JournalRecord.headBytes
         path.withUTF8 { append(UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer($0)[rootBytes...])) }
-        first.withUnsafeBytes { append($0) }
-        second.withUnsafeBytes { append($0) }
+        markers.withBytes(before: frames) { markers, frames in
+            append(markers)
+            append(frames)
+        }
         return true
     }
 

@@ -28,15 +28,13 @@ package final class LogJournal: Sendable {
         package var checkpoints: UInt64 = 0
     }
 
-    /// An append that its file has taken, but not synced.
-    struct Append: Sendable {
-        let log: SegmentedLog
-        let file: any File
+    /// Where a log's file has taken an append that it has not synced.
+    struct Record: Sendable {
+        let file: SegmentFile
         /// The segment's path without its suffix.
         let stem: String
         let position: UInt64
-        let marker: [UInt8]
-        let frames: [UInt8]
+        let markers: SyncMarkers
         /// Whether the log has synced or changed its file since its last append through the journal.
         let isFirst: Bool
     }
@@ -104,7 +102,7 @@ package final class LogJournal: Sendable {
     private let background: @Sendable (@escaping @Sendable () -> Void) -> Void
     /// Held while the file is made, checkpointed or removed.
     private let maintenance: Mutex<Void> = Mutex(())
-    private let writing: Mutex<Void> = Mutex(())
+    private let writing: Mutex<WriteBuffers> = Mutex(WriteBuffers())
     /// Unsafe: aligned for direct I/O, used only under `writing`, and freed in `deinit`.
     private nonisolated(unsafe) let buffer: UnsafeMutableRawBufferPointer
     private let state: Mutex<State>
@@ -188,11 +186,10 @@ package final class LogJournal: Sendable {
     /// Whether the next checkpoint has to sync this log anyway.
     func holdsUnsyncedBytes(of folder: String) -> Bool { state.withLock { $0.current[folder]?.file != nil } }
 
-    /// Makes appends durable, as far as the journal has room.
-    /// - Returns: how many of them, from the first on.
+    /// Makes the appends durable that have a record, as far as the journal has room.
+    /// - Returns: the position of the first one that it has no room for, or the count.
     /// - Complexity: one durable write for each 512 KiB.
-    func commit(_ appends: [Append]) throws(FileIOError) -> Int {
-        assert(appends.allSatisfy { $0.stem.hasPrefix(paths.root) }, "a log lies outside the journal's data folder")
+    func commit(_ appends: Span<LogAppend>) throws(FileIOError) -> Int {
         var done = 0
         while done < appends.count {
             var end = done
@@ -200,7 +197,6 @@ package final class LogJournal: Sendable {
                 while end < appends.count, add(appends[end], to: &batch) { end += 1 }
             } noting: { state in
                 for place in done..<end { Self.list(appends[place], in: &state) }
-                state.statistics.appends += UInt64(end - done)
             }
             guard isWritten else { break }
             done = end
@@ -212,32 +208,35 @@ package final class LogJournal: Sendable {
 
     /// Starts to write the step that an append has completed, if any. Each log's steps begin at another page, because
     /// the partitions of a topic grow at the same pace.
-    private static func writeBackStep(endedBy append: borrowing Append) {
+    private static func writeBackStep(endedBy append: borrowing LogAppend) {
+        guard let record = append.record else { return }
         let (step, page) = (UInt64(stepBytes), UInt64(JournalHeader.blockBytes))
-        let number = append.log.directory.utf8.suffix(4).reduce(0) { $0 * 10 + UInt64($1) }
-        let shift = number * stepShiftPages * page % step
-        let end = append.position + UInt64(append.marker.count + append.frames.count)
+        let shift = append.log.number * stepShiftPages * page % step
+        let end = record.position + UInt64(record.markers.byteCount + append.batch.byteCount)
         let excess = (end + shift) % step
-        guard excess < end - append.position else { return }
+        guard excess < end - record.position else { return }
         let count = min(step, end - excess)
-        append.file.startWriteback(at: end - excess - count, count: Int(count))
+        record.file.startWriteback(at: end - excess - count, count: Int(count))
     }
 
-    private static func list(_ append: borrowing Append, in state: inout State) {
+    private static func list(_ append: borrowing LogAppend, in state: inout State) {
+        guard let isFirst = append.record?.isFirst else { return }
         defer { assert(state.current[append.log.directory] != nil, "a checkpoint would miss a log") }
+        state.statistics.appends += 1
         let writer = append.log.writer
-        guard writer.listedIn.exchange(state.generation, ordering: .relaxed) != state.generation || append.isFirst
-        else {
-            return
-        }
-        guard state.current[append.log.directory]?.file !== append.file else { return }
-        state.current[append.log.directory] = Entry(file: append.file, writer: writer)
+        guard writer.listedIn.exchange(state.generation, ordering: .relaxed) != state.generation || isFirst,
+            let file = append.record?.file, state.current[append.log.directory]?.file !== file
+        else { return }
+        state.current[append.log.directory] = Entry(file: file, writer: writer)
     }
 
-    private func add(_ append: borrowing Append, to batch: inout JournalBatch) -> Bool {
-        batch.add(
-            .write, path: append.stem, rootBytes: paths.root.utf8.count, position: append.position, append.marker,
-            append.frames)
+    /// Returns false if the append has a record that does not fit.
+    private func add(_ append: borrowing LogAppend, to batch: inout JournalBatch) -> Bool {
+        guard let record = append.record else { return true }
+        assert(record.stem.hasPrefix(paths.root), "a log lies outside the journal's data folder")
+        return batch.add(
+            .write, path: record.stem, rootBytes: paths.root.utf8.count, position: record.position, record.markers,
+            append.batch.bytes)
     }
 
     /// Writes one batch durably. Returns false if it is empty, or if the journal is full or closed.
@@ -245,7 +244,7 @@ package final class LogJournal: Sendable {
     private func write(
         _ fill: (inout JournalBatch) -> Void, noting note: (inout State) -> Void
     ) throws(FileIOError) -> Bool {
-        try writing.withLock { (_) throws(FileIOError) in
+        try writing.withLock { buffers throws(FileIOError) in
             var batch = JournalBatch(in: buffer)
             fill(&batch)
             let (phase, ring, failure) = state.withLock { ($0.phase, $0.ring, $0.failure) }
@@ -255,7 +254,7 @@ package final class LogJournal: Sendable {
             }
             let bytes = batch.finish(id: id, sequence: ring.head.sequence)
             try failingForGood { () throws(FileIOError) in
-                try journal.file.write(bytes, at: place, durability: .power)
+                try journal.file.write(buffers.list(bytes), at: place, durability: .power)
             }
             state.withLock { state in
                 assert(state.ring.head.sequence == ring.head.sequence, "two writes of the journal overlap")
