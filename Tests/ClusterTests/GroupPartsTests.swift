@@ -222,6 +222,12 @@ extension PendingWrites {
         return requests
     }
 
+    private func completed(_ log: LogPipeline, through sequence: UInt64) -> [StorageRelease] {
+        var releases: [StorageRelease] = []
+        log.complete(through: sequence) { releases.append($0) }
+        return releases
+    }
+
     @Test func messagesWaitForEverythingThatWasGivenBefore() throws {
         let log = try pipeline()
         expectTrue(log.hold([Self.vote]).count == 1, "nothing is under way")
@@ -234,8 +240,8 @@ extension PendingWrites {
         expectTrue((first + second).map(\.sequence) == [1, 2])
         // The first message travels with its storage request. The second arrived after that request was submitted.
         expectTrue((first + second).map(\.answers.count) == [1, 0])
-        expectTrue(log.complete(through: 1).map(\.messages.count) == [1])
-        expectTrue(log.complete(through: 2).map { $0.last?.index } == [3] && log.isIdle)
+        expectTrue(completed(log, through: 1).map(\.messages.count) == [1])
+        expectTrue(completed(log, through: 2).map { $0.last?.index } == [3] && log.isIdle)
     }
 
     @Test func aTruncationIsARequestOfItsOwnAndMovesTheOffset() throws {

@@ -266,15 +266,12 @@ private final class RuntimeEnvironment: HostEnvironment {
     func submit(_ request: StorageRequest) { submit(together: [request]) }
 
     func submit(together requests: [StorageRequest]) {
-        if requests.indices.allSatisfy({ requests[$0].isShared }) { return storage[0].submit(requests) }
-        for number in storage.indices {
-            let own = requests.filter { writer(of: $0) == number }
-            if !own.isEmpty { storage[number].submit(own) }
+        func writer(of place: Int) -> Int {
+            requests[place].isShared ? 0 : 1 + Int(requests[place].group.rawValue % UInt64(storage.count - 1))
         }
-    }
-
-    private func writer(of request: borrowing StorageRequest) -> Int {
-        request.isShared ? 0 : 1 + Int(request.group.rawValue % UInt64(storage.count - 1))
+        for number in storage.indices where requests.indices.contains(where: { writer(of: $0) == number }) {
+            storage[number].submit(requests) { writer(of: $0) == number }
+        }
     }
 
     func fetch(_ fetch: LogFetch) {

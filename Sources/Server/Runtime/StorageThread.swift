@@ -11,10 +11,13 @@ final class StorageThread: @unchecked Sendable {
     /// A write that takes longer is reported. In nanoseconds.
     static let slowTime: UInt64 = 200_000_000
 
-    // Unchecked: `queue` and `stopped` are touched only while `condition` is locked.
+    // Unchecked: `queue` and `stopped` are touched only while `condition` is locked, and `writer` and `events` only in
+    // `perform(draining:)`.
     private let condition = NSCondition()
     private var queue: [StorageRequest] = []
     private var stopped = false
+    private var writer: StorageWriter = StorageWriter()
+    private var events: [HostEvent] = []
     /// When the write under way began; 0 when none is.
     private let busySinceOrZero = Atomic<UInt64>(0)
     private let inbox: HostInbox
@@ -44,14 +47,16 @@ final class StorageThread: @unchecked Sendable {
         return since == 0 ? nil : since
     }
 
-    /// Makes this thread, instead of the host, acknowledge durable writes to other members.
+    /// Makes this thread, instead of the host, acknowledge durable writes to other members. Call it before the first
+    /// request.
     func answer(over transport: any PeerTransport) { self.transport.withLock { $0 = transport } }
 
-    func submit(_ requests: [StorageRequest]) {
+    /// Queues the requests at the positions that `isOwn` chooses. It must choose at least one.
+    func submit(_ requests: [StorageRequest], where isOwn: (Int) -> Bool) {
         condition.lock()
         let isFirst = queue.isEmpty
-        if isFirst { queue = requests } else { queue += requests }
-        if isFirst, !requests.isEmpty { progress.noteSubmitted() }
+        for place in requests.indices where isOwn(place) { queue.append(requests[place]) }
+        if isFirst { progress.noteSubmitted() }
         condition.unlock()
         // Signal after unlocking, or the thread would wake only to wait for the lock.
         if isFirst { condition.signal() }
@@ -68,48 +73,57 @@ final class StorageThread: @unchecked Sendable {
 
     private func loop() {
         var wait = ProcessorWait()
-        while let requests = next() {
-            let begun = MonotonicClock.now()
-            for pass in StorageTurn(requests).passes(batchesGain: batches) { perform(pass) }
-            let now = MonotonicClock.now()
-            progress.noteReported(after: now - begun)
+        var requests: [StorageRequest] = []
+        while take(&requests) {
+            let now = perform(draining: &requests)
             if wait.showsShortage(now: now, statistics: ProcessorWait.statisticsOfThisThread) {
                 inbox.shortOfProcessorsUntil.store(now + ProcessorWait.shortageTime, ordering: .relaxed)
             }
         }
     }
 
-    /// Performs and times one pass, sends its acknowledgements to peers, and brings the receipts to the host.
-    private func perform(_ runs: [StorageTurn.Run]) {
-        let start = MonotonicClock.now()
-        // Replacing a store may take long, and must not count as a stuck disk.
-        if !runs.contains(where: { $0.isInstall }) { busySinceOrZero.store(start, ordering: .relaxed) }
-        var receipts = StorageTurn.performTogether(runs)
-        busySinceOrZero.store(0, ordering: .relaxed)
-        let taken = MonotonicClock.now() - start
-        for place in receipts.indices { receipts[place].writtenAt = start + taken }
-        if taken > Self.slowTime {
-            inbox.diagnostics.report(
-                .slowSync, "a write of \(runs.count) logs with its sync took \(taken / 1_000_000) ms")
-        }
-        let saved = max(0, receipts.indices.count { receipts[$0].isJournaled } - 1)
-        measured(taken, runs.reduce(0) { $0 + $1.syncs } - saved)
-        if let transport = transport.withLock({ $0 }) {
-            for (peer, batch) in StorageReceipt.drainAnswers(of: &receipts) {
-                transport.send(batch, lane: .control, to: peer)
-            }
-        }
-        inbox.deliver(receipts.map { .stored($0) }, lane: .control)
+    /// Performs and reports one batch of the queue. Any thread that may block can call it, but only one at a time.
+    /// - Returns: the time at which it ended.
+    private func perform(draining requests: inout [StorageRequest]) -> UInt64 {
+        let begun = MonotonicClock.now()
+        writer.plan(draining: &requests, batchesGain: batches)
+        while let pass = writer.nextPass() { perform(pass) }
+        let now = MonotonicClock.now()
+        progress.noteReported(after: now - begun)
+        return now
     }
 
-    private func next() -> [StorageRequest]? {
+    /// Performs and times one pass, sends its acknowledgements to peers, and brings the receipts to the host.
+    private func perform(_ pass: StorageWriter.Pass) {
+        let start = MonotonicClock.now()
+        // Replacing a store may take long, and must not count as a stuck disk.
+        if !pass.isInstall { busySinceOrZero.store(start, ordering: .relaxed) }
+        let syncs = writer.perform(pass)
+        busySinceOrZero.store(0, ordering: .relaxed)
+        let taken = MonotonicClock.now() - start
+        if taken > Self.slowTime {
+            inbox.diagnostics.report(
+                .slowSync, "a write of \(pass.logCount) logs with its sync took \(taken / 1_000_000) ms")
+        }
+        measured(taken, syncs)
+        writer.report(pass) { batch, peer in
+            transport.withLock { $0 }?.send(batch, lane: .control, to: peer)
+        } receive: { (receipt: consuming StorageReceipt) in
+            receipt.writtenAt = start + taken
+            events.append(.stored(receipt))
+        }
+        inbox.deliver(draining: &events, lane: .control)
+    }
+
+    /// Waits for requests, and exchanges the queue for an empty array. Returns false once the thread must end.
+    private func take(_ requests: inout [StorageRequest]) -> Bool {
         condition.lock()
         defer { condition.unlock() }
         while queue.isEmpty {
-            if stopped { return nil }
+            if stopped { return false }
             condition.wait()
         }
-        defer { queue = [] }
-        return queue
+        swap(&queue, &requests)
+        return true
     }
 }

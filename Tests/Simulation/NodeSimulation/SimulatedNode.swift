@@ -252,7 +252,7 @@ final class SimulatedNode: HostEnvironment {
         guard let node else { return }
         node.host.sealLogs()
         let requests = storageUnderWay + storageQueue
-        perform(requests)
+        perform(requests, batchesGain: cluster.world.random.chance(0.5))
         try? node.journal?.close()
         node.host.close()
         node.store?.close()
@@ -344,7 +344,7 @@ final class SimulatedNode: HostEnvironment {
         cluster.world.after(delay) { [weak self] in
             guard let self, epoch == self.epoch else { return }
             guard diskStalledUntil < .max else { return finishStorage(after: Self.pollInterval, epoch) }
-            perform(storageUnderWay)
+            perform(storageUnderWay, batchesGain: cluster.world.random.chance(0.5))
             storageUnderWay = []
             storageBusy = false
             storageSince = nil
@@ -365,18 +365,21 @@ final class SimulatedNode: HostEnvironment {
         cluster.world.after(UInt64(syncs) * cluster.syncTime) { [weak self] in
             guard let self, epoch == self.epoch else { return }
             storageUnderWay.removeFirst(run.count)
-            perform(pass: [run])
+            perform(run, batchesGain: false)
             runOneByOne(Array(runs.dropFirst()), epoch)
         }
     }
 
-    private func perform(_ requests: [StorageRequest]) {
-        for pass in StorageTurn(requests).passes(batchesGain: cluster.world.random.chance(0.5)) { perform(pass: pass) }
+    private func perform(_ requests: [StorageRequest], batchesGain: Bool) {
+        var (writer, queue) = (StorageWriter(), requests)
+        writer.plan(draining: &queue, batchesGain: batchesGain)
+        while let pass = writer.nextPass() { perform(pass, with: &writer) }
     }
 
-    private func perform(pass: [StorageTurn.Run]) {
-        var receipts = StorageTurn.performTogether(pass)
-        for (peer, batch) in StorageReceipt.drainAnswers(of: &receipts) { send(batch, lane: .control, to: peer) }
+    private func perform(_ pass: StorageWriter.Pass, with writer: inout StorageWriter) {
+        _ = writer.perform(pass)
+        var receipts: [StorageReceipt] = []
+        writer.report(pass, send: { send($0, lane: .control, to: $1) }, receive: { receipts.append($0) })
         for receipt in receipts {
             cluster.world.note(receipt.group.rawValue, receipt.sequence)
             post(.stored(receipt), lane: .control)

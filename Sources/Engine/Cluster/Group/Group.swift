@@ -267,9 +267,8 @@ final class Group {
     /// Reports a storage receipt to the core and releases the messages and answers that waited for it.
     /// - Returns: whether the receipt covered entries or a hard state.
     func stored(_ receipt: StorageReceipt) -> Bool {
-        let releases = log.complete(through: receipt.sequence)
         let written = receipt.writtenAt ?? context.now
-        for release in releases {
+        let hasWritten = log.complete(through: receipt.sequence) { release in
             if let hardState = release.hardState { step(.hardStateDurable(hardState)) }
             if let last = release.last {
                 assert(release.installed == nil || snapshots?.isInstalling == true, "an installation is never given up")
@@ -288,7 +287,7 @@ final class Group {
         }
         for message in receipt.answers { send(message) }
         evict()
-        return releases.contains { $0.last != nil || $0.hardState != nil }
+        return hasWritten
     }
 
     /// Records the time of the commits that the last input has caused, for the metrics of a write's stages.
@@ -321,6 +320,7 @@ final class Group {
     func sweep() {
         guard exchange(&isWrittenSinceSweep, with: false) == false else { return }
         log.evict(applied: applier.applied, replicated: 0, keeping: 0)
+        log.releaseCapacity()
         proposer.releaseCapacity()
         if ready.isEmpty { ready = Ready() }
         if log.memoryBytes == 0 { isWrittenSinceSweep = nil }

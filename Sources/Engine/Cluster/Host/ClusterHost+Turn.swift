@@ -198,7 +198,7 @@ extension ClusterHost {
             }
             fail(receipt.group, failure, receipt.scope)
         }
-        groups.endTask(ofRemoved: receipt.group) { _ = $0.log.complete(through: receipt.sequence) }
+        groups.endTask(ofRemoved: receipt.group) { $0.log.complete(through: receipt.sequence) { _ in } }
     }
 
     // MARK: time

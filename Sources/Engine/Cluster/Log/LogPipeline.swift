@@ -11,6 +11,7 @@ final class LogPipeline: LogReader {
     let group: GroupID
     let file: SegmentedLog
     let hardStateFile: HardStateFile
+    private let files: LogFiles
     /// The durability of future appends.
     var durability: WriteDurability
 
@@ -33,6 +34,8 @@ final class LogPipeline: LogReader {
     private var finished: [StorageRequest] = []
     /// The actions that wait for finished requests to be durable, in request order.
     private var awaiting: [StorageRelease] = []
+    /// Those of them that are being carried out. It changes places with `awaiting`, so that both keep their space.
+    private var completed: [StorageRelease] = []
     private var sequence: UInt64 = 0
     /// See ``StorageRequest/isShared``.
     private var isShared: Bool = false
@@ -45,6 +48,7 @@ final class LogPipeline: LogReader {
         self.group = group
         self.file = file
         self.hardStateFile = hardStateFile
+        files = LogFiles(file, hardStateFile)
         self.durability = durability
         nextOffset = file.nextOffset
     }
@@ -107,26 +111,24 @@ final class LogPipeline: LogReader {
 
     // MARK: writing
 
-    private let expectation = ReceiptExpectation()
-
     /// Sets whether the next storage receipt must wake the host.
     /// - Parameter isAwaited: whether something outside the log waits for the receipt.
     func expectReceipts(isAwaited: Bool) {
         let isUrgent =
             isAwaited
             || awaiting.indices.contains { awaiting[$0].isAwaited }
-        expectation.isUrgent.store(isUrgent, ordering: .relaxed)
+        files.expectation.isUrgent.store(isUrgent, ordering: .relaxed)
     }
 
     /// Whether no request is being built or written.
-    var isIdle: Bool { request == nil && awaiting.isEmpty }
+    var isIdle: Bool { !isBuilding && awaiting.isEmpty }
+    private var isBuilding: Bool { if case .some = request { true } else { false } }
     /// Whether a finished request still waits for its receipt.
     var isWriting: Bool { !awaiting.isEmpty }
 
     private func begin() {
-        guard request == nil else { return }
-        request = StorageRequest(
-            group: group, sequence: 0, log: file, hardStateFile: hardStateFile, durability: durability)
+        guard !isBuilding else { return }
+        request = StorageRequest(group: group, sequence: sequence + 1, files: files, durability: durability)
     }
 
     func store(_ hardState: HardState) {
@@ -145,7 +147,7 @@ final class LogPipeline: LogReader {
             countReceived(batch.byteCount)
         }
         nextOffset = last.baseOffset + UInt64(last.recordCount)
-        request?.frames.append(batch)
+        request?.append(batch)
         release.last = (last.index, last.term)
     }
 
@@ -194,8 +196,11 @@ final class LogPipeline: LogReader {
     /// Delays messages that reveal durable state until all requests so far are durable.
     /// - Returns: the messages, if no request is pending and they may be sent at once.
     func hold(_ messages: [Message]) -> [Message] {
-        if request != nil {
+        if release.installed != nil {
+            // The host, not the log writer, acknowledges a snapshot: the state machine must adopt it first.
             release.messages.append(contentsOf: messages)
+        } else if isBuilding {
+            for place in messages.indices { request?.answers.append(messages[place]) }
         } else if !awaiting.isEmpty {
             awaiting[awaiting.count - 1].messages.append(contentsOf: messages)
         } else {
@@ -204,34 +209,26 @@ final class LogPipeline: LogReader {
         return []
     }
 
-    private func finishRequest() {
-        if let request = closeRequest() { finished.append(request) }
-    }
+    private func finishRequest() { closeRequest(into: &finished) }
 
-    private func closeRequest() -> StorageRequest? {
-        guard var request = request.take() else { return nil }
+    private func closeRequest(into requests: inout [StorageRequest]) {
+        guard isBuilding else { return }
         sequence += 1
-        request.sequence = sequence
         release.sequence = sequence
-        // The host, not the log writer, acknowledges a snapshot: the state machine must adopt it first.
-        if request.install == nil { swap(&request.answers, &release.messages) }
-        request.expectation = expectation
-        if awaiting.isEmpty {
-            isShared = file.journal?.isReady == true && request.appendBytes ?? .max <= LogJournal.appendBytesMax
-        }
-        request.isShared = isShared
+        if awaiting.isEmpty { isShared = file.journal?.isReady == true && request?.isSmallAppend == true }
+        request?.isShared = isShared
         awaiting.append(exchange(&release, with: StorageRelease()))
-        return request
+        if let request = request.take() { requests.append(request) }
     }
 
     /// Whether ``drainRequests(into:)`` has something.
-    var hasRequests: Bool { request != nil || !finished.isEmpty }
+    var hasRequests: Bool { isBuilding || !finished.isEmpty }
 
     /// Adds the requests for storage, in the order in which they must be carried out.
     func drainRequests(into requests: inout [StorageRequest]) {
-        assert(request != nil || !release.isAwaited, "nothing waits for a request that is never made")
+        assert(isBuilding || !release.isAwaited, "nothing waits for a request that is never made")
         if !finished.isEmpty { requests += exchange(&finished, with: []) }
-        if let request = closeRequest() { requests.append(request) }
+        closeRequest(into: &requests)
     }
 
     /// Drops the unsubmitted requests when the group closes.
@@ -247,16 +244,34 @@ final class LogPipeline: LogReader {
         return waiting
     }
 
-    /// Completes the requests up to `sequence` and returns their waiting actions, in order.
-    func complete(through sequence: UInt64) -> [StorageRelease] {
+    /// Completes the requests up to `sequence`, and then calls `body` with their waiting actions, in order.
+    /// - Returns: whether they held entries or a hard state.
+    @discardableResult
+    func complete(through sequence: UInt64, _ body: (borrowing StorageRelease) -> Void) -> Bool {
         assert(sequence < finished.first?.sequence ?? self.sequence + 1, "only a submitted request has a receipt")
-        for place in awaiting.indices where awaiting[place].sequence <= sequence {
-            countReceived(-awaiting[place].receivedBytes)
+        assert(completed.isEmpty, "an action never completes requests")
+        var (count, hasWritten) = (0, false)
+        while count < awaiting.count, awaiting[count].sequence <= sequence {
+            countReceived(-awaiting[count].receivedBytes)
+            hasWritten = hasWritten || awaiting[count].last != nil || awaiting[count].hardState != nil
+            count += 1
         }
-        if awaiting.last?.sequence ?? .max <= sequence { return exchange(&awaiting, with: []) }
-        let count = awaiting.prefix { $0.sequence <= sequence }.count
-        defer { awaiting.removeFirst(count) }
-        return Array(awaiting[..<count])
+        if count == awaiting.count {
+            swap(&completed, &awaiting)
+        } else {
+            completed += awaiting[..<count]
+            awaiting.removeFirst(count)
+        }
+        for place in completed.indices { body(completed[place]) }
+        // Only a write is followed by a sweep, which gives the space back.
+        completed.removeAll(keepingCapacity: hasWritten && completed.capacity <= 16)
+        return hasWritten
+    }
+
+    /// Gives back the space that an idle log does not need.
+    func releaseCapacity() {
+        if awaiting.isEmpty { awaiting = [] }
+        completed = []
     }
 }
 

@@ -21,17 +21,32 @@ public struct StorageRequest: Sendable {
     /// The request's number within its group. Requests must complete in this order.
     public var sequence: UInt64
     /// The log to write to.
-    public var log: SegmentedLog
+    public var log: SegmentedLog {
+        get { files.log }
+        set { files = LogFiles(newValue, files.hardStateFile, files.expectation) }
+    }
     /// The file that holds the group's term and vote.
-    public var hardStateFile: HardStateFile
+    public var hardStateFile: HardStateFile {
+        get { files.hardStateFile }
+        set { files = LogFiles(files.log, newValue, files.expectation) }
+    }
     /// The hard state to store, if it changed.
     public var hardState: HardState?
     /// A received snapshot that replaces the log and the state.
-    public var install: SnapshotInstall?
+    public var install: SnapshotInstall? {
+        get { installBox?.install }
+        set { installBox = newValue.map(InstallBox.init) }
+    }
     /// The first entry to remove before appending.
     public var truncateFrom: LogIndex?
     /// The entries to append.
-    public var frames: [FrameBatch] = []
+    public var frames: [FrameBatch] {
+        get { Array(batches) }
+        set {
+            (batches, frameBytes) = (.empty, 0)
+            for batch in newValue { append(batch) }
+        }
+    }
     /// The seal to write. It precedes this request's entries and does not cover them.
     public var seal: Seal?
     /// A commit index that a seal of the end stores, if it is higher than the stored one.
@@ -39,38 +54,71 @@ public struct StorageRequest: Sendable {
     /// How durable the entries must be when the request completes.
     public var durability: WriteDurability
     /// Messages that may leave once this is durable, and wait for nothing else.
-    var answers: [Message] = []
-    var expectation: ReceiptExpectation?
+    var answers: Few<Message> = .empty
     /// Whether it belongs to the log writer that all groups' small appends share. A group's outstanding requests all
     /// have the same value, so they stay in order.
     package internal(set) var isShared: Bool = false
 
-    /// The bytes of its entries; nil if it holds anything else.
-    var appendBytes: Int? {
-        guard hardState == nil, install == nil, truncateFrom == nil, seal == nil else { return nil }
-        return frames.indices.reduce(0) { $0 + frames[$1].byteCount }
+    // A request is copied into a log writer's queue, so it holds few references.
+    private var files: LogFiles
+    private var installBox: InstallBox?
+    private var batches: Few<FrameBatch> = .empty
+    private var frameBytes: Int = 0
+
+    private final class InstallBox: Sendable {
+        let install: SnapshotInstall
+
+        init(_ install: SnapshotInstall) { self.install = install }
+    }
+
+    init(group: GroupID, sequence: UInt64, files: LogFiles, durability: WriteDurability) {
+        (self.group, self.sequence, self.files, self.durability) = (group, sequence, files, durability)
+    }
+
+    var isInstall: Bool { installBox != nil }
+    var expectation: ReceiptExpectation { files.expectation }
+    private var holdsOnlyEntries: Bool { hardState == nil && !isInstall && truncateFrom == nil && seal == nil }
+    /// Whether it holds nothing but entries, and few enough for the journal.
+    var isSmallAppend: Bool { holdsOnlyEntries && frameBytes <= LogJournal.appendBytesMax }
+
+    mutating func append(_ batch: consuming FrameBatch) {
+        frameBytes += batch.byteCount
+        batches.append(batch)
+    }
+
+    /// Takes over the work of its group's next request, which ``canAbsorb(_:)`` must allow.
+    mutating func absorb(_ next: StorageRequest) {
+        sequence = next.sequence
+        hardState = next.hardState ?? hardState
+        for batch in next.batches { append(batch) }
+        for answer in next.answers { answers.append(answer) }
+    }
+
+    func absorbing(_ later: some Sequence<StorageRequest>) -> StorageRequest {
+        later.reduce(into: self) { $0.absorb($1) }
     }
 
     /// Carries the request out. Blocks; call it on a thread that may.
     ///
     /// - Parameter later: further requests of the same group, in order, whose entries ride on the same write and sync.
     public func perform(with later: [StorageRequest] = []) -> StorageReceipt {
-        let last = later.last ?? self
-        do {
-            let all = try prepare(with: later)
-            if !all.isEmpty {
-                try log.append(all, durability: durability)
-                try recordNewSegment()
-            }
-            return StorageReceipt(run: [self] + later)
-        } catch {
-            return StorageReceipt(group: group, sequence: last.sequence, failed: error)
-        }
+        StorageTurn.performTogether([[self] + later])[0]
     }
 
     /// Performs every step before the append, and returns the entries to append.
-    func prepare(with later: [StorageRequest]) throws -> FrameBatch {
-        let hardState = later.last(where: { $0.hardState != nil })?.hardState ?? hardState
+    func prepare() throws -> FrameBatch {
+        if !holdsOnlyEntries { try performStepsBeforeEntries() }
+        if durability == .process, !batches.isEmpty { try hardStateFile.noteUnsynced() }
+        if case .one(let only) = batches { return only }
+        var all = FrameBatch()
+        for batch in batches {
+            all.append(contentsOf: batch)
+            if all.byteCount < frameBytes { all.reserveCapacity(bytes: frameBytes) }
+        }
+        return all
+    }
+
+    private func performStepsBeforeEntries() throws {
         if let install {
             // Until the snapshot is in its place the log may be older, shorter or empty.
             try store(hardState, floor: .none)
@@ -92,15 +140,6 @@ public struct StorageRequest: Sendable {
                 try store(nil, floor: record.floor)
             }
         }
-        let appends = !frames.isEmpty || later.contains { !$0.frames.isEmpty }
-        if appends, durability == .process { try hardStateFile.noteUnsynced() }
-        if later.isEmpty, frames.count == 1 { return frames[0] }
-        var all = FrameBatch()
-        for batch in frames { all.append(contentsOf: batch) }
-        for request in later {
-            for batch in request.frames { all.append(contentsOf: batch) }
-        }
-        return all
     }
 
     /// The durable position to store before this request's truncation. It advances only when a hard state is stored
@@ -119,14 +158,10 @@ public struct StorageRequest: Sendable {
         if log.sealedIndex > hardStateFile.record.floor.head { try store(nil, floor: log.durableEnd) }
     }
 
-    /// The hard state that `prepare(with:)` would store first, if it may be stored early together with other groups'
-    /// hard states.
-    func hardStateToStore(
-        with later: some BidirectionalCollection<StorageRequest>
-    ) -> (file: HardStateFile, record: HardStateRecord)? {
-        guard install == nil, truncateFrom == nil,
-            let hardState = later.last(where: { $0.hardState != nil })?.hardState ?? hardState
-        else { return nil }
+    /// The hard state that `prepare()` would store first, if it may be stored early together with other groups' hard
+    /// states.
+    var hardStateToStore: (file: HardStateFile, record: HardStateRecord)? {
+        guard !isInstall, truncateFrom == nil, let hardState else { return nil }
         let record = record(hardState, floor: log.durableEnd)
         return record == hardStateFile.record ? nil : (hardStateFile, record)
     }
@@ -150,17 +185,17 @@ public struct StorageRequest: Sendable {
     }
 
     /// Estimates the number of durable writes that ``perform(with:)`` needs for hard state, seal and entries.
-    public func syncs(with later: [StorageRequest] = []) -> Int {
-        let all = [self] + later
-        let syncsEntries = durability == .power && all.contains { !$0.frames.isEmpty }
-        return (all.contains { $0.hardState != nil } ? 1 : 0) + (syncsEntries ? 1 : 0)
+    public func syncs(with later: [StorageRequest] = []) -> Int { absorbing(later).syncCount }
+
+    var syncCount: Int {
+        (hardState == nil ? 0 : 1) + (durability == .power && !batches.isEmpty ? 1 : 0)
             + (seal == nil ? 0 : seal == .end ? 3 : 1)
     }
 
     /// True when `next` may share this request's write: it has the same group and durability, and no truncation,
     /// snapshot or seal of its own.
     public func canAbsorb(_ next: StorageRequest) -> Bool {
-        next.group == group && next.truncateFrom == nil && next.install == nil && next.seal == nil
+        next.group == group && next.truncateFrom == nil && !next.isInstall && next.seal == nil
             && next.durability == durability
     }
 }
@@ -180,39 +215,31 @@ public struct StorageReceipt: Sendable {
     /// later, because not every receipt wakes it.
     package var writtenAt: UInt64?
     /// The messages that waited for the requests. The host sends them unless `drainAnswers(of:)` removed them.
-    private(set) var answers: [Message] = []
+    var answers: [Message] = []
     /// Bytes that the log writer sent to each peer on the host's behalf.
-    private(set) var bytesSent: [(peer: NodeID, count: Int)] = []
+    var bytesSent: Few<(peer: NodeID, count: Int)> = .empty
     private var expectation: ReceiptExpectation?
 
     /// Whether the receipt must wake a sleeping host.
     var isExpected: Bool { expectation?.isUrgent.load(ordering: .relaxed) ?? true }
 
-    /// Requests of one group were carried out together.
-    init(run: [StorageRequest]) {
-        self.init(group: run[0].group, sequence: run[run.count - 1].sequence, failure: nil)
-        answers = run[0].answers
-        for place in 1..<run.count { answers += run[place].answers }
-        expectation = run[0].expectation
+    /// The receipt for a request that has succeeded, without its answers.
+    init(of request: borrowing StorageRequest) {
+        self.init(group: request.group, sequence: request.sequence, failure: nil)
+        expectation = request.expectation
     }
 
     /// Removes the messages that waited for these writes and encodes them by peer.
     ///
     /// The log writer sends them at once on the control lane, which saves a trip through the host.
     public static func drainAnswers(of receipts: inout [StorageReceipt]) -> [(peer: NodeID, batch: PeerBatch)] {
-        var batches: [(peer: NodeID, writer: ByteWriter)] = []
-        for position in receipts.indices {
-            let group = receipts[position].group
-            for answer in receipts[position].answers {
-                let place = batches.firstIndex { $0.peer == answer.to } ?? batches.count
-                if place == batches.count { batches.append((answer.to, ByteWriter())) }
-                let before = batches[place].writer.bytes.count
-                PeerCodec.encode(answer, group: group, frames: FrameBatch(), into: &batches[place].writer)
-                receipts[position].bytesSent.append((answer.to, batches[place].writer.bytes.count - before))
-            }
-            receipts[position].answers = []
+        var answers = AnswerBatches()
+        for place in receipts.indices {
+            for answer in exchange(&receipts[place].answers, with: []) { answers.add(answer, for: &receipts[place]) }
         }
-        return batches.map { ($0.peer, PeerBatch($0.writer.bytes)) }
+        var batches: [(peer: NodeID, batch: PeerBatch)] = []
+        answers.drain { batches.append(($1, $0)) }
+        return batches
     }
 
     init(group: GroupID, sequence: UInt64, failure: String?) {
@@ -224,6 +251,38 @@ public struct StorageReceipt: Sendable {
     init(group: GroupID, sequence: UInt64, failed error: any Error) {
         self.init(group: group, sequence: sequence, failure: "\(error)")
         scope = FailureScope(running: error)
+    }
+}
+
+/// The encoded messages that a log writer sends after a pass, by peer.
+struct AnswerBatches {
+    private var batches: [(peer: NodeID, writer: ByteWriter)] = []
+
+    /// Adds a message, and counts its bytes in the receipt that it has waited for.
+    mutating func add(_ answer: Message, for receipt: inout StorageReceipt) {
+        let place = batches.indices.first { batches[$0].peer == answer.to } ?? batches.count
+        if place == batches.count { batches.append((answer.to, ByteWriter())) }
+        let before = batches[place].writer.bytes.count
+        PeerCodec.encode(answer, group: receipt.group, frames: FrameBatch(), into: &batches[place].writer)
+        receipt.bytesSent.append((answer.to, batches[place].writer.bytes.count - before))
+    }
+
+    mutating func drain(_ send: (PeerBatch, NodeID) -> Void) {
+        for place in batches.indices where !batches[place].writer.bytes.isEmpty {
+            send(PeerBatch(batches[place].writer.bytes), batches[place].peer)
+            batches[place].writer.bytes.removeAll(keepingCapacity: batches[place].writer.bytes.count <= 2048)
+        }
+    }
+}
+
+/// What all requests of a group refer to.
+final class LogFiles: Sendable {
+    let log: SegmentedLog
+    let hardStateFile: HardStateFile
+    let expectation: ReceiptExpectation
+
+    init(_ log: SegmentedLog, _ hardStateFile: HardStateFile, _ expectation: ReceiptExpectation = .init()) {
+        (self.log, self.hardStateFile, self.expectation) = (log, hardStateFile, expectation)
     }
 }
 
