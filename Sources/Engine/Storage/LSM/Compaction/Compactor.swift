@@ -13,6 +13,8 @@ struct Compactor: ~Copyable, Sendable {
     private var seenSequence: UInt64 = 0
     /// The last search for deletes that found nothing. An idle store does not repeat it.
     private var emptySearch: DeleteSearch?
+    /// The generation of the last version in which no level was too large. It is not searched again.
+    private var balancedGeneration: UInt64?
     private var round: PurgeRound = PurgeRound()
     /// Bytes that compactions have written since the store was opened.
     private(set) var compactedBytes: UInt64 = 0
@@ -101,8 +103,10 @@ struct Compactor: ~Copyable, Sendable {
         return sealForDeletes(version, isQuiet: pace.isQuiet(at: tree.lastSequence))
     }
 
-    private func dueCompaction(_ version: Version, defersLevel0: Bool) -> CompactionPlan? {
+    private mutating func dueCompaction(_ version: Version, defersLevel0: Bool) -> CompactionPlan? {
+        guard version.generation != balancedGeneration else { return nil }
         let plan = CompactionPlan.next(version, options: options)
+        if plan == nil { balancedGeneration = version.generation }
         guard defersLevel0, let plan, plan.level == 0, !plan.isMove(in: version, options: options),
             folder.hasCapacity(toRewrite: plan.inputBytes * UInt64(Self.deferralFactor))
         else { return plan }
