@@ -80,7 +80,9 @@ package struct KeyValueWrites {
     private var runs: [WriteRun] = []
     /// The kind of the run that is being collected. Its writes are in `list` for `.requests`, and otherwise in `plain`.
     private var kind: RunKind = .puts
-    private var plain = WriteBatch()
+    private var plain: WriteBatch?
+    /// The size of the last run of plain writes, which is the estimate for the next.
+    private var lastPlainBytes: Int = 0
     private var list: CommandList.Builder = CommandList.Builder()
 
     /// Creates an empty collection.
@@ -164,19 +166,23 @@ package struct KeyValueWrites {
         key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?, as kind: RunKind
     ) throws(RequestError) {
         if let problem = KeyValueLimits.check(key: key, valueBytes: value?.count ?? 0) { throw problem }
-        if kind != self.kind || plain.bytes.count + key.count + (value?.count ?? 0) > Self.runBytesMax { endRun() }
+        let bytes = key.count + (value?.count ?? 0)
+        if kind != self.kind || (plain?.bytes.count ?? 0) + bytes > Self.runBytesMax { endRun() }
         self.kind = kind
-        if let value { plain.putRow(key: key, value: value) } else { plain.deleteRow(key: key) }
+        // An operation's kind and lengths take at most 8 bytes.
+        if plain == nil { plain = WriteBatch(reserving: max(bytes + 8, lastPlainBytes)) }
+        if let value { plain?.putRow(key: key, value: value) } else { plain?.deleteRow(key: key) }
     }
 
     private mutating func endRun() {
-        guard !plain.isEmpty || list.count > 0 else { return }
-        defer { assert(plain.isEmpty && list.count == 0, "writes of another kind stay behind their run") }
-        switch kind {
-        case .puts, .deletes: runs.append(WriteRun(exchange(&plain, with: WriteBatch())))
-        case .expiringPuts(let milliseconds):
-            runs.append(WriteRun(exchange(&plain, with: WriteBatch()), milliseconds: milliseconds))
-        case .requests: runs.append(WriteRun(list.drain()))
+        assert(plain == nil || list.count == 0, "a run has writes of one kind")
+        if list.count > 0 { return runs.append(WriteRun(list.drain())) }
+        guard let batch = plain.take() else { return }
+        lastPlainBytes = min(batch.bytes.count, Self.runBytesMax)
+        if case .expiringPuts(let milliseconds) = kind {
+            runs.append(WriteRun(batch, milliseconds: milliseconds))
+        } else {
+            runs.append(WriteRun(batch))
         }
     }
 }

@@ -36,6 +36,14 @@ public struct WriteBatch: Sendable, Hashable {
         count = 0
     }
 
+    /// Creates an empty batch with memory for `bytes` bytes of operations.
+    package init(reserving bytes: Int) {
+        self.bytes = []
+        self.bytes.reserveCapacity(Self.headerBytes + bytes)
+        self.bytes.append(contentsOf: repeatElement(0, count: Self.headerBytes))
+        count = 0
+    }
+
     /// Validates and adopts an encoded batch from a log or the network.
     /// - Throws: ``StorageError/invalidBatch(_:)`` for malformed bytes; ``StorageError/keyTooLong(bytes:)`` or
     ///   ``StorageError/valueTooLong(bytes:)`` for an oversized field.
