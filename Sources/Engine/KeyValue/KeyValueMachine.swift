@@ -13,6 +13,7 @@ public import Storage
 /// Applies the key-value group's entries to a store, and deduplicates session writes.
 public final class KeyValueMachine: StateMachine {
     let store: any KeyValueStore
+    private let switchable: SwitchableStore?
     /// The results of the last applied command list; empty after a plain write batch.
     private(set) public var answers: [Result<UInt64, RequestError>] = []
     /// The bytes of those results, by position. It ends with the last result that has bytes.
@@ -73,6 +74,7 @@ public final class KeyValueMachine: StateMachine {
         let rows = EntryRows(store)
         chains = try ChainTable(store: store)
         self.store = store
+        switchable = store as? SwitchableStore
         self.diagnostics = diagnostics
         self.wallClock = wallClock
         status = KeyspaceStatus(clock: clock)
@@ -88,7 +90,7 @@ public final class KeyValueMachine: StateMachine {
         adopt(stored)
         status.saw(time: sessions.latestTime)
         // Readers see a received store before the host calls `didInstallSnapshot`.
-        (store as? SwitchableStore)?.observeReplacement { [status] (new) throws(StorageError) in
+        switchable?.observeReplacement { [status] (new) throws(StorageError) in
             try status.learnMarker(from: new)
         }
     }
@@ -193,11 +195,15 @@ public final class KeyValueMachine: StateMachine {
         if steps != tables.bytes { tables.resize(to: steps) }
     }
 
+    /// The store behind `store`, whose calls take no lock. It is never replaced while an entry is applied.
+    private var current: any KeyValueStore { switchable?.current ?? store }
+
     /// The most bytes that the host's thread applies in one turn.
     static let bytesPerTurn = 64 * 1024
 
     /// Whether the host's thread may apply the entry: it must fit the turn's byte budget and need no disk access.
     public func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool {
+        let store = current
         guard store.appliesInMemory, bytes + entry.payload.count <= Self.bytesPerTurn else { return false }
         guard store.applied.index == applied, state?.hasHistory != true else { return false }
         guard CommandList.isList(entry.payload) else {
@@ -212,6 +218,7 @@ public final class KeyValueMachine: StateMachine {
     public func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
         if !answers.isEmpty { (answers, answerBytes) = ([], []) }
         let position = LogPosition(index: entry.index, term: entry.term)
+        let store = current
         var writtenBytes = entry.payload.count
         defer { owedNanoseconds += store.writeDelayNanoseconds(bytes: writtenBytes) }
         do throws(StorageError) {
