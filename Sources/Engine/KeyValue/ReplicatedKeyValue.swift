@@ -10,6 +10,7 @@ import Synchronization
 /// The key-value service of one node, backed by a Raft group.
 public final class ReplicatedKeyValue: KeyValueService {
     let inbox: HostInbox
+    private let counters: HostCounters
     package let store: (any KeyValueStore)?
     private let switchable: SwitchableStore?
     let blocking: any BlockingExecutor
@@ -42,6 +43,7 @@ public final class ReplicatedKeyValue: KeyValueService {
         blocking: any BlockingExecutor, scanning: any BlockingExecutor, wallClock: @escaping @Sendable () -> Int64
     ) {
         self.inbox = inbox
+        counters = inbox.counters
         self.store = store
         switchable = store as? SwitchableStore
         self.status = status ?? KeyspaceStatus(clock: { 0 })
@@ -55,7 +57,7 @@ public final class ReplicatedKeyValue: KeyValueService {
     }
 
     /// The store for a read of a client; nil while it is rebuilt. A read may have been confirmed before that began.
-    var readable: (any KeyValueStore)? { if let switchable { switchable.readable } else { store } }
+    var readable: (any KeyValueStore)? { switchable == nil ? store : switchable?.readable }
 
     /// Validates and proposes a write. With a `session`, a retry is applied only once.
     public func write(
@@ -144,14 +146,14 @@ extension ReplicatedKeyValue: KeyValueBatchService {
     package func propose(
         _ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void
     ) {
-        inbox.deliver(
-            runs.indices.map { place in
-                let proposal =
-                    runs[place].isAnsweredEach
+        func event(_ place: Int) -> HostEvent {
+            .propose(
+                .keyValue,
+                runs[place].isAnsweredEach
                     ? runs[place].proposal(each: { completion(place, $0.map(RunAnswer.each)) })
-                    : runs[place].proposal { completion(place, $0.map(RunAnswer.first)) }
-                return .propose(.keyValue, proposal)
-            })
+                    : runs[place].proposal { completion(place, $0.map(RunAnswer.first)) })
+        }
+        if runs.count == 1 { inbox.deliver(event(0)) } else { inbox.deliver(runs.indices.map(event)) }
     }
 
     /// In a cluster the loop does not wait, because that was measured to gain nothing.
@@ -164,7 +166,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
             return store != nil && !inbox.lagsAnswers.load(ordering: .sequentiallyConsistent)
         }
         guard inbox.holdsKeysAlone.load(ordering: .sequentiallyConsistent) else { return false }
-        inbox.counters.reads.add(1, ordering: .relaxed)
+        counters.reads.add(1, ordering: .relaxed)
         return true
     }
 
@@ -216,7 +218,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
             guard let start = valueStart(in: stored) else { return false }
             return body(UnsafeRawBufferPointer(rebasing: stored[start...]))
         }
-        inbox.counters.reads.add(UInt64(count), ordering: .relaxed)
+        counters.reads.add(UInt64(count), ordering: .relaxed)
         return count
     }
 
@@ -305,7 +307,7 @@ extension WriteRun {
         (proposal.isChecked, proposal.arrival) = (true, arrival)
         // A client learns at once that a member is too old, and can fall back to the commands that it knows.
         proposal.waitsForLevel = requiredLevel < FeatureLevel.keyspace
-        return proposal
+        return consume proposal
     }
 }
 
