@@ -238,7 +238,9 @@ public final class Partition: Sendable {
     }
 
     func wake() {
-        let (waiters, waits, before, now) = state.withLock { state in
+        let found = state.withLock { state -> ([Waiter], [ObjectIdentifier: RecordWait], ByteCounts, ByteCounts)? in
+            let before = exchange(&state.announcedBytes, with: state.readableBytes)
+            guard !state.waiters.isEmpty || !state.waits.isEmpty else { return nil }
             var due: [Waiter] = []
             for waiter in exchange(&state.waiters, with: []) {
                 if state.end(for: waiter.isolation) > waiter.offset {
@@ -248,8 +250,9 @@ public final class Partition: Sendable {
                 }
             }
             noteWaiters(state.waiters)
-            return (due, state.waits, exchange(&state.announcedBytes, with: state.readableBytes), state.readableBytes)
+            return (due, state.waits, before, state.readableBytes)
         }
+        guard let (waiters, waits, before, now) = found else { return }
         assert(
             before.committed <= now.committed && now.committed <= now.uncommitted,
             "stable bytes only grow, and are a part of the readable ones")
@@ -298,7 +301,7 @@ extension Partition {
 
     func history(of producer: Int64) -> KnownProducer {
         state.withLock { state in
-            if let table = state.producers.table { return .known(table.history(of: producer)) }
+            if state.producers.isKnown { return .known(state.producers.history(of: producer)) }
             return state.producersFailure.map { .unreadable($0) } ?? .unread
         }
     }
@@ -396,6 +399,9 @@ extension Partition {
             throw .storage("\(error)")
         }
     }
+
+    /// Whether the log is known to have announced or held a transaction.
+    var hasHadTransactions: Bool { state.withLock { $0.producers.hasHadTransactions } }
 
     func expectTransactions() { state.withLock { $0.producers.expectTransactions() } }
 

@@ -117,6 +117,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
 
     /// Nil if the producer's transactions allow a new batch.
     private func check(_ producer: RecordBatch.Producer, isTransactional: Bool, term: Term) -> Admission? {
+        guard isTransactional || partition.hasHadTransactions else { return nil }
         let ending = markers.isEmpty ? nil : markers[producer.id]?.marker
         return partition.withGrants { grants, table in
             guard let table else { return isTransactional ? .wait : nil }

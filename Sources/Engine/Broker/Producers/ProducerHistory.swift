@@ -43,8 +43,9 @@ struct ProducerHistory: Equatable, Sendable {
     private static let sequenceMask: UInt32 = 0x7fff_ffff
 
     private(set) var epoch: Int16
-    /// Oldest first, never empty.
-    private(set) var batches: [Batch]
+    /// The first `batchCount` are in use, oldest first. They are stored inline, so a copy allocates nothing.
+    private var slots: InlineArray<5, Batch>
+    private var batchCount: Int = 1
     /// How many sequence numbers before the end of the newest batch are known to be in the log, without a gap.
     ///
     /// A producer may begin at any number, so lower ones prove nothing. The encoding omits this count: a decoded
@@ -54,7 +55,7 @@ struct ProducerHistory: Equatable, Sendable {
     /// Begins with a producer's first batch, of `count` records.
     init(_ producer: RecordBatch.Producer, count: UInt32, at baseOffset: UInt64) {
         epoch = producer.epoch
-        batches = [Batch(producer, count, baseOffset)]
+        slots = InlineArray(repeating: Batch(producer, count, baseOffset))
         writtenCount = count
     }
 
@@ -62,7 +63,7 @@ struct ProducerHistory: Equatable, Sendable {
     init(epoch: Int16, batches: [Batch]) {
         precondition(!batches.isEmpty && batches.count <= Self.batchesMax, "a history holds 1 to 5 batches")
         self.epoch = epoch
-        self.batches = [batches[0]]
+        slots = InlineArray(repeating: batches[0])
         writtenCount = batches[0].count
         for batch in batches.dropFirst() { append(batch) }
     }
@@ -70,7 +71,9 @@ struct ProducerHistory: Equatable, Sendable {
     /// Compares what the encoding holds.
     static func == (left: Self, right: Self) -> Bool { left.epoch == right.epoch && left.batches == right.batches }
 
-    var newest: Batch { batches[batches.count - 1] }
+    /// Oldest first, never empty.
+    var batches: [Batch] { (0..<batchCount).map { slots[$0] } }
+    var newest: Batch { slots[batchCount - 1] }
 
     /// The sequence number of the newest record.
     var lastSequence: UInt32 { (newest.endSequence &- 1) & Self.sequenceMask }
@@ -79,17 +82,21 @@ struct ProducerHistory: Equatable, Sendable {
     mutating func append(_ producer: RecordBatch.Producer, count: UInt32, at baseOffset: UInt64) {
         if producer.epoch != epoch {
             epoch = producer.epoch
-            batches.removeAll(keepingCapacity: true)
+            batchCount = 0
         }
         append(Batch(producer, count, baseOffset))
     }
 
     private mutating func append(_ batch: Batch) {
-        let before = batches.last?.endSequence == batch.firstSequence ? writtenCount : 0
+        let before = batchCount > 0 && newest.endSequence == batch.firstSequence ? writtenCount : 0
         // Sequence numbers wrap: only half of them can be the past.
         writtenCount = UInt32(min(UInt64(before) + UInt64(batch.count), UInt64(Self.sequenceMask / 2)))
-        if batches.count == Self.batchesMax { batches.removeFirst() }
-        batches.append(batch)
+        if batchCount == Self.batchesMax {
+            for place in 1..<batchCount { slots[place - 1] = slots[place] }
+        } else {
+            batchCount += 1
+        }
+        slots[batchCount - 1] = batch
     }
 
     /// Whether all `count` sequence numbers of a batch are known to be in the log.
@@ -111,8 +118,8 @@ struct ProducerHistory: Equatable, Sendable {
         guard producer.epoch == epoch else {
             return first == 0 ? .write : Self.gap(producer, expected: 0)
         }
-        if let known = batches.last(where: { $0.firstSequence == first && $0.count == count }) {
-            return .duplicate(baseOffset: known.baseOffset)
+        if let known = (0..<batchCount).last(where: { slots[$0].firstSequence == first && slots[$0].count == count }) {
+            return .duplicate(baseOffset: slots[known].baseOffset)
         }
         let expected = newest.endSequence
         if first == expected { return .write }

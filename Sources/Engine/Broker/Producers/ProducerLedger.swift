@@ -33,12 +33,17 @@ struct ProducerLedger {
     /// Nil until it was read.
     var table: ProducerTable? { phase == .known ? storage : nil }
     var isUnread: Bool { phase == .unread }
+    var isKnown: Bool { phase == .known }
+
+    /// Nil also until the table was read.
+    func history(of producer: Int64) -> ProducerHistory? { storage.history(of: producer) }
 
     /// Whether ``transactions`` is complete. For a log without transactions, the table need not be read.
     var knowsTransactions: Bool { phase == .known || plainAt == doubts }
     /// Empty unless they are known.
     var transactions: TransactionTable { storage.transactions }
 
+    var hasHadTransactions: Bool { storage.transactions.isUsed }
     var firstOpenOffset: UInt64? { storage.transactions.firstOpenOffset }
 
     /// The log had no transactions when `doubts` had this value.

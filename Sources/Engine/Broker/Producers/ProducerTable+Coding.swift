@@ -27,8 +27,9 @@ extension ProducerTable {
         for (id, history) in histories {
             writer.write(id)
             writer.write(history.epoch)
-            writer.write(UInt8(history.batches.count))
-            for batch in history.batches {
+            let batches = history.batches
+            writer.write(UInt8(batches.count))
+            for batch in batches {
                 writer.write(batch.firstSequence)
                 writer.write(batch.count)
                 writer.write(batch.baseOffset)

@@ -35,10 +35,9 @@ public struct ProducerTable: Sendable {
     /// The number of producers in the table.
     public var count: Int { slots.count }
 
-    /// About the memory that the table takes, with the array of each producer's batches.
+    /// About the memory that the table takes.
     var memoryBytes: Int {
-        slots.capacity * MemoryLayout<Slot>.stride + slotByID.capacity * 24 + slots.count * 128
-            + transactions.memoryBytes
+        slots.capacity * MemoryLayout<Slot>.stride + slotByID.capacity * 24 + transactions.memoryBytes
     }
 
     // MARK: judging

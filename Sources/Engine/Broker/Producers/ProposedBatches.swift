@@ -50,13 +50,12 @@ struct ProposedBatches {
 
     private mutating func note(_ batch: Batch, after known: ProducerHistory?) {
         let (id, count, offset) = (batch.producer.id, batch.count, batch.baseOffset)
-        if histories[id] == nil {
-            histories[id] = (known ?? ProducerHistory(batch.producer, count: count, at: offset), 1)
-            if known != nil { histories[id]?.history.append(batch.producer, count: count, at: offset) }
-        } else {
-            histories[id]?.history.append(batch.producer, count: count, at: offset)
-            histories[id]?.underWay += 1
-        }
+        let before = histories[id]
+        var history = before?.history ?? known
+        history?.append(batch.producer, count: count, at: offset)
+        histories[id] = (
+            history ?? ProducerHistory(batch.producer, count: count, at: offset), (before?.underWay ?? 0) + 1
+        )
     }
 
     /// Drops the batches through `index`, which are now in the producer table.
@@ -64,7 +63,9 @@ struct ProposedBatches {
         while head < batches.count, batches[head].index <= index {
             let id = batches[head].producer.id
             assert(histories[id] != nil, "each batch in flight counts in the history of its producer")
-            if histories[id]?.underWay == 1 { histories[id] = nil } else { histories[id]?.underWay -= 1 }
+            if let (history, underWay) = histories.removeValue(forKey: id), underWay > 1 {
+                histories[id] = (history, underWay - 1)
+            }
             head += 1
         }
         assert(head < batches.count || histories.isEmpty, "without batches in flight, only the producer table counts")
