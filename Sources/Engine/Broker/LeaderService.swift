@@ -43,10 +43,10 @@ package protocol LeaderService: Sendable {
 
 extension ReplicatedBroker: LeaderService {
     package func leadership(topic: String, partition: UInt32) -> Leadership? {
-        guard let group = topics.record(topic)?.group(of: partition),
-            let local: Partition = try? readable(group, topic, partition, from: .leader)
+        guard let local = topics.partition(partition, of: topic), let status = statuses.status(of: local.group),
+            status.role == .leader, local.appliedTerm == status.term
         else { return nil }
-        return Leadership(term: local.appliedTerm, logStartOffset: local.logStartOffset)
+        return Leadership(term: status.term, logStartOffset: local.logStartOffset)
     }
 
     package func serves(_ position: FetchPosition) -> Bool { (try? source(of: position).get()) != nil }

@@ -157,7 +157,7 @@ extension ReplicatedBroker {
             budget.leave(bytes: count)
         }
         (proposal.isChecked, proposal.arrival) = (true, batch.arrival)
-        inbox.post(.propose(group, proposal))
+        inbox.post(moving: .propose(group, proposal))
         // The answer may release the producer's next batch, which must not overtake this one.
         if acks == .none { completion(.success(ProduceReceipt(baseOffset: 0, recordCount: records))) }
     }

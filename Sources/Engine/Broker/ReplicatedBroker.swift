@@ -389,6 +389,6 @@ extension ReplicatedBroker: TimeIndexService {
     }
 
     package func newestIndexedTime(topic: String, partition: UInt32, in offsets: Range<UInt64>) -> Int64? {
-        topics.record(topic)?.group(of: partition).flatMap { topics.partition($0) }?.newestIndexedTime(in: offsets)
+        topics.partition(partition, of: topic)?.newestIndexedTime(in: offsets)
     }
 }

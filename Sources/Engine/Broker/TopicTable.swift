@@ -39,6 +39,14 @@ public final class TopicTable: Sendable {
         return record?.name.utf8.count == name.utf8.count ? record : nil
     }
 
+    /// Returns a partition of the topic with this name, if it is open on this node.
+    func partition(_ number: UInt32, of name: String) -> Partition? {
+        let partition = content.withLock { content in
+            content.topics[name]?.group(of: number).flatMap { content.partitions[$0] }
+        }
+        return partition?.topic.utf8.count == name.utf8.count ? partition : nil
+    }
+
     /// Returns the topic with this id, if any.
     public func record(id: UInt64) -> TopicRecord? {
         content.withLock { content in content.names[id].flatMap { content.topics[$0] } }
