@@ -16,13 +16,13 @@ package struct KafkaCoder {
     private let isFlexible: Bool
     /// How many more elements of arrays may be read. An element of one byte can take a hundred in memory.
     private var elementsLeft: Int
-    private(set) var buffer: ByteBuffer
+    var buffer: ByteBuffer
     /// The bytes that were measured.
     private(set) var size: Int = 0
     private(set) var error: KafkaCodingError?
     /// Whether fields of bytes get only their length, because the caller sends their content.
     private let leavesGaps: Bool
-    /// Where such content belongs in the buffer, and its measured size.
+    /// Where such content belongs in the buffer, and its size.
     private(set) var gaps: [Int] = []
     private(set) var gapBytes: Int = 0
 
@@ -114,18 +114,25 @@ package struct KafkaCoder {
 
     /// Bytes or record batches. Null is read as empty.
     package mutating func field(_ value: inout [UInt8], from first: Int16 = 0, through last: Int16 = .max) {
-        var optional: [UInt8]? = value
-        field(&optional, from: first, through: last)
-        if mode == .read { value = optional ?? [] }
+        guard has(first, last) else { return }
+        if mode == .read { value = readBytes() ?? [] } else { write(bytes: value) }
     }
 
     /// Bytes or record batches. They are copied once, between the frame and the array that the log takes or gives.
     package mutating func field(_ value: inout [UInt8]?, from first: Int16 = 0, through last: Int16 = .max) {
         guard has(first, last) else { return }
-        if mode == .read { return value = readLength(isShort: false).flatMap { buffer.readBytes(length: $0) } }
+        if mode == .read { value = readBytes() } else { write(bytes: value) }
+    }
+
+    private mutating func readBytes() -> [UInt8]? {
+        readLength(isShort: false).flatMap { buffer.readBytes(length: $0) }
+    }
+
+    private mutating func write(bytes value: [UInt8]?) {
         writeLength(value?.count, isShort: false)
         if leavesGaps, let count = value?.count, count > 0 {
-            return mode == .measure ? gapBytes += count : gaps.append(buffer.writerIndex)
+            if mode == .write { gaps.append(buffer.writerIndex) }
+            return gapBytes += count
         }
         if mode == .measure { size += value?.count ?? 0 } else if let value { buffer.writeBytes(value) }
     }
@@ -194,27 +201,31 @@ package struct KafkaCoder {
         }
     }
 
-    /// Null is read as empty.
+    /// Null is read as empty, and returns false. An array that has the right count already is read in place.
+    @discardableResult
     private mutating func array<Element>(
-        _ value: inout [Element], empty: Element, _ code: (inout KafkaCoder, inout Element) -> Void
-    ) {
-        var optional: [Element]? = value
-        nullableArray(&optional, empty: empty, code)
-        if mode == .read { value = optional ?? [] }
+        _ value: inout [Element], empty: @autoclosure () -> Element, _ code: (inout KafkaCoder, inout Element) -> Void
+    ) -> Bool {
+        guard mode == .read else {
+            writeLength(value.count, isShort: false)
+            for var element in value { code(&self, &element) }
+            return true
+        }
+        guard let count = readLength(isShort: false), spend(elements: count) else {
+            value = []
+            return false
+        }
+        if value.count != count { value = Array(repeating: empty(), count: count) }
+        for index in 0..<count where error == nil { code(&self, &value[index]) }
+        return true
     }
 
     private mutating func nullableArray<Element>(
         _ value: inout [Element]?, empty: Element, _ code: (inout KafkaCoder, inout Element) -> Void
     ) {
-        guard mode == .read else {
-            writeLength(value?.count, isShort: false)
-            for var element in value ?? [] { code(&self, &element) }
-            return
-        }
-        guard let count = readLength(isShort: false), spend(elements: count) else { return value = nil }
-        var elements = Array(repeating: empty, count: count)
-        for index in 0..<count where error == nil { code(&self, &elements[index]) }
-        value = elements
+        guard mode == .read || value != nil else { return writeLength(nil, isShort: false) }
+        var elements = value ?? []
+        value = array(&elements, empty: empty, code) ? elements : nil
     }
 
     // MARK: The encodings

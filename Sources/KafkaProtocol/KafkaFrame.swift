@@ -29,38 +29,59 @@ package enum KafkaFrame {
     package static let responseElementsMax: Int = 1_000_000
 
     /// Reads a request from what follows its ``KafkaRequestHeader``. Like Kafka, it ignores bytes after the last field.
-    @_specialize(where Request == ProduceRequest)
     package static func readRequest<Request: KafkaRequest>(
         _: Request.Type, version: Int16, from rest: ByteBuffer
     ) throws(KafkaCodingError) -> Request {
-        try read(Request.self, version, rest, hasHeaderTags: true, elementsMax: requestElementsMax)
+        var request = Request()
+        try read(&request, Request.self, version, rest, hasHeaderTags: true, elementsMax: requestElementsMax)
+        return request
+    }
+
+    /// Reads a Produce request in the place of an earlier one, whose arrays it reuses.
+    package static func readRequest(
+        into request: inout ProduceRequest, version: Int16, from rest: ByteBuffer
+    ) throws(KafkaCodingError) {
+        // No other field is missing in any version.
+        request.transactionalID = nil
+        try read(&request, ProduceRequest.self, version, rest, hasHeaderTags: true, elementsMax: requestElementsMax)
     }
 
     /// Reads the response to a request from what follows its correlation id.
     package static func readResponse<Request: KafkaRequest>(
         to _: Request.Type, version: Int16, from rest: ByteBuffer
     ) throws(KafkaCodingError) -> Request.Response {
+        var response = Request.Response()
         try read(
-            Request.self, version, rest, hasHeaderTags: Request.hasResponseHeaderTags, elementsMax: responseElementsMax)
+            &response, Request.self, version, rest, hasHeaderTags: Request.hasResponseHeaderTags,
+            elementsMax: responseElementsMax)
+        return response
     }
 
     package static func request<Request: KafkaRequest>(
         _ request: Request, version: Int16, correlationID: Int32, clientID: String
     ) throws(KafkaCodingError) -> ByteBuffer {
         guard let length = Int16(exactly: clientID.utf8.count) else { throw .invalidLength }
-        return try write(request, Request.self, version, hasHeaderTags: true, headerBytes: 10 + Int(length)) {
+        var (request, frame) = (request, ByteBuffer())
+        try write(&request, Request.self, version, into: &frame, hasHeaderTags: true, headerBytes: 10 + Int(length)) {
             $0.writeMultipleIntegers(Request.key.rawValue, version, correlationID, length)
             $0.writeString(clientID)
-        }.buffer
+        }
+        return frame
     }
 
-    @_specialize(where Request == ProduceRequest)
     package static func response<Request: KafkaRequest>(
         _ response: Request.Response, to _: Request.Type, version: Int16, correlationID: Int32
     ) throws(KafkaCodingError) -> ByteBuffer {
-        try write(response, Request.self, version, hasHeaderTags: Request.hasResponseHeaderTags, headerBytes: 4) {
-            $0.writeInteger(correlationID)
-        }.buffer
+        var (response, frame) = (response, ByteBuffer())
+        try write(&response, to: Request.self, version, correlationID, into: &frame, leavesGaps: false)
+        return frame
+    }
+
+    /// Writes the response to a Produce request in the place of an earlier frame, whose memory it reuses.
+    package static func writeResponse(
+        _ response: inout ProduceResponse, version: Int16, correlationID: Int32, into frame: inout ByteBuffer
+    ) throws(KafkaCodingError) {
+        try write(&response, to: ProduceRequest.self, version, correlationID, into: &frame, leavesGaps: false)
     }
 
     /// Writes a response without the content of its fields of bytes. The frame's length includes that content.
@@ -68,49 +89,70 @@ package enum KafkaFrame {
     package static func responseWithGaps<Request: KafkaRequest>(
         _ response: Request.Response, to _: Request.Type, version: Int16, correlationID: Int32
     ) throws(KafkaCodingError) -> (frame: ByteBuffer, gaps: [Int]) {
-        let coder = try write(
-            response, Request.self, version, hasHeaderTags: Request.hasResponseHeaderTags, headerBytes: 4,
-            leavesGaps: true
-        ) { $0.writeInteger(correlationID) }
-        return (coder.buffer, coder.gaps)
+        var (response, frame) = (response, ByteBuffer())
+        let gaps = try write(&response, to: Request.self, version, correlationID, into: &frame, leavesGaps: true)
+        return (frame, gaps)
     }
 
-    private static func read<Body: KafkaStructure, Request: KafkaRequest>(
-        _: Request.Type, _ version: Int16, _ rest: ByteBuffer, hasHeaderTags: Bool, elementsMax: Int
-    ) throws(KafkaCodingError) -> Body {
+    private static func read<Request: KafkaRequest>(
+        _ body: inout some KafkaStructure, _: Request.Type, _ version: Int16, _ rest: ByteBuffer, hasHeaderTags: Bool,
+        elementsMax: Int
+    ) throws(KafkaCodingError) {
         guard Request.versions.contains(version) else { throw .unsupportedVersion }
         var coder = KafkaCoder(
             .read, rest, version: version, isFlexible: version >= Request.firstFlexibleVersion, elementsMax: elementsMax
         )
-        var body = Body()
-        if hasHeaderTags { coder.taggedFields() }
-        coder.structure(&body)
-        if let error = coder.error { throw error }
-        return body
+        try coder.message(&body, hasHeaderTags: hasHeaderTags)
     }
 
-    /// Measures first, so that the buffer never grows and record batches are not copied again.
-    private static func write<Body: KafkaStructure, Request: KafkaRequest>(
-        _ body: Body, _: Request.Type, _ version: Int16, hasHeaderTags: Bool, headerBytes: Int,
-        leavesGaps: Bool = false, header: (inout ByteBuffer) -> Void
-    ) throws(KafkaCodingError) -> KafkaCoder {
+    @discardableResult
+    private static func write<Request: KafkaRequest>(
+        _ response: inout Request.Response, to _: Request.Type, _ version: Int16, _ correlationID: Int32,
+        into frame: inout ByteBuffer, leavesGaps: Bool
+    ) throws(KafkaCodingError) -> [Int] {
+        try write(
+            &response, Request.self, version, into: &frame, hasHeaderTags: Request.hasResponseHeaderTags,
+            headerBytes: 4, leavesGaps: leavesGaps
+        ) { $0.writeInteger(correlationID) }
+    }
+
+    /// For a new buffer it measures first, so that the buffer never grows and record batches are not copied again.
+    /// - Returns: the gaps.
+    @discardableResult
+    private static func write<Request: KafkaRequest>(
+        _ body: inout some KafkaStructure, _: Request.Type, _ version: Int16, into frame: inout ByteBuffer,
+        hasHeaderTags: Bool, headerBytes: Int, leavesGaps: Bool = false, header: (inout ByteBuffer) -> Void
+    ) throws(KafkaCodingError) -> [Int] {
         guard Request.versions.contains(version) else { throw .unsupportedVersion }
-        var body = body
-        func pass(_ mode: KafkaCoder.Mode, _ buffer: consuming ByteBuffer) -> KafkaCoder {
-            var coder = KafkaCoder(
-                mode, buffer, version: version, isFlexible: version >= Request.firstFlexibleVersion,
-                leavesGaps: leavesGaps)
-            if hasHeaderTags { coder.taggedFields() }
-            coder.structure(&body)
-            return coder
+        let isFlexible = version >= Request.firstFlexibleVersion
+        if frame.capacity == 0 {
+            var coder = KafkaCoder(.measure, frame, version: version, isFlexible: isFlexible, leavesGaps: leavesGaps)
+            try coder.message(&body, hasHeaderTags: hasHeaderTags)
+            guard headerBytes + coder.size + coder.gapBytes <= Int32.max else { throw .invalidLength }
+            frame = ByteBufferAllocator().buffer(capacity: lengthBytes + headerBytes + coder.size)
         }
-        let measured = pass(.measure, ByteBuffer())
-        if let error = measured.error { throw error }
-        guard let length = Int32(exactly: headerBytes + measured.size + measured.gapBytes) else { throw .invalidLength }
-        var buffer = ByteBufferAllocator().buffer(capacity: lengthBytes + headerBytes + measured.size)
-        buffer.writeInteger(length)
-        header(&buffer)
-        return pass(.write, consume buffer)
+        frame.clear()
+        frame.writeInteger(Int32(0))
+        header(&frame)
+        var coder = KafkaCoder(
+            .write, exchange(&frame, with: ByteBuffer()), version: version, isFlexible: isFlexible,
+            leavesGaps: leavesGaps)
+        try coder.message(&body, hasHeaderTags: hasHeaderTags)
+        swap(&frame, &coder.buffer)
+        guard let length = Int32(exactly: frame.writerIndex - lengthBytes + coder.gapBytes) else {
+            throw .invalidLength
+        }
+        frame.setInteger(length, at: 0)
+        return coder.gaps
+    }
+}
+
+extension KafkaCoder {
+    /// What follows the fixed fields of a header.
+    fileprivate mutating func message(_ body: inout some KafkaStructure, hasHeaderTags: Bool) throws(KafkaCodingError) {
+        if hasHeaderTags { taggedFields() }
+        structure(&body)
+        if let error { throw error }
     }
 }
 
