@@ -44,20 +44,24 @@ final class KafkaContext: Sendable {
     let version: Int16
     let correlationID: Int32
     let clientID: String
-    /// Reached when the client has stopped sending, or the node drains.
-    let end: StreamEnd = StreamEnd()
     let terms: KafkaThrottle.Terms
-    /// See ``KafkaSession/Admission/batches``.
-    let batches: [LargeProduceReader.Batch]
+    let entry: KafkaServer.Entry
+    /// The request's place among those of its connection.
+    let number: UInt64
     private let state: Mutex<State>
 
-    init(_ header: KafkaRequestHeader, _ session: KafkaSession, _ admission: KafkaSession.Admission) {
-        self.session = session
+    init(
+        _ header: consuming KafkaRequestHeader, _ entry: KafkaServer.Entry, number: UInt64, _ session: KafkaSession,
+        _ admission: consuming KafkaSession.Admission
+    ) {
+        (self.session, self.entry, self.number) = (session, entry, number)
         (version, correlationID, clientID) = (header.version, header.correlationID, header.clientID)
-        (caller, terms, batches) = (admission.caller, admission.terms, admission.batches)
+        (caller, terms) = (admission.caller, admission.terms)
         state = Mutex(State(refusal: admission.refusal))
     }
 
+    /// Reached when the client has stopped sending, or the node drains. Only a request that runs alone may wait for it.
+    var end: StreamEnd { session.end }
     var services: KafkaServices { session.server.services }
     var memory: MemoryBudget { session.server.authenticator.connections.memory }
     var brokers: KafkaBrokers { brokers(services.members()) }

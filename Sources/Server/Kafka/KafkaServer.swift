@@ -76,9 +76,11 @@ package final class KafkaServices: Sendable {
 /// What all Kafka connections of a node share.
 package final class KafkaServer: SharedPortProtocol {
     /// An API with its metrics.
-    struct Entry: Sendable {
+    final class Entry: Sendable {
         let api: KafkaAPI
         let metrics: OperationMetrics
+
+        init(api: KafkaAPI, metrics: OperationMetrics) { (self.api, self.metrics) = (api, metrics) }
     }
 
     let services: KafkaServices
@@ -127,8 +129,9 @@ package final class KafkaServer: SharedPortProtocol {
         try ConnectionMeter.move(on: channel, to: services.metrics.kafka)
         // A producer with acks=0 may close before the node has started all of its requests.
         try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
-        let session = KafkaSession(self, connection, localAddress: channel.localAddress, on: channel.eventLoop)
-        try channel.pipeline.syncOperations.addHandler(KafkaConnection(session, executor: executor))
+        let session = KafkaSession(self, connection, localAddress: channel.localAddress)
+        try channel.pipeline.syncOperations.addHandler(
+            KafkaConnection(session, on: channel.eventLoop, executor: executor))
     }
 
     /// One Fetch's share of what is left of the budget for unsent bytes.

@@ -199,7 +199,7 @@ final class CaseClient {
             nodeName: "n1", members: { [] }, cluster: node.describe,
             engine: node.handle { KafkaEngine(broker: $0.broker, groups: $0.consumerGroups) }, inbox: nil,
             settings: KafkaSettings(), metrics: RequestMetrics())
-        let produce = KafkaAPI(pipelined: { (_: consuming ProduceRequest, _, reply) in
+        let produce = KafkaAPI(pipelined: { (_, reply: KafkaReply<ProduceRequest>) in
             store.confirm(.linearizable, reads: 1) { _ in
                 var (response, topic) = (ProduceResponse(), ProduceResponse.Topic())
                 topic.name = store.value

@@ -19,11 +19,11 @@ import Testing
 
 /// A node that has not started, and whose produce requests wait for the test.
 private final class Stage: Sendable {
-    let started = Mutex<[(context: KafkaContext, reply: KafkaReply<ProduceRequest>)]>([])
+    let started = Mutex<[KafkaReply<ProduceRequest>]>([])
 
     var count: Int { started.withLock { $0.count } }
 
-    func reply(_ number: Int) -> KafkaReply<ProduceRequest> { started.withLock { $0[number].reply } }
+    func reply(_ number: Int) -> KafkaReply<ProduceRequest> { started.withLock { $0[number] } }
 
     func server(_ authenticator: Authenticator = .off, apis: [KafkaAPI] = []) -> KafkaServer {
         let member = Member(name: "n1", incarnation: "a", address: "127.0.0.1:1")
@@ -32,8 +32,9 @@ private final class Stage: Sendable {
             nodeName: "n1", members: { [] }, cluster: gate.describe,
             engine: gate.handle { KafkaEngine(broker: $0.broker, groups: $0.consumerGroups) }, inbox: nil,
             settings: KafkaSettings(), metrics: RequestMetrics())
-        let produce = KafkaAPI(pipelined: { (_: consuming ProduceRequest, context, reply) in
-            self.started.withLock { $0.append((context, reply)) }
+        let produce = KafkaAPI(pipelined: { (body, reply: KafkaReply<ProduceRequest>) in
+            _ = try KafkaFrame.readRequest(ProduceRequest.self, version: reply.context.version, from: body)
+            self.started.withLock { $0.append(reply) }
         })
         return KafkaServer(
             services: services, authenticator: authenticator, logger: Logger(label: "test"),
@@ -347,7 +348,7 @@ private final class Backlog: Sendable {
     }
 
     func client() throws -> Client {
-        let fetch = KafkaAPI(pipelined: { [self] (_: consuming FetchRequest, context, reply) in
+        let fetch = KafkaAPI(pipelined: { [self] (_, reply: KafkaReply<FetchRequest>) in
             let response = response
             let bytes = response.topics[0].partitions[0].records
             var records = FetchRecords(grant: MemoryGrant(2 * bytes.capacity, for: .answers, in: memory)) {
@@ -357,7 +358,7 @@ private final class Backlog: Sendable {
                 done(.success((Array(rest.joined()), nil)))
             }
             records.parts = [0, 2].map { (FetchPosition(topic: "t", partition: $0, offset: 0, maxBytes: 0), bytes) }
-            context.sendInChunks(records)
+            reply.context.sendInChunks(records)
             reply.send(response)
         })
         let authenticator = Authenticator(AccessSettings(), connections: ConnectionGate(memory: memory))

@@ -29,7 +29,6 @@ package struct AnswerQueue<Request, Answer> {
 
     @inlinable package var count: Int { places.count }
     @inlinable package var next: UInt64 { oldest + UInt64(places.count) }
-    @inlinable package var first: Request? { places.first?.request }
 
     /// Gives back the places of a long pipeline that has ended.
     @inlinable
@@ -57,11 +56,12 @@ package struct AnswerQueue<Request, Answer> {
     @inlinable
     package mutating func hold(_ answer: Answer, bytes: Int, for number: UInt64) {
         assert(openRequest(number) != nil, "a request has one answer")
-        let place = Int(number - oldest)
         openCount -= 1
-        openBytes -= exchange(&places[offset: place].bytes, with: bytes)
         heldBytes += bytes
-        places[offset: place].answer = answer
+        openBytes -= places.modify(places.index(places.startIndex, offsetBy: Int(number - oldest))) { place in
+            place.answer = answer
+            return exchange(&place.bytes, with: bytes)
+        }
     }
 
     /// Removes the oldest request, which is open, because the caller has written its answer. Without any, it counts
@@ -78,7 +78,9 @@ package struct AnswerQueue<Request, Answer> {
     /// Removes the oldest request if it has its answer.
     @inlinable
     package mutating func popDue() -> Answer? {
-        guard openCount < places.count, let answer = places.first?.answer else { return nil }
+        guard openCount < places.count, let answer = places.modify(places.startIndex, { $0.answer.take() }) else {
+            return nil
+        }
         oldest += 1
         heldBytes -= places.removeFirst().bytes
         assert(openCount < places.count || heldBytes == 0, "only held answers count as held bytes")

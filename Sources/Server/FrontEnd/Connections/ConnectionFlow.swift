@@ -210,6 +210,14 @@ extension ConnectionFlow {
         activity = .idle
     }
 
+    /// Runs `body`, and then lets the owner advance once for all that it has done.
+    package func proceed(after body: () -> Void) {
+        let before = exchange(&activity, with: .busy)
+        body()
+        activity = before
+        proceed()
+    }
+
     /// Lets the owner advance in a later task of the loop, for a caller that must not be re-entered.
     package func proceedLater() {
         guard let context, !exchange(&isAdvanceScheduled, with: true) else { return }

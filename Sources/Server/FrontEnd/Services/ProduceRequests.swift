@@ -85,20 +85,27 @@ package final class ProduceRequests: @unchecked Sendable {
     static let largeBytes: Int = 64 * 1024
     /// The bytes in such tasks, or the node's ceiling for requests if that is lower.
     static let taskBytesMax: Int = 256 * 1024 * 1024
+    /// An array for more results is not kept.
+    private static let keptResultsMax: Int = 128
 
     private let service: Service
     private let loop: any EventLoop
     private let isOrdered: Bool
+    private let flow: ConnectionFlow?
     private let results: Mutex<[Outcome]> = Mutex([])
+    /// Empty between two collections. It changes places with `results`, so that neither is allocated again.
+    private var collected: [Outcome] = []
     private var sent: DeadlineTable<Open> = DeadlineTable()
     private var waiting: CircularBuffer<(batch: BatchRequest, open: Open)> = CircularBuffer(initialCapacity: 1)
     /// A task hands batches over, and later ones must not overtake them.
     private var hasTask: Bool = false
     private var taskBytes: Int = 0
 
-    /// - Parameter isOrdered: whether the broker must get the batches in the order in which they are submitted.
-    package init(_ service: Service, on loop: any EventLoop, isOrdered: Bool = true) {
-        (self.service, self.loop, self.isOrdered) = (service, loop, isOrdered)
+    /// - Parameters:
+    ///   - isOrdered: whether the broker must get the batches in the order in which they are submitted.
+    ///   - flow: advances once after the answers that arrive together.
+    package init(_ service: Service, on loop: any EventLoop, isOrdered: Bool = true, flow: ConnectionFlow? = nil) {
+        (self.service, self.loop, self.isOrdered, self.flow) = (service, loop, isOrdered, flow)
     }
 
     /// Whether further single calls must be refused. The batches of cancelled calls count, as nothing else bounds them.
@@ -117,8 +124,7 @@ package final class ProduceRequests: @unchecked Sendable {
         let span = service.metrics.startSpan(below: trace)
         span?.name(topic: batch.topic, partition: batch.partition)
         let now = MonotonicClock.now()
-        let open = Open(
-            client: client, tag: tag, byteCount: batch.bytes.count, span: span, begun: now)
+        let open = Open(client: client, tag: tag, byteCount: batch.bytes.count, span: span, begun: now)
         let isCompressed = isCompressed(batch)
         if !isOrdered, isCompressed || batch.bytes.count > Self.largeBytes {
             return sendInOwnTask(counted(batch), as: begin(batch, open, now: now))
@@ -128,7 +134,7 @@ package final class ProduceRequests: @unchecked Sendable {
             return sendWaiting()
         }
         if batch.bytes.count <= Self.heldBytesMax { service.inbox?.holdTurn(untilEndOfPassOn: loop) }
-        send(batch, as: begin(batch, open, now: now))
+        send(batch, as: begin(batch, consume open, now: now))
     }
 
     private func isCompressed(_ batch: BatchRequest) -> Bool {
@@ -214,14 +220,19 @@ package final class ProduceRequests: @unchecked Sendable {
             results.append(outcome)
             return results.count == 1
         }
-        if isFirst { loop.execute { self.collectResults() } }
+        guard isFirst else { return }
+        loop.execute { [self] in
+            if let flow { flow.proceed(after: collectResults) } else { collectResults() }
+        }
     }
 
     private func collectResults() {
-        for outcome in results.withLock({ exchange(&$0, with: []) }) {
+        results.withLock { swap(&$0, &collected) }
+        for outcome in collected {
             // A batch that is gone was answered at its deadline.
             if let open = sent.remove(outcome.number) { answer(open, with: outcome.result, givenAt: outcome.time) }
         }
+        collected.removeAll(keepingCapacity: collected.capacity <= Self.keptResultsMax)
         sendWaiting()
     }
 

@@ -1,8 +1,8 @@
-// The answers of one connection. Handlers finish on any thread and in any order; a client gets its answers in the order
-// of its requests. Answers that finish together wake the event loop once, and leave in one write.
-import FrontEndKit
+// How a request ends. Handlers finish in any order, and hand their answers to the connection on its event loop. A
+// client gets its answers in the order of its requests.
+import Cluster
+import KafkaProtocol
 import NIOCore
-import Synchronization
 
 /// What a request ends in.
 struct KafkaAnswer: Sendable {
@@ -12,51 +12,65 @@ struct KafkaAnswer: Sendable {
     var chunks: (any ChunkedAnswer)?
     /// Why the connection ends after this answer; nil if it goes on.
     var closesBecause: String?
+
+    /// Ends the connection if `make` fails.
+    static func encoded(by make: () throws -> KafkaAnswer) -> KafkaAnswer {
+        do { return try make() } catch { return KafkaAnswer(closesBecause: "an answer can't be written: \(error)") }
+    }
 }
 
-/// Carries answers to the connection's event loop. Its size is bounded by the requests in flight.
-final class KafkaMailbox: Sendable {
-    typealias Delivery = (number: UInt64, make: @Sendable () throws -> KafkaAnswer)
+/// Ends a request. Call one of its functions once, on the connection's event loop.
+///
+/// Unchecked: other threads only carry it to that loop.
+struct KafkaReply<Request: KafkaRequest>: @unchecked Sendable {
+    let context: KafkaContext
+    let connection: KafkaConnection
 
-    private let deliveries: Mutex<[Delivery]> = Mutex([])
-    private let wake: @Sendable () -> Void
+    func send(answer: consuming KafkaAnswer) { connection.accept(answer, to: context) }
 
-    /// - Parameter wake: called when the mailbox was empty.
-    init(wake: @escaping @Sendable () -> Void) { self.wake = wake }
+    /// For a client that expects no response.
+    func sendNothing() { send(answer: KafkaAnswer()) }
 
-    fileprivate func post(_ delivery: Delivery) {
-        let isFirst = deliveries.withLock { deliveries in
-            deliveries.append(delivery)
-            return deliveries.count == 1
-        }
-        if isFirst { wake() }
+    /// - Parameter repeatRequest: set if a large answer may be dropped and made again.
+    func send(_ response: Request.Response, repeatRequest: (@Sendable () async -> Request.Response)? = nil) {
+        send(answer: .encoded { try answer(with: response, repeatRequest) })
     }
 
-    func drain() -> [Delivery] { deliveries.withLock { exchange(&$0, with: []) } }
-}
+    private func answer(
+        with response: consuming Request.Response, _ repeatRequest: (@Sendable () async -> Request.Response)?
+    ) throws -> KafkaAnswer {
+        response.throttleTimeMs = context.throttleMilliseconds
+        let (ending, records) = context.detachExtras()
+        if let ending, !ending.sendsAnswer { return KafkaAnswer(closesBecause: ending.reason) }
+        if let records {
+            let (frame, gaps) = try KafkaFrame.responseWithGaps(
+                response, to: Request.self, version: context.version, correlationID: context.correlationID)
+            return KafkaAnswer(chunks: FetchAnswer(frame: frame, gaps: gaps, records), closesBecause: ending?.reason)
+        }
+        let frame = try KafkaFrame.response(
+            response, to: Request.self, version: context.version, correlationID: context.correlationID)
+        guard frame.readableBytes > RepeatableAnswer.wholeBytesMax, let repeatRequest else {
+            return KafkaAnswer(frame: frame, closesBecause: ending?.reason)
+        }
+        let chunks = RepeatableAnswer(frame, memory: context.memory) { [context, pause = response.throttleTimeMs] in
+            Self.frame(ofRepeated: await repeatRequest(), throttleTimeMs: pause, context)
+        }
+        return KafkaAnswer(chunks: chunks, closesBecause: ending?.reason)
+    }
 
-/// The place of one request's answer.
-struct KafkaAnswerSlot: Sendable {
-    let number: UInt64
-    let mailbox: KafkaMailbox
-
-    /// - Parameter make: runs on the connection's event loop.
-    func fill(_ make: @escaping @Sendable () throws -> KafkaAnswer) { mailbox.post((number, make)) }
-}
-
-/// A request that has started, with its handler's context if it has a handler.
-struct StartedRequest {
-    var isPipelined: Bool = false
-    var handling: (context: KafkaContext, entry: KafkaServer.Entry)?
-}
-
-extension AnswerQueue<StartedRequest, KafkaAnswer> {
-    /// The request that runs alone, if there is one.
-    var exclusive: KafkaContext? { first.flatMap { $0.isPipelined ? nil : $0.handling?.context } }
-
-    func allowsRequest(isPipelined: Bool) -> Bool {
-        guard let first else { return true }
-        return isPipelined && first.isPipelined && count < KafkaLimits.pipelinedRequestsMax
-            && openBytes + heldBytes < KafkaLimits.pipelinedBytesMax
+    private static func frame(
+        ofRepeated response: consuming Request.Response, throttleTimeMs: Int32, _ context: KafkaContext
+    ) -> Result<ByteBuffer, RequestError> {
+        if let ending = context.detachExtras().ending, !ending.sendsAnswer {
+            return .failure(.unavailable(ending.reason))
+        }
+        response.throttleTimeMs = throttleTimeMs
+        do {
+            return .success(
+                try KafkaFrame.response(
+                    response, to: Request.self, version: context.version, correlationID: context.correlationID))
+        } catch {
+            return .failure(.unavailable("\(error)"))
+        }
     }
 }

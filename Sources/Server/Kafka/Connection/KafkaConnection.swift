@@ -27,40 +27,48 @@ final class KafkaConnection: StreamHandler {
         case permissionsChecked(refusal: AccessRefusal?)
     }
 
+    /// A larger buffer for output is not kept.
+    private static let keptOutputBytesMax: Int = 4096
+
     private struct Violation: Error, CustomStringConvertible {
         let description: String
     }
 
     private let session: KafkaSession
     private let server: KafkaServer
+    private let loop: any EventLoop
     private let executor: EventLoopExecutor
     private let rules: APIRules
     let flow: ConnectionFlow
+    let produceQueue: ProduceQueue
 
-    /// Timers and other threads reach the connection through these two. Both refer to it, so they are dropped when it
-    /// closes, the mailbox only after the last answer.
-    private var handle: NIOLoopBound<KafkaConnection>?
-    private var mailbox: KafkaMailbox?
     private var clearance: Clearance = .unchecked
     private var throttle: KafkaThrottle = KafkaThrottle()
     /// Whether the first request in `input` can't start yet.
     private var isStalled: Bool = false
 
     private var input: ByteBuffer = ByteBuffer()
-    private var answers: AnswerQueue<StartedRequest, KafkaAnswer> = AnswerQueue()
+    private var answers: AnswerQueue<Void, KafkaAnswer> = AnswerQueue()
+    /// Whether the request that started last may overlap with others. If not, it is the only one in `answers`.
+    private var isPipelining: Bool = false
+    /// Joins the answers that leave in one write.
+    private var output: ByteBuffer = ByteBuffer()
     /// Reads the next request while it arrives, if that is a large Produce. Once it is whole, the reader keeps its
     /// batches, and `input` begins with a frame of the rest.
     private var large: (reader: LargeProduceReader, isWhole: Bool)?
     /// Made for the first large answer.
     private var sender: AnswerSender?
 
-    init(_ session: KafkaSession, executor: EventLoopExecutor) {
-        self.session = session
-        self.executor = executor
+    init(_ session: KafkaSession, on loop: any EventLoop, executor: EventLoopExecutor) {
+        (self.session, self.loop, self.executor) = (session, loop, executor)
         server = session.server
         rules = APIRules(session)
         flow = ConnectionFlow(KafkaLimits.timeouts, gate: server.authenticator.connections)
+        produceQueue = ProduceQueue(server.services, on: loop, flow: flow)
     }
+
+    /// The records of the large Produce request that is starting, whose frame has none; nil for any other request.
+    var largeBatches: [LargeProduceReader.Batch]? { large?.reader.batches }
 }
 
 // MARK: - The flow
@@ -85,23 +93,24 @@ extension KafkaConnection {
 
     func didSend(_ bytes: Int) { if isSending { flow.proceed() } }
 
-    func releaseBuffers() { answers.releaseCapacity() }
+    func releaseBuffers() {
+        answers.releaseCapacity()
+        produceQueue.releaseCapacity()
+        output = ByteBuffer()
+    }
 
     func flowChanged(to stage: ConnectionFlow.Stage) {
-        if stage == .open, let loop = flow.context?.eventLoop {
-            let handle = NIOLoopBound(self, eventLoop: loop)
-            self.handle = handle
-            mailbox = KafkaMailbox { handle.eventLoop.execute { handle.value.collectAnswers() } }
-            return flow.sendDirectly()
-        }
+        if stage == .open { return flow.sendDirectly() }
         (isStalled, input, large) = (false, ByteBuffer(), nil)
-        answers.exclusive?.end.reach()
+        endWait()
         rules.stopWatching()
         guard stage == .closed else { return }
-        handle = nil
         sender.take()?.abandon()
-        if isAnswered { mailbox = nil }
+        while answers.popDue() != nil {}
     }
+
+    /// Lets a request that runs alone stop waiting.
+    private func endWait() { if !isPipelining, answers.openCount > 0 { session.end.reach() } }
 
     func advance() {
         writeAnswers()
@@ -112,7 +121,7 @@ extension KafkaConnection {
             finish(because: (error as? AccessRefusal)?.message ?? "\(error)")
         }
         if flow.isInputClosed {
-            answers.exclusive?.end.reach()
+            endWait()
             if !isStalled { flow.finish() }
         }
         // The engine counts the batches of the requests that have started.
@@ -129,7 +138,7 @@ extension KafkaConnection {
     /// Starts the requests that have arrived. Returns whether one is left that must wait.
     private func startRequests() throws -> Bool {
         while flow.stage == .open, try readLarge(), let length = try nextLength() {
-            let hasCapacity = !isSending && answers.allowsRequest(isPipelined: true)
+            let hasCapacity = !isSending && allowsRequest(isPipelined: true)
             if length > KafkaLimits.unauthenticatedRequestBytesMax {
                 // The rest of a large request is read only when it can start, and only from a client that may send it.
                 guard hasCapacity else { return true }
@@ -155,6 +164,18 @@ extension KafkaConnection {
         return false
     }
 
+    private func allowsRequest(isPipelined: Bool) -> Bool {
+        guard answers.count > 0 else { return true }
+        return isPipelined && isPipelining && answers.count < KafkaLimits.pipelinedRequestsMax
+            && answers.openBytes + answers.heldBytes < KafkaLimits.pipelinedBytesMax
+    }
+
+    /// Reserves the place of a request's answer, and returns its number.
+    private func expectAnswer(bytes: Int, isPipelined: Bool = false) -> UInt64 {
+        isPipelining = isPipelined
+        return answers.expect((), bytes: bytes)
+    }
+
     /// Goes on with a large Produce request. Returns false while more of it must arrive.
     private func readLarge() throws -> Bool {
         guard large?.isWhole == false else { return true }
@@ -178,50 +199,55 @@ extension KafkaConnection {
 
     /// Returns false if the request must wait.
     private func start(_ frame: ByteBuffer) throws -> Bool {
-        guard let mailbox else { return false }
         let bytes = frame.readableBytes + (large?.reader.heldBytes ?? 0)
         // After version 0 of SaslHandshake, the credentials come without a request header.
         if session.exchange == .inBareFrame {
-            let slot = KafkaAnswerSlot(number: answers.expect(StartedRequest(), bytes: bytes), mailbox: mailbox)
-            Task(executorPreference: executor) { [session, message = Array(buffer: frame)] in
+            let (number, handle) = (expectAnswer(bytes: bytes), NIOLoopBound(self, eventLoop: loop))
+            runTask { [session, message = Array(buffer: frame)] in
                 let answer = await SessionHandlers.authenticate(bare: message, session)
-                slot.fill { answer }
+                return { handle.value.hold(answer, for: number) }
             }
             return true
         }
         var rest = frame
         let header = try KafkaRequestHeader(reading: &rest)
         guard let entry = server.entries[header.key], entry.api.versions.contains(header.version)
-        else { return try refuse(header, mailbox) }
-        guard answers.allowsRequest(isPipelined: entry.api.isPipelined),
-            var admission: KafkaSession.Admission = try admit(entry.api, bytes: bytes, body: rest)
+        else { return try refuse(header) }
+        guard allowsRequest(isPipelined: entry.api.isPipelined),
+            let admission = try admit(entry.api, bytes: bytes, body: rest)
         else { return false }
-        if let batches = large?.reader.batches { admission.batches = batches }
-        let request = KafkaContext(header, session, admission)
-        let started = StartedRequest(isPipelined: entry.api.isPipelined, handling: (request, entry))
-        let slot = KafkaAnswerSlot(number: answers.expect(started, bytes: bytes), mailbox: mailbox)
+        let number = expectAnswer(bytes: bytes, isPipelined: entry.api.isPipelined)
+        let request = KafkaContext(header, entry, number: number, session, admission)
         rules.noteStart(of: entry.api.key, on: self)
-        if flow.isInputClosed { request.end.reach() }
+        if flow.isInputClosed { endWait() }
         do {
-            try entry.api.start(rest, request, slot, executor)
+            try entry.api.start(rest, request, self)
         } catch {
             request.note(RequestOutcome.rejected)
-            slot.fill { KafkaAnswer() }
-            finish(because: "version \(header.version) of \(entry.api.key.name) can't be read: \(error)")
+            accept(KafkaAnswer(), to: request)
+            finish(because: "version \(request.version) of \(entry.api.key.name) can't be read: \(error)")
         }
         return true
     }
 
+    /// Runs a handler in a task. The closure that it returns answers the request, on the event loop.
+    func runTask(_ handler: @escaping @Sendable () async -> @Sendable () -> Void) {
+        let flow = NIOLoopBound(flow, eventLoop: loop)
+        Task(executorPreference: executor) {
+            let answer = await handler()
+            flow.eventLoop.execute { flow.value.proceed(after: answer) }
+        }
+    }
+
     /// Refuses an API or a version that is not served. Only ApiVersions has an answer for that, with which clients
     /// negotiate. Returns false if the request must wait.
-    private func refuse(_ header: KafkaRequestHeader, _ mailbox: KafkaMailbox) throws -> Bool {
+    private func refuse(_ header: KafkaRequestHeader) throws -> Bool {
         guard header.key == KafkaAPIKey.apiVersions.rawValue else {
             throw Violation(description: "version \(header.version) of API \(header.key) is not supported")
         }
         guard isAnswered else { return false }
-        KafkaAnswerSlot(number: answers.expect(StartedRequest(), bytes: 0), mailbox: mailbox).fill { [server] in
-            KafkaAnswer(frame: try SessionHandlers.refuseVersion(header, server))
-        }
+        let answer = KafkaAnswer.encoded { KafkaAnswer(frame: try SessionHandlers.refuseVersion(header, server)) }
+        hold(answer, for: expectAnswer(bytes: 0))
         return true
     }
 
@@ -230,23 +256,22 @@ extension KafkaConnection {
     private func admit(_ api: KafkaAPI, bytes: Int, body: ByteBuffer) throws -> KafkaSession.Admission? {
         if api.isPublic { return KafkaSession.Admission(caller: session.anonymous) }
         var admission = KafkaSession.Admission(caller: try session.identify())
-        guard let handle else { return nil }
         switch clearance {
         case .waiting: return nil
         case .permissionsChecked(let refusal): admission.refusal = refusal
         case .unchecked:
             if api.showsOwnView || admission.caller.isConfirmed { break }
             clearance = .waiting
+            let handle = NIOLoopBound(self, eventLoop: loop)
             admission.caller.whenConfirmed { refusal in
                 handle.eventLoop.execute { handle.value.resume(.permissionsChecked(refusal: refusal)) }
             }
             return nil
         }
-        let loop = handle.eventLoop
         switch throttle.decide(api, bytes: bytes, body: body, from: admission.caller, input: input, on: loop) {
         case .wait(let pause):
             clearance = .waiting
-            loop.scheduleTask(in: pause) { handle.value.resume(.unchecked) }
+            loop.assumeIsolated().scheduleTask(in: pause) { self.resume(.unchecked) }
             return nil
         case .start(let terms):
             clearance = .unchecked
@@ -272,36 +297,45 @@ extension KafkaConnection {
 // MARK: - Answers
 
 extension KafkaConnection {
-    /// Queues the handlers' answers. It also runs after the connection has closed, so that every request is counted.
-    private func collectAnswers() {
-        for (number, make) in mailbox?.drain() ?? [] {
-            var answer: KafkaAnswer
-            do { answer = try make() } catch {
-                answer = KafkaAnswer(closesBecause: "an answer can't be written: \(error)")
-            }
-            guard let started = answers.openRequest(number) else { continue }
-            let bytes = answer.frame?.readableBytes ?? answer.chunks?.byteCount ?? 0
-            answers.hold(answer, bytes: bytes, for: number)
-            guard let (request, entry) = started.handling else { continue }
-            if request.terms.countsBytes, !request.terms.isDeclined { request.caller.count(bytes: bytes) }
-            if !entry.api.isPipelined { request.record(in: entry.metrics) }
-            rules.noteAnswer(of: entry, bytes: bytes)
-        }
-        guard flow.stage == .closed else { return flow.proceed() }
-        while answers.popDue() != nil {}
-        if isAnswered { mailbox = nil }
+    /// Takes a handler's answer. It is also called after the connection has closed, so that every request is counted.
+    func accept(_ answer: consuming KafkaAnswer, to request: KafkaContext) {
+        let bytes = hold(answer, for: request.number)
+        if request.terms.countsBytes, !request.terms.isDeclined { request.caller.count(bytes: bytes) }
+        if !request.entry.api.isPipelined { request.record(in: request.entry.metrics) }
+        rules.noteAnswer(of: request.entry, bytes: bytes)
+    }
+
+    /// Queues an answer, and returns its size. The connection advances later, so no request starts inside the call.
+    @discardableResult
+    private func hold(_ answer: consuming KafkaAnswer, for number: UInt64) -> Int {
+        loop.assertInEventLoop()
+        let bytes = answer.frame?.readableBytes ?? answer.chunks?.byteCount ?? 0
+        answers.hold(answer, bytes: bytes, for: number)
+        while flow.stage == .closed, answers.popDue() != nil {}
+        flow.withoutProceeding { flow.proceed() }
+        return bytes
     }
 
     /// Sends the due answers in one write. Only the small ones to Produce come together, so no large one is copied.
     private func writeAnswers() {
-        var frames: ByteBuffer?
-        while let answer = answers.popDue() {
-            if let frame = answer.frame { frames.setOrWriteImmutableBuffer(frame) }
+        var last: ByteBuffer?
+        while var answer = answers.popDue() {
+            if let frame = answer.frame.take(), let earlier = exchange(&last, with: frame) {
+                output.writeImmutableBuffer(earlier)
+            }
             if let chunks = answer.chunks { beginSending(chunks) }
             if let reason = answer.closesBecause { finish(because: reason) }
         }
-        if let frames { flow.send(frames, isAwaited: true) }
+        if let last { send(last) }
         if isSending { sender?.advance() }
+    }
+
+    /// Sends a frame behind those in `output`.
+    private func send(_ frame: ByteBuffer) {
+        guard output.readableBytes > 0 else { return flow.send(frame, isAwaited: true) }
+        output.writeImmutableBuffer(frame)
+        flow.send(output, isAwaited: true)
+        if flow.isFlushed, output.capacity <= Self.keptOutputBytesMax { output.clear() } else { output = ByteBuffer() }
     }
 
     private func beginSending(_ chunks: any ChunkedAnswer) {

@@ -22,8 +22,6 @@ final class KafkaSession: Sendable {
         /// Set if the node could not confirm that the caller's permissions are up to date.
         var refusal: AccessRefusal?
         var terms: KafkaThrottle.Terms = KafkaThrottle.Terms()
-        /// The records of a large Produce request, whose frame has none; empty for any other request.
-        var batches: [LargeProduceReader.Batch] = []
     }
 
     /// The SASL message that comes next.
@@ -42,7 +40,8 @@ final class KafkaSession: Sendable {
     let connection: AcceptedConnection
     /// Where the client has reached this node.
     let localAddress: ListenAddress?
-    let produceQueue: NIOLoopBound<ProduceQueue>
+    /// See ``KafkaContext/end``.
+    let end: StreamEnd = StreamEnd()
     private let origin: RequestOrigin
     private let state: Mutex<State> = Mutex(State())
     /// When this connection was first and last told of a missing leader, in a row.
@@ -50,9 +49,7 @@ final class KafkaSession: Sendable {
     private let isLibrdkafka: Atomic<Bool> = Atomic(false)
     private let proofs: Mutex<TransactionProofs> = Mutex(TransactionProofs(connectedAt: MonotonicClock.now()))
 
-    init(_ server: KafkaServer, _ connection: AcceptedConnection, localAddress: SocketAddress?, on loop: any EventLoop)
-    {
-        produceQueue = NIOLoopBound(ProduceQueue(server, on: loop), eventLoop: loop)
+    init(_ server: KafkaServer, _ connection: AcceptedConnection, localAddress: SocketAddress?) {
         self.server = server
         self.connection = connection
         self.localAddress = localAddress?.ipAddress.map { ListenAddress(host: $0, port: localAddress?.port ?? 0) }

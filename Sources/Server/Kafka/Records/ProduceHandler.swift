@@ -17,37 +17,48 @@ enum ProduceHandler {
     private static let transactionCodes: KafkaCalls.Codes = KafkaCalls.Codes(
         denied: .transactionalIDAuthorizationFailed, otherwise: codes.unavailable)
 
-    static func start(_ request: consuming ProduceRequest, _ context: KafkaContext, _ reply: KafkaReply<ProduceRequest>)
-    {
-        var request = request
-        let skipped = context.batches.isEmpty ? [:] : adopt(context.batches, into: &request, context.session.server)
-        let queue = context.session.produceQueue.value
-        guard let number = queue.begin(ProduceAnswer(request, reply, version: context.version)) else { return }
+    static func start(_ body: ByteBuffer, _ reply: KafkaReply<ProduceRequest>) throws {
+        let (context, queue) = (reply.context, reply.connection.produceQueue)
+        var request = try queue.read(body, version: context.version)
+        let skipped = reply.connection.largeBatches.map { adopt($0, into: &request, context.session.server) }
+        let (answer, isSmall) = (queue.unusedAnswer(), isSmall(request))
+        answer.begin(request, reply, isReusable: isSmall)
         let isTransactional = request.topics.contains { $0.partitions.contains(where: Self.isTransactional) }
+        // A request without partitions is answered, whatever its other fields are.
+        let isEmpty = request.topics.allSatisfy(\.partitions.isEmpty)
         let general = refusal(of: request, isTransactional: isTransactional, context)
         // A batch that is lost after its answer would tear its transaction.
         let acks = isTransactional || request.acks < 0 ? Acks.quorum : request.acks == 1 ? Acks.leader : Acks.none
-        for (topicPlace, topic) in request.topics.enumerated() {
-            let name = topic.name
+        for topic in request.topics.indices where !isEmpty {
+            let name = request.topics[topic].name
             let admitted =
                 (general ?? refusal(ofTopic: name)).map { .failure($0) } ?? context.admit(.produce(name), codes)
             // A permanent refusal is recorded at once. A temporary one goes through the queue, to fail in order.
             let lasting = admitted.refusal.flatMap { $0.code == codes.unavailable ? nil : $0 }
-            for (partitionPlace, partition) in topic.partitions.enumerated() {
-                let place = ProduceQueue.Place(request: number, topic: topicPlace, partition: partitionPlace)
+            for position in request.topics[topic].partitions.indices {
+                let partition = exchange(&request.topics[topic].partitions[position], with: ProduceRequest.Partition())
+                let place = answer.expect(partition: partition.index, ofTopic: topic)
                 if let lasting = lasting ?? refusal(of: partition) {
-                    queue.refuse(lasting, at: place)
+                    answer.refuse(lasting, at: place)
                     continue
                 }
                 let batch = BatchRequest(
                     partition.records, to: name, UInt32(clamping: partition.index), acks: acks,
                     milliseconds: UInt32(clamping: request.timeoutMs))
                 let engine =
-                    skipped[topicPlace]?[partitionPlace].map { .failure($0) }
+                    skipped?[topic]?[position].map { .failure($0) }
                     ?? admitted.mapError { RequestError.unavailable($0.message) }
-                queue.add(ProduceQueue.Batch(request: batch, place: place, engine: engine))
+                queue.add(batch, for: engine, at: place, of: answer)
             }
         }
+        if isSmall { queue.keep(request) }
+        answer.expectNoMore()
+    }
+
+    /// Whether the request and its answer take so little memory that an open connection may keep them.
+    private static func isSmall(_ request: ProduceRequest) -> Bool {
+        request.topics.count == 1 && request.topics[0].partitions.count <= 16
+            && request.topics[0].name.utf8.count <= BrokerLimits.topicNameBytesMax
     }
 
     /// Gives a large request its batches. Returns why some were skipped, by the place of their topic and partition.
@@ -116,81 +127,5 @@ enum ProduceHandler {
         guard partition.records.count > formatPosition, partition.records[formatPosition] < 2 else { return nil }
         return KafkaFailure(
             .unsupportedForMessageFormat, "message sets are not supported; use a client that writes record batches")
-    }
-}
-
-/// Collects the results of one request.
-struct ProduceAnswer {
-    private var response: ProduceResponse = ProduceResponse()
-    private var missing: Int
-    private let wantsResponse: Bool
-    private let version: Int16
-    private let reply: KafkaReply<ProduceRequest>
-
-    fileprivate init(_ request: ProduceRequest, _ reply: KafkaReply<ProduceRequest>, version: Int16) {
-        response.topics = request.topics.map { asked in
-            var topic = ProduceResponse.Topic()
-            topic.name = asked.name
-            topic.partitions = asked.partitions.map { batch in
-                var partition = ProduceResponse.Partition()
-                partition.index = batch.index
-                return partition
-            }
-            return topic
-        }
-        missing = request.topics.reduce(0) { $0 + $1.partitions.count }
-        (wantsResponse, self.version, self.reply) = (request.acks != 0, version, reply)
-    }
-
-    var isComplete: Bool { missing == 0 }
-
-    /// - Parameter id: names a failed request in the node's log.
-    mutating func set(
-        _ result: Result<ProduceReceipt, RequestError>, id: String?, at place: ProduceQueue.Place,
-        from server: KafkaServer
-    ) {
-        let leadership = server.services.leadership(
-            topic: response.topics[place.topic].name, partition: UInt32(clamping: self[place].index))
-        self[place].logStartOffset = leadership.map { Int64(clamping: $0.logStartOffset) } ?? -1
-        switch result {
-        case .success(let receipt):
-            self[place].baseOffset = Int64(clamping: receipt.baseOffset)
-            self[place].logAppendTimeMs = receipt.appendTime ?? -1
-            missing -= 1
-        case .failure(let error):
-            if let refused = RefusedRecords(error) {
-                self[place].recordErrors = refused.places.map { index in
-                    var blamed = ProduceResponse.RecordError()
-                    (blamed.batchIndex, blamed.message) = (Int32(clamping: index), refused.reason)
-                    return blamed
-                }
-            }
-            let failure = KafkaFailure(producing: error, isLeader: leadership != nil, version: version)
-            refuse(id.map { KafkaFailure(failure.code, "\(failure.message) (request \($0))") } ?? failure, at: place)
-        }
-    }
-
-    mutating func refuse(_ failure: KafkaFailure, at place: ProduceQueue.Place) {
-        self[place].errorCode = failure.code
-        self[place].errorMessage = failure.message
-        missing -= 1
-    }
-
-    private subscript(place: ProduceQueue.Place) -> ProduceResponse.Partition {
-        get { response.topics[place.topic].partitions[place.partition] }
-        set { response.topics[place.topic].partitions[place.partition] = newValue }
-    }
-
-    func send() {
-        if wantsResponse { return reply.send(response) }
-        // Only a closed connection tells such a producer to look for another leader. That can't help a batch that is
-        // too large, and would lose the requests behind it.
-        for topic in response.topics {
-            for partition in topic.partitions
-            where partition.errorCode != .none && partition.errorCode != .messageTooLarge {
-                return reply.close(because: "a batch with acks=0 was refused: \(partition.errorMessage ?? "")")
-            }
-        }
-        reply.sendNothing()
     }
 }

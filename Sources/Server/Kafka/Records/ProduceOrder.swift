@@ -80,8 +80,10 @@ struct ProduceOrder<Batch> {
 
     var laneCount: Int { lanes.count }
 
-    mutating func add(_ batch: Batch, to topic: String, _ partition: UInt32, by producer: RecordBatch.Producer) -> Step
-    {
+    /// - Parameter batch: made only if it is held.
+    mutating func add(
+        _ batch: @autoclosure () -> Batch, to topic: String, _ partition: UInt32, by producer: RecordBatch.Producer
+    ) -> Step {
         if lanes.count > purgeCount {
             lanes = lanes.filter { $0.value.unanswered > 0 }
             purgeCount = max(Self.lanesMax, 2 * lanes.count)
@@ -90,12 +92,13 @@ struct ProduceOrder<Batch> {
         return Self.add(batch, by: producer, to: &lanes[key, default: Lane()], key)
     }
 
-    private static func add(_ batch: Batch, by producer: RecordBatch.Producer, to lane: inout Lane, _ key: Key) -> Step
-    {
+    private static func add(
+        _ batch: () -> Batch, by producer: RecordBatch.Producer, to lane: inout Lane, _ key: Key
+    ) -> Step {
         defer { lane.newest = producer }
         switch lane.mode {
         case .probing:
-            lane.held.append(batch)
+            lane.held.append(batch())
             return .hold
         case .failed where lane.isContinued(by: producer): return .refuse
         case .failed: lane.mode = .probing

@@ -1,6 +1,5 @@
 // The produce requests of one connection, on its event loop. It hands their batches to the request layer in the order
-// that ``ProduceOrder`` gives, and answers a request when all its batches have their results.
-import Base
+// that ``ProduceOrder`` gives. Small requests and their answers are used again, so that they need no allocation.
 import Broker
 import Cluster
 import FrontEndKit
@@ -9,89 +8,94 @@ import NIOCore
 import Records
 
 /// The connection bounds its unanswered requests, and so this queue.
-final class ProduceQueue: ProduceClient {
-    /// Where the result of a batch belongs.
-    struct Place {
-        let request: UInt64
-        let topic: Int
-        let partition: Int
+final class ProduceQueue {
+    /// A refusal fails a batch in its turn, so that the batches behind it are not stored without it.
+    typealias Engine = Result<KafkaEngine.Handle, RequestError>
+    typealias Order = ProduceOrder<Held>
+
+    struct Held {
+        let batch: BatchRequest
+        let engine: Engine
+        let answer: ProduceAnswer
+        let place: Int
     }
 
-    struct Batch {
-        let request: BatchRequest
-        let place: Place
-        /// A refusal fails the batch in its turn, so that the batches behind it are not stored without it.
-        let engine: Result<KafkaEngine.Handle, RequestError>
-    }
+    /// Kafka's clients have 5 requests in flight unless they are told otherwise.
+    private static let spareAnswersMax: Int = 32
 
-    private typealias Order = ProduceOrder<Batch>
-
-    private let server: KafkaServer
+    private let services: KafkaServices
     private let loop: any EventLoop
+    private let flow: ConnectionFlow
     /// Made for the first batch that is admitted.
     private var requests: ProduceRequests?
     private var order: Order = Order()
-    private var answers: SlotTable<ProduceAnswer> = SlotTable()
-    private var sent: SlotTable<(place: Place, ticket: Order.Ticket)> = SlotTable()
+    /// It has no records.
+    private var spareRequest: ProduceRequest?
+    private var spareAnswers: [ProduceAnswer] = []
 
-    init(_ server: KafkaServer, on loop: any EventLoop) {
-        self.server = server
-        self.loop = loop
+    init(_ services: KafkaServices, on loop: any EventLoop, flow: ConnectionFlow) {
+        (self.services, self.loop, self.flow) = (services, loop, flow)
     }
 
-    /// Starts a request. Each of its partitions must then be added or refused.
-    /// - Returns: the request's number; nil if it has no partitions, and is answered already.
-    func begin(_ answer: consuming ProduceAnswer) -> UInt64? {
-        guard answer.isComplete else { return answers.insert(answer) }
-        answer.send()
-        return nil
+    // MARK: Reuse
+
+    /// Reads what follows a request's header.
+    func read(_ body: ByteBuffer, version: Int16) throws -> ProduceRequest {
+        var request = spareRequest.take() ?? ProduceRequest()
+        try KafkaFrame.readRequest(into: &request, version: version, from: body)
+        return request
     }
+
+    func unusedAnswer() -> ProduceAnswer { spareAnswers.popLast() ?? ProduceAnswer() }
+
+    /// - Parameter request: its records must have been removed.
+    func keep(_ request: consuming ProduceRequest) {
+        request.transactionalID = nil
+        spareRequest = request
+    }
+
+    func keep(_ answer: ProduceAnswer) { if spareAnswers.count < Self.spareAnswersMax { spareAnswers.append(answer) } }
+
+    func releaseCapacity() { (spareRequest, spareAnswers) = (nil, []) }
+
+    // MARK: Batches
 
     /// Call it in the order of the wire.
-    func add(_ batch: Batch) {
+    func add(_ batch: BatchRequest, for engine: Engine, at place: Int, of answer: ProduceAnswer) {
         // The closure reads only within the array, and keeps no pointer.
-        let producer = batch.request.bytes.withUnsafeBytes { RecordBatchView.producer(ofHead: $0) }
-        switch order.add(batch, to: batch.request.topic, batch.request.partition, by: producer) {
-        case .send(let ticket): send(batch, ticket)
-        case .refuse: set(.failure(Order.behindFailure), at: batch.place)
+        let producer = batch.bytes.withUnsafeBytes { RecordBatchView.producer(ofHead: $0) }
+        let step = order.add(
+            Held(batch: batch, engine: engine, answer: answer, place: place), to: batch.topic, batch.partition,
+            by: producer)
+        switch step {
+        case .send(let ticket): send(batch, to: engine, ticket, at: place, of: answer)
+        case .refuse: answer.set(.failure(Order.behindFailure), at: place, from: services)
         case .hold: break
         }
     }
 
-    func refuse(_ failure: KafkaFailure, at place: Place) { update(place) { $0.refuse(failure, at: place) } }
-
-    func accept(_ answer: BatchAnswer, to tag: UInt64) {
-        if let (place, ticket) = sent.remove(tag) { finish(ticket, with: answer.result, id: answer.id, at: place) }
-    }
-
-    private func send(_ batch: Batch, _ ticket: Order.Ticket) {
-        switch batch.engine {
-        case .failure(let refusal): finish(ticket, with: .failure(refusal), at: batch.place)
+    private func send(
+        _ batch: BatchRequest, to engine: Engine, _ ticket: Order.Ticket, at place: Int, of answer: ProduceAnswer
+    ) {
+        switch engine {
+        case .failure(let refusal): finish(ticket, with: .failure(refusal), at: place, of: answer)
         case .success(let engine):
-            if requests == nil { requests = ProduceRequests(server.services.batches(to: engine), on: loop) }
-            requests?.submit(batch.request, from: self, tag: sent.insert((batch.place, ticket)))
+            if requests == nil { requests = ProduceRequests(services.batches(to: engine), on: loop, flow: flow) }
+            answer.noteSent(at: place, with: ticket)
+            requests?.submit(batch, from: answer, tag: UInt64(place))
         }
     }
 
-    private func finish(
-        _ ticket: Order.Ticket, with result: Result<ProduceReceipt, RequestError>, id: String? = nil, at place: Place
+    /// Gives a batch its result, and goes on with those that were held behind it.
+    func finish(
+        _ ticket: Order.Ticket, with result: Result<ProduceReceipt, RequestError>, id: String? = nil, at place: Int,
+        of answer: ProduceAnswer
     ) {
         let outcome = order.finish(ticket, with: result)
-        set(outcome.result, id: id, at: place)
-        for batch in outcome.refused { set(.failure(Order.behindFailure), at: batch.place) }
-        for (batch, ticket) in outcome.released { send(batch, ticket) }
-    }
-
-    private func set(_ result: Result<ProduceReceipt, RequestError>, id: String? = nil, at place: Place) {
-        update(place) { $0.set(result, id: id, at: place, from: server) }
-    }
-
-    private func update(_ place: Place, _ change: (inout ProduceAnswer) -> Void) {
-        var isComplete = false
-        answers.update(place.request) { answer in
-            change(&answer)
-            isComplete = answer.isComplete
+        answer.set(outcome.result, id: id, at: place, from: services)
+        for held in outcome.refused { held.answer.set(.failure(Order.behindFailure), at: held.place, from: services) }
+        for (held, ticket) in outcome.released {
+            send(held.batch, to: held.engine, ticket, at: held.place, of: held.answer)
         }
-        if isComplete { answers.remove(place.request)?.send() }
     }
 }
