@@ -146,7 +146,7 @@ public final class KeyValueMachine: StateMachine {
     /// Combines several payloads into one log entry; nil if one is malformed.
     public func join(_ commands: [[UInt8]]) -> [UInt8]? {
         if commands.contains(where: { CommandList.isList($0) }) { return CommandList.join(commands) }
-        var joined = WriteBatch()
+        var joined = WriteBatch(reserving: commands.reduce(0) { $0 + $1.count })
         for command in commands {
             // Commands were validated on arrival, so a failure here would be a bug in this node.
             guard let batch = try? WriteBatch(validating: command) else { return nil }
