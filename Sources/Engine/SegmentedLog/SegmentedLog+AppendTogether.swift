@@ -19,12 +19,13 @@ public struct LogAppend: Sendable {
     /// Set while the log's file has taken the append for the journal.
     fileprivate(set) var record: LogJournal.Record?
 
-    fileprivate var isPending: Bool {
+    // Both are inlined, because a call on an append in an array would copy it.
+    @inline(__always) fileprivate var isPending: Bool {
         guard case .none = record, case .none = failure else { return false }
         return !batch.isEmpty
     }
 
-    fileprivate func suits(_ journal: LogJournal) -> Bool {
+    @inline(__always) fileprivate func suits(_ journal: LogJournal) -> Bool {
         log.journal === journal && durability == .power && isPending && batch.byteCount <= LogJournal.appendBytesMax
     }
 
@@ -81,7 +82,7 @@ extension SegmentedLog {
             }
         }
         let committed = Result { () throws(SegmentedLogError) in
-            try onDisk { () throws(FileIOError) in try journal.commit(appends.span) }
+            try onDisk { () throws(FileIOError) in try journal.commit(&appends) }
         }
         for place in first..<appends.count {
             guard case .some = appends[place].record else { continue }
@@ -113,7 +114,8 @@ extension SegmentedLog {
             try finish(&writer, append, batch)
             return LogJournal.Record(
                 file: start.file, stem: state.withLock { $0.segments[$0.segments.count - 1].stem },
-                position: start.position, markers: append.markers, isFirst: writer.noteJournaled())
+                written: start.position..<start.position + UInt64(append.markers.byteCount + batch.byteCount),
+                markers: append.markers, isFirst: writer.noteJournaled())
         }
     }
 

@@ -4,9 +4,12 @@
 enum Few<Element: Sendable>: RandomAccessCollection, Sendable {
     case empty
     case one(Element)
+    /// At least two.
     case many([Element])
 
     var startIndex: Int { 0 }
+
+    @inline(__always) var isEmpty: Bool { if case .empty = self { true } else { false } }
 
     var endIndex: Int {
         switch self {

@@ -59,8 +59,9 @@ public struct StorageRequest: Sendable {
     /// have the same value, so they stay in order.
     package internal(set) var isShared: Bool = false
 
-    // A request is copied into a log writer's queue, so it holds few references.
-    private var files: LogFiles
+    // A request is copied into a log writer's queue, so it holds few references. A call on a request in an array copies
+    // it too, unless the call is mutating or inlined.
+    private(set) var files: LogFiles
     private var installBox: InstallBox?
     private var batches: Few<FrameBatch> = .empty
     private var frameBytes: Int = 0
@@ -76,10 +77,11 @@ public struct StorageRequest: Sendable {
     }
 
     var isInstall: Bool { installBox != nil }
-    var expectation: ReceiptExpectation { files.expectation }
-    private var holdsOnlyEntries: Bool { hardState == nil && !isInstall && truncateFrom == nil && seal == nil }
+    @inline(__always) private var holdsOnlyEntries: Bool {
+        hardState == nil && !isInstall && truncateFrom == nil && seal == nil
+    }
     /// Whether it holds nothing but entries, and few enough for the journal.
-    var isSmallAppend: Bool { holdsOnlyEntries && frameBytes <= LogJournal.appendBytesMax }
+    @inline(__always) var isSmallAppend: Bool { holdsOnlyEntries && frameBytes <= LogJournal.appendBytesMax }
 
     mutating func append(_ batch: consuming FrameBatch) {
         frameBytes += batch.byteCount
@@ -105,15 +107,16 @@ public struct StorageRequest: Sendable {
         StorageTurn.performTogether([[self] + later])[0]
     }
 
-    /// Performs every step before the append, and returns the entries to append.
-    func prepare() throws -> FrameBatch {
+    /// Performs every step before the append, and removes and returns the entries to append.
+    mutating func prepare() throws -> FrameBatch {
         if !holdsOnlyEntries { try performStepsBeforeEntries() }
         if durability == .process, !batches.isEmpty { try hardStateFile.noteUnsynced() }
-        if case .one(let only) = batches { return only }
+        let (taken, byteCount) = (exchange(&batches, with: .empty), exchange(&frameBytes, with: 0))
+        if case .one(let only) = taken { return only }
         var all = FrameBatch()
-        for batch in batches {
+        for batch in taken {
             all.append(contentsOf: batch)
-            if all.byteCount < frameBytes { all.reserveCapacity(bytes: frameBytes) }
+            if all.byteCount < byteCount { all.reserveCapacity(bytes: byteCount) }
         }
         return all
     }
@@ -121,11 +124,11 @@ public struct StorageRequest: Sendable {
     private func performStepsBeforeEntries() throws {
         if let install {
             // Until the snapshot is in its place the log may be older, shorter or empty.
-            try store(hardState, floor: .none)
+            try files.store(hardState, floor: .none)
             try install.perform(log: log)
-            try store(nil, floor: log.durableEnd)
+            try files.store(nil, floor: log.durableEnd)
         } else {
-            try store(hardState, floor: floor(isStoring: hardState != nil))
+            try files.store(hardState, floor: floor(isStoring: hardState != nil))
         }
         if let truncateFrom { try log.truncate(from: truncateFrom) }
         if let seal {
@@ -137,7 +140,7 @@ public struct StorageRequest: Sendable {
                 record.commit = max(record.commit, sealedCommit)
                 try hardStateFile.settle(record)
             } else {
-                try store(nil, floor: record.floor)
+                try files.store(nil, floor: record.floor)
             }
         }
     }
@@ -151,49 +154,25 @@ public struct StorageRequest: Sendable {
         return isStoring || known.index >= truncateFrom || known.head > left.head ? left : known
     }
 
-    /// Records a new segment after an append, before its entries are acknowledged.
-    func recordNewSegment() throws(SegmentedLogError) {
-        // A synced append also makes all earlier entries durable.
-        if durability == .power { try hardStateFile.noteSynced() }
-        if log.sealedIndex > hardStateFile.record.floor.head { try store(nil, floor: log.durableEnd) }
-    }
-
     /// The hard state that `prepare()` would store first, if it may be stored early together with other groups' hard
     /// states.
     var hardStateToStore: (file: HardStateFile, record: HardStateRecord)? {
         guard !isInstall, truncateFrom == nil, let hardState else { return nil }
-        let record = record(hardState, floor: log.durableEnd)
+        let record = files.record(hardState, floor: log.durableEnd)
         return record == hardStateFile.record ? nil : (hardStateFile, record)
-    }
-
-    /// Stores what has changed, if anything has.
-    private func store(_ hardState: HardState?, floor: LogFloor) throws(SegmentedLogError) {
-        let record = record(hardState, floor: floor)
-        if record != hardStateFile.record { try hardStateFile.store(record) }
-    }
-
-    private func record(_ hardState: HardState?, floor: LogFloor) -> HardStateRecord {
-        var record = hardStateFile.record
-        record.floor = floor
-        if let hardState {
-            record.term = hardState.term
-            record.vote = hardState.vote?.rawValue ?? 0
-            record.commit = hardState.commit
-            record.isRecovering = hardState.isRecovering
-        }
-        return record
     }
 
     /// Estimates the number of durable writes that ``perform(with:)`` needs for hard state, seal and entries.
     public func syncs(with later: [StorageRequest] = []) -> Int { absorbing(later).syncCount }
 
-    var syncCount: Int {
+    @inline(__always) var syncCount: Int {
         (hardState == nil ? 0 : 1) + (durability == .power && !batches.isEmpty ? 1 : 0)
             + (seal == nil ? 0 : seal == .end ? 3 : 1)
     }
 
     /// True when `next` may share this request's write: it has the same group and durability, and no truncation,
     /// snapshot or seal of its own.
+    @inline(__always)
     public func canAbsorb(_ next: StorageRequest) -> Bool {
         next.group == group && next.truncateFrom == nil && !next.isInstall && next.seal == nil
             && next.durability == durability
@@ -224,9 +203,10 @@ public struct StorageReceipt: Sendable {
     var isExpected: Bool { expectation?.isUrgent.load(ordering: .relaxed) ?? true }
 
     /// The receipt for a request that has succeeded, without its answers.
+    @inline(__always)
     init(of request: borrowing StorageRequest) {
         self.init(group: request.group, sequence: request.sequence, failure: nil)
-        expectation = request.expectation
+        expectation = request.files.expectation
     }
 
     /// Removes the messages that waited for these writes and encodes them by peer.
@@ -263,31 +243,14 @@ struct AnswerBatches {
         let place = batches.indices.first { batches[$0].peer == answer.to } ?? batches.count
         if place == batches.count { batches.append((answer.to, ByteWriter())) }
         let before = batches[place].writer.bytes.count
-        PeerCodec.encode(answer, group: receipt.group, frames: FrameBatch(), into: &batches[place].writer)
+        PeerCodec.encode(answer, group: receipt.group, frames: nil, into: &batches[place].writer)
         receipt.bytesSent.append((answer.to, batches[place].writer.bytes.count - before))
     }
 
     mutating func drain(_ send: (PeerBatch, NodeID) -> Void) {
         for place in batches.indices where !batches[place].writer.bytes.isEmpty {
             send(PeerBatch(batches[place].writer.bytes), batches[place].peer)
-            batches[place].writer.bytes.removeAll(keepingCapacity: batches[place].writer.bytes.count <= 2048)
+            batches[place].writer.reuse()
         }
     }
-}
-
-/// What all requests of a group refer to.
-final class LogFiles: Sendable {
-    let log: SegmentedLog
-    let hardStateFile: HardStateFile
-    let expectation: ReceiptExpectation
-
-    init(_ log: SegmentedLog, _ hardStateFile: HardStateFile, _ expectation: ReceiptExpectation = .init()) {
-        (self.log, self.hardStateFile, self.expectation) = (log, hardStateFile, expectation)
-    }
-}
-
-/// Whether a group's receipts must wake a sleeping host. If not, the host handles them in its next turn. The host
-/// writes the flag; log writers read it.
-final class ReceiptExpectation: Sendable {
-    let isUrgent = Atomic<Bool>(true)
 }

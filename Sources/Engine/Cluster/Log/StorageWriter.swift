@@ -91,7 +91,7 @@ package struct StorageWriter {
 
     private mutating func orderRuns() {
         // A node has one journal.
-        let journal = requests[0].log.journal
+        let journal = requests[0].files.log.journal
         let isReady = journal?.isReady == true
         for number in runs.indices {
             let place = runs[number].place
@@ -144,7 +144,8 @@ package struct StorageWriter {
                 let frames = try requests[place].prepare()
                 guard !frames.isEmpty else { continue }
                 runs[number].append = appends.count
-                appends.append(LogAppend(requests[place].log, consume frames, durability: requests[place].durability))
+                appends.append(
+                    LogAppend(requests[place].files.log, consume frames, durability: requests[place].durability))
             } catch {
                 fail(receipts.count - 1, error)
             }
@@ -154,7 +155,7 @@ package struct StorageWriter {
             guard let append = runs[number].append else { continue }
             do throws(SegmentedLogError) {
                 if let failure = appends[append].failure { throw failure }
-                try requests[runs[number].place].recordNewSegment()
+                try requests[runs[number].place].files.recordNewSegment(after: appends[append].durability)
                 receipts[position].isJournaled = appends[append].isJournaled
                 if appends[append].isJournaled { journaled += 1 }
             } catch {

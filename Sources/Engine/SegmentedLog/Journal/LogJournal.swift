@@ -33,7 +33,8 @@ package final class LogJournal: Sendable {
         let file: SegmentFile
         /// The segment's path without its suffix.
         let stem: String
-        let position: UInt64
+        /// The file positions of its sync markers and frames.
+        let written: Range<UInt64>
         let markers: SyncMarkers
         /// Whether the log has synced or changed its file since its last append through the journal.
         let isFirst: Bool
@@ -189,37 +190,38 @@ package final class LogJournal: Sendable {
     /// Makes the appends durable that have a record, as far as the journal has room.
     /// - Returns: the position of the first one that it has no room for, or the count.
     /// - Complexity: one durable write for each 512 KiB.
-    func commit(_ appends: Span<LogAppend>) throws(FileIOError) -> Int {
+    func commit(_ appends: inout [LogAppend]) throws(FileIOError) -> Int {
+        // The appends don't change. They are passed by address, because a copy of one counts five references.
         var done = 0
         while done < appends.count {
             var end = done
             let isWritten = try write { batch in
-                while end < appends.count, add(appends[end], to: &batch) { end += 1 }
+                while end < appends.count, add(&appends[end], to: &batch) { end += 1 }
             } noting: { state in
-                for place in done..<end { Self.list(appends[place], in: &state) }
+                for place in done..<end { Self.list(&appends[place], in: &state) }
             }
             guard isWritten else { break }
             done = end
         }
-        for place in 0..<done { Self.writeBackStep(endedBy: appends[place]) }
+        for place in 0..<done { Self.writeBackStep(endedBy: &appends[place]) }
         planCheckpoint { $0.ring.usedShare >= Self.checkpointShares.lowerBound }
         return done
     }
 
     /// Starts to write the step that an append has completed, if any. Each log's steps begin at another page, because
     /// the partitions of a topic grow at the same pace.
-    private static func writeBackStep(endedBy append: borrowing LogAppend) {
-        guard let record = append.record else { return }
+    private static func writeBackStep(endedBy append: inout LogAppend) {
+        guard let written = append.record?.written else { return }
         let (step, page) = (UInt64(stepBytes), UInt64(JournalHeader.blockBytes))
         let shift = append.log.number * stepShiftPages * page % step
-        let end = record.position + UInt64(record.markers.byteCount + append.batch.byteCount)
+        let end = written.upperBound
         let excess = (end + shift) % step
-        guard excess < end - record.position else { return }
+        guard excess < end - written.lowerBound else { return }
         let count = min(step, end - excess)
-        record.file.startWriteback(at: end - excess - count, count: Int(count))
+        append.record?.file.startWriteback(at: end - excess - count, count: Int(count))
     }
 
-    private static func list(_ append: borrowing LogAppend, in state: inout State) {
+    private static func list(_ append: inout LogAppend, in state: inout State) {
         guard let isFirst = append.record?.isFirst else { return }
         defer { assert(state.current[append.log.directory] != nil, "a checkpoint would miss a log") }
         state.statistics.appends += 1
@@ -231,11 +233,12 @@ package final class LogJournal: Sendable {
     }
 
     /// Returns false if the append has a record that does not fit.
-    private func add(_ append: borrowing LogAppend, to batch: inout JournalBatch) -> Bool {
+    private func add(_ append: inout LogAppend, to batch: inout JournalBatch) -> Bool {
         guard let record = append.record else { return true }
         assert(record.stem.hasPrefix(paths.root), "a log lies outside the journal's data folder")
         return batch.add(
-            .write, path: record.stem, rootBytes: paths.root.utf8.count, position: record.position, record.markers,
+            .write, path: record.stem, rootBytes: paths.root.utf8.count, position: record.written.lowerBound,
+            record.markers,
             append.batch.bytes)
     }
 
