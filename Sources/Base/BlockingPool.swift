@@ -6,13 +6,18 @@ import Synchronization
 ///
 /// `offer(_:)` is bounded. `run(_:)` is not, so its callers must limit their tasks themselves.
 package final class BlockingPool: Sendable {
+    /// A closure that is stored directly in a generic type is wrapped on the heap at each access.
+    private struct Work {
+        let run: @Sendable () -> Void
+    }
+
     private struct Queue {
         /// Dequeued entries become nil, so that their captures are released even if the queue never empties.
-        var work: [(@Sendable () -> Void)?] = []
+        var work: [Work?] = []
         var head = 0
         var isStopped = false
 
-        mutating func next() -> (@Sendable () -> Void)? {
+        mutating func next() -> Work? {
             guard head < work.count else { return nil }
             let next = work[head].take()
             head += 1
@@ -39,14 +44,14 @@ package final class BlockingPool: Sendable {
     package init(name: String, threads count: Int, niceness: Int32 = 0) {
         let workers = (0..<count).map { number in
             WorkerThread(name: "\(name)-\(number)", niceness: niceness) { [self] in
-                while let work = next() { work() }
+                while let work = next() { work.run() }
             }
         }
         threads.withLock { $0 = workers }
     }
 
     package func run(_ work: @escaping @Sendable () -> Void) {
-        queue.withLock { $0.work.append(work) }
+        queue.withLock { $0.work.append(Work(run: work)) }
         tokens.add()
     }
 
@@ -54,7 +59,7 @@ package final class BlockingPool: Sendable {
     package func offer(_ work: @escaping @Sendable () -> Void) -> Bool {
         let isTaken = queue.withLock { queue in
             guard !queue.isStopped, queue.work.count - queue.head < Self.queueMax else { return false }
-            queue.work.append(work)
+            queue.work.append(Work(run: work))
             return true
         }
         if isTaken { tokens.add() }
@@ -85,7 +90,7 @@ package final class BlockingPool: Sendable {
         for _ in threads.withLock({ $0 }) { tokens.add() }
     }
 
-    private func next() -> (@Sendable () -> Void)? {
+    private func next() -> Work? {
         tokens.take()
         return queue.withLock { $0.next() }
     }
