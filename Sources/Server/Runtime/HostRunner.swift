@@ -5,12 +5,12 @@ import Base
 import Synchronization
 
 final class HostRunner: Sendable {
-    /// What a runner does with its host. The calls never overlap.
-    struct Host {
+    /// What a runner does with its host. The calls never overlap. It can't be copied, so a turn retains nothing.
+    struct Host: ~Copyable {
         /// Runs one turn, and returns when the next is due.
-        var turn: () -> UInt64
+        let turn: () -> UInt64
         /// See `HostInbox.prepareToSleep()`.
-        var prepareToSleep: () -> Bool
+        let prepareToSleep: () -> Bool
     }
 
     /// The most turns in a row on another thread, which has work of its own.
@@ -20,13 +20,24 @@ final class HostRunner: Sendable {
     static let timerSlack: UInt64 = 1_000_000
 
     // Unchecked: the host is reached only under the lock.
-    private struct State: @unchecked Sendable {
+    private struct State: ~Copyable, @unchecked Sendable {
         /// Nil before the host runs, and after.
         var host: Host?
         /// When the host's thread wakes by itself.
         var alarm: UInt64 = 0
         /// A guest has left a short timer since the host's thread last ran.
         var hasShortTimers: Bool = false
+
+        /// Runs one turn. Returns nil if there is no host, or if another turn must follow at once.
+        func turn() -> (now: UInt64, due: UInt64)? {
+            switch host {
+            case .none: return nil
+            case .some(let host):
+                let due = host.turn()
+                let now = MonotonicClock.now()
+                return due > now && host.prepareToSleep() ? (now, due) : nil
+            }
+        }
     }
 
     private let state: Mutex<State> = Mutex(State())
@@ -48,11 +59,8 @@ final class HostRunner: Sendable {
 
     /// - Returns: false if the host's thread is needed before its alarm.
     private static func visit(_ state: inout State) -> Bool {
-        guard let host = state.host else { return false }
         for _ in 0..<guestTurnsMax {
-            let due = host.turn()
-            let now = MonotonicClock.now()
-            guard due > now, host.prepareToSleep() else { continue }
+            guard let (now, due) = state.turn() else { continue }
             if due - now < timerSlack { state.hasShortTimers = true }
             return state.alarm <= due + timerSlack
         }
@@ -60,17 +68,14 @@ final class HostRunner: Sendable {
     }
 
     /// Serves as the host's thread until ``stop()``. No turn runs after it has returned.
-    func run(_ host: Host) {
-        let start = State(host: host)
-        state.withLock { $0 = start }
+    func run(_ host: consuming Host) {
+        var start = State(host: host)
+        state.withLock { swap(&$0, &start) }
         while !isStopping.load(ordering: .relaxed) {
             runners.add(1, ordering: .relaxed)
             let pause: UInt64 = state.withLock { state in
-                guard let host = state.host else { return 0 }
-                let due: UInt64 = host.turn()
-                let now: UInt64 = MonotonicClock.now()
-                state.alarm = now
-                guard due > now, host.prepareToSleep() else { return 0 }
+                state.alarm = 0
+                guard let (now, due) = state.turn() else { return 0 }
                 state.alarm = exchange(&state.hasShortTimers, with: false) ? min(due, now + Self.timerSlack) : due
                 return state.alarm - now
             }
