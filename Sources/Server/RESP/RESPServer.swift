@@ -1,5 +1,5 @@
 // The RESP listener: binds a port, gives each connection its handler, counts them, and ends them in order. It speaks
-// the part of Redis's protocol that a key-value store needs; it must never keep a connection open past `close()`.
+// the part of Redis's protocol that a key-value store needs; only a stalled loop keeps connections past `close()`.
 import Cluster
 import FrontEndKit
 import NIOCore
@@ -82,6 +82,19 @@ final class RESPServer: Sendable {
     /// Stops listening, lets every connection answer what is in flight, and closes them; those that are not done after
     /// `RESPLimits.shutdownMillisecondsMax` are cut.
     func close() async {
+        // A loop that a stalled disk holds closes nothing, so another loop keeps the deadline.
+        let clock = SharedPortLoops.group.next()
+        let end = clock.makePromise(of: Void.self)
+        let deadline = clock.scheduleTask(in: .milliseconds(RESPLimits.shutdownMillisecondsMax + 1000)) {
+            end.succeed()
+        }
+        end.completeWithTask { await self.closeChannels() }
+        try? await end.futureResult.get()
+        deadline.cancel()
+        scripts.stop()
+    }
+
+    private func closeChannels() async {
         try? await listener.close().get()
         let open = connections.startClosing()
         for channel in open { channel.pipeline.fireUserInboundEventTriggered(ConnectionDrain()) }
@@ -90,7 +103,6 @@ final class RESPServer: Sendable {
         }
         for channel in open { try? await channel.closeFuture.get() }
         cut.cancel()
-        scripts.stop()
     }
 }
 

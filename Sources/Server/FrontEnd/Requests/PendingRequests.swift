@@ -67,7 +67,7 @@ package final class PendingRequests: Sendable {
     }
 
     /// The table of this process's listeners.
-    package static let shared = PendingRequests(group: MultiThreadedEventLoopGroup.singleton)
+    package static let shared = PendingRequests(group: SharedPortLoops.group)
 
     private let table: Mutex<DeadlineTable<Entry>> = Mutex(DeadlineTable())
     /// Runs the sweeps.

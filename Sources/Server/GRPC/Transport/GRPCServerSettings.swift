@@ -52,6 +52,5 @@ enum GRPCServerSettings {
 
     /// Runs the listener's connections and calls. The TCP peer transport uses other event loops, so that its heartbeats
     /// don't queue behind a gRPC client's large batch.
-    static let executor = EventLoopExecutor(
-        MultiThreadedEventLoopGroup(numberOfThreads: NIOSingletons.groupLoopCountSuggestion))
+    static let executor = EventLoopExecutor(SharedPortLoops.group)
 }

@@ -151,7 +151,7 @@ struct FetchHandler {
         let result = await PendingRequests.shared.run(.read, within: milliseconds, until: context.end) { done in
             wait = fetched.wait(forBytes: bytes) { done(.success(true)) }
             guard milliseconds < Self.coarseWaitMillisecondsMin else { return }
-            let loop = MultiThreadedEventLoopGroup.currentEventLoop ?? MultiThreadedEventLoopGroup.singleton.next()
+            let loop = MultiThreadedEventLoopGroup.currentEventLoop ?? SharedPortLoops.group.next()
             timer = loop.scheduleTask(in: .milliseconds(milliseconds)) { done(.success(false)) }
         }
         wait?.cancel()

@@ -1,0 +1,9 @@
+// The event loops of the port that gRPC and Kafka's protocol share. They answer probes, so they never call the disk.
+import NIOCore
+package import NIOPosix
+
+package enum SharedPortLoops {
+    /// As many as `--threads`. They start with their first use.
+    package static let group: MultiThreadedEventLoopGroup = MultiThreadedEventLoopGroup(
+        numberOfThreads: NIOSingletons.groupLoopCountSuggestion)
+}
