@@ -18,8 +18,9 @@ extension ProcessTests {
             #expect(try node.metric("strata_store_memory_budget_bytes") == storeBytes)
             let id = try #require(node.program?.identifier)
             let names = try Program.shell("cat /proc/\(id)/task/*/comm", folder: node.folder).output
-            for group in ["NIO-SGLTN-", "NIO-ELT-"] {
-                #expect(names.split(separator: "\n").count { $0.hasPrefix(group) } == threads, "\(group)")
+            // RESP has the first kind of loops. gRPC and HTTP each have a group of the second.
+            for (kind, groups) in [("NIO-SGLTN-", 1), ("NIO-ELT-", 2)] {
+                #expect(names.split(separator: "\n").count { $0.hasPrefix(kind) } == groups * threads, "\(kind)")
             }
         }
 
@@ -57,7 +58,7 @@ extension ProcessTests {
             let loops = names.split(separator: "\n").filter { $0.hasPrefix("NIO-") }
             let sizes = Dictionary(grouping: loops) { $0.prefix { $0 != "#" } }.values.map(\.count).sorted()
             let processors = ResourceLimits.own.processors
-            #expect(sizes == (processors == 1 ? [1, 1] : [processors - 1, processors - 1, processors]))
+            #expect(sizes == (processors == 1 ? [1, 1, 1] : [processors - 1, processors - 1, processors]))
         }
     }
 }

@@ -1,31 +1,71 @@
-// A single node's event loop waits for its log writes. A disk that stalls must not hold the loop's other clients.
+// A single node's event loop waits for its log writes, or performs them. A disk that stalls may hold the clients of one
+// loop of RESP, and only with `--loop-sync on`.
 import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
     @Suite(.exclusive) struct StalledDiskTests {
-        @Test func readsAndProbesAreAnsweredWhileManyWritersWaitForTheDisk() throws {
-            let cluster = try TestCluster(size: 1)
-            let node = cluster.nodes[0]
-            node.extraArguments = ["--fault", "disk-control", "--threads", "1"]
-            try cluster.start()
-            try node.put("kept", "yes")
-            // The stall lasts until both answers have come, so a loop that is held fails by the shell's deadline.
+        /// Runs `commands` while many writers wait for the disk. The stall lasts until the commands end it, so a loop
+        /// that is held fails by the shell's deadline.
+        private func duringStall(of node: TestNode, _ commands: String) throws -> String {
             let script = """
                 hash redis-benchmark redis-cli || { echo "run Scripts/setup --tests"; exit 1; }
                 redis-benchmark -p \(node.resp) -t set -c 32 -r 10 -n 100000000 >/dev/null 2>&1 &
                 trap "kill $!" EXIT
                 until [ "$(redis-cli -p \(node.resp) EXISTS key:000000000001)" = 1 ]; do sleep 0.05; done
+                sleep 0.3
                 printf stall >\(node.name)/disk-control
+                until curl -s localhost:\(node.http)/metrics | grep -q '^strata_storage_stalls_total [1-9]'; do
+                    sleep 0.05
+                done
                 while timeout 0.3 redis-cli -p \(node.resp) SET waits long >/dev/null; do sleep 0.05; done
-                curl -s -o /dev/null -w '%{http_code}\\n' localhost:\(node.http)/status
-                curl -s 'localhost:\(node.http)/get?key=kept&consistency=stale'
-                rm \(node.name)/disk-control
+                \(commands)
                 """
-            let output = try Program.shell(script, folder: cluster.folder.path).output
-            #expect(output.hasPrefix("200\n") && output.contains(#""value":"yes""#), "\(output)")
+            return try Program.shell(script, folder: node.folder).output
+        }
+
+        private func start(_ flags: String...) throws -> TestCluster {
+            let cluster = try TestCluster(size: 1)
+            cluster.nodes[0].extraArguments = ["--fault", "disk-control", "--threads", "1"] + flags
+            try cluster.start()
+            try cluster.nodes[0].put("kept", "yes")
+            return cluster
+        }
+
+        @Test(arguments: [("on", "posix"), ("on", "auto"), ("off", "posix")])
+        func readsAndProbesAreAnsweredWhileManyWritersWaitForTheDisk(loopSync: String, io: String) throws {
+            let cluster = try start("--loop-sync", loopSync, "--io", io)
+            let node = cluster.nodes[0]
+            let output = try duringStall(
+                of: node,
+                """
+                for url in \(node.http)/status \(node.http)/healthz \(node.grpc)/livez; do
+                    curl -s -o /dev/null -w '%{http_code} ' localhost:$url
+                done
+                until [ "$(curl -s -o /dev/null -w '%{http_code}' localhost:\(node.http)/readyz)" = 503 ]; do
+                    sleep 0.1
+                done
+                curl -s 'localhost:\(node.http)/get?key=kept&consistency=stale'
+                \(loopSync == "off" ? "redis-cli -p \(node.resp) GET kept" : "echo yes")
+                rm \(node.name)/disk-control
+                until [ "$(redis-cli -p \(node.resp) SET after stall)" = OK ]; do sleep 0.05; done
+                """)
+            #expect(output.hasPrefix("200 200 200 ") && output.contains(#""value":"yes""#), "\(output)")
+            #expect(output.hasSuffix("yes\n"), "\(output)")
             try node.put("after", "the stall")
+            try node.stopWell()
+            withExtendedLifetime(cluster) {}
+        }
+
+        @Test func aNodeStopsAlthoughItsLoopWaitsForTheDisk() throws {
+            let cluster = try start("--loop-sync", "on")
+            let node = cluster.nodes[0]
+            #expect(try duringStall(of: node, "echo stalled") == "stalled\n")
+            #expect(try node.stop() != nil)
+            _ = try Program.shell("rm \(node.name)/disk-control", folder: node.folder)
+            try cluster.start()
+            #expect(try node.get("kept") == "yes")
         }
     }
 }

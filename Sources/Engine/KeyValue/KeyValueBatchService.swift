@@ -8,8 +8,9 @@ package protocol KeyValueBatchService: AnyObject, Sendable {
     /// Proposes runs of writes in their order. `completion` gets each run's position and its answer.
     func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void)
 
-    /// Waits a moment for the log's write after ``propose(_:completion:)`` if that pays, and applies it on this thread.
-    func finishShortWrite()
+    /// Calls `propose`. If that pays, it then waits a moment for the log's write, and applies it on this thread.
+    /// - Parameter maySync: whether this thread may perform the write itself. A stalled disk then holds it.
+    func finishShortWrite(maySync: Bool, after propose: () -> Void)
 
     /// The answer to a request that is malformed, or that this node's engine can't serve. Only a request for which it
     /// is nil may be proposed or read.
@@ -82,7 +83,7 @@ package protocol KeyValueBatchService: AnyObject, Sendable {
 }
 
 extension KeyValueBatchService {
-    package func finishShortWrite() {}
+    package func finishShortWrite(maySync: Bool, after propose: () -> Void) { propose() }
     package var readsAtOnce: Bool { false }
     package func withValuesAtOnce(
         of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool

@@ -157,8 +157,9 @@ extension ReplicatedKeyValue: KeyValueBatchService {
     }
 
     /// In a cluster the loop does not wait, because that was measured to gain nothing.
-    package func finishShortWrite() {
-        if inbox.holdsKeysAlone.load(ordering: .relaxed) { inbox.finishShortWrite() }
+    package func finishShortWrite(maySync: Bool, after propose: () -> Void) {
+        guard inbox.holdsKeysAlone.load(ordering: .relaxed) else { return propose() }
+        inbox.finishShortWrite(maySync: maySync, after: propose)
     }
 
     package func confirmAtOnce(_ consistency: ReadConsistency) -> Bool {

@@ -68,6 +68,9 @@ package struct NodeOptions: ParsableArguments {
     @Option(help: Setting.threads.flagHelp)
     var threads: String?
 
+    @Option(name: .customLong("loop-sync"), help: Setting.loopSync.flagHelp)
+    var loopSync: String?
+
     @Option(help: Setting.leases.flagHelp)
     package var leases: String?
 
@@ -136,7 +139,7 @@ package struct NodeOptions: ParsableArguments {
             (.resp, resp), (.peers, peers), (.peerPort, peerPort), (.join, join ? "true" : nil),
             (.rack, rack), (.transport, transport), (.engine, engine), (.compression, compression), (.io, io),
             (.allocator, allocator), (.memory, memory), (.storeMemory, storeMemory), (.threads, threads),
-            (.leases, leases),
+            (.loopSync, loopSync), (.leases, leases),
             (.history, history), (.stallLimit, stallLimit),
             (.heartbeatInterval, heartbeatInterval), (.electionTimeout, electionTimeout),
             (.logRetained, logRetained), (.snapshotRate, snapshotRate), (.scrubRate, scrubRate),

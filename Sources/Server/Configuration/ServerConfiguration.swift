@@ -46,6 +46,8 @@ package struct ServerConfiguration: Sendable {
     package var threads = ResourceLimits.own.eventLoops(takesAll: false)
     /// The event loops of HTTP. Their number differs from `threads` only by default.
     package var httpThreads: Int = ResourceLimits.own.eventLoops(takesAll: true)
+    /// Whether the loops of RESP may write and sync the log themselves, if the node has no peers.
+    package var loopSyncs: Bool = true
     /// What the node may use: `--memory`, or the memory limit, or the machine's memory.
     package var memoryBytes: Int = Int(clamping: ResourceLimits.own.memoryLimitBytes ?? ResourceLimits.own.machineBytes)
     /// The most partitions that the node may hold; nil for no limit. Derived from the open-file limit, not configured.
@@ -193,6 +195,7 @@ package struct ServerConfiguration: Sendable {
         let hasGRPCPeers = !peers.isEmpty && runtimeOptions.transport != .tcp
         threads = ResourceLimits.own.eventLoops(takesAll: hasGRPCPeers)
         if let count = try text(.threads).flatMap({ Int($0) }) { (threads, httpThreads) = (count, count) }
+        loopSyncs = try text(.loopSync) != "off"
         if let word = try text(.leases) { runtimeOptions.leases = .init(rawValue: word) ?? runtimeOptions.leases }
     }
 }

@@ -127,6 +127,10 @@ package struct Setting: Hashable, Sendable {
         "threads", kind: .number(1...1024, unit: "threads"),
         standard: "one less than the processors that it may use; all for HTTP, and with peers over gRPC",
         help: "Threads in each group of event loops: for gRPC and Kafka, for peers, and for RESP and HTTP.")
+    static let loopSync: Setting = Setting(
+        "loop", "sync", kind: .word(["on", "off"]), standard: "on",
+        help: "Whether the event loops of RESP on a single node write and sync the log themselves while that "
+            + "is fast: on (faster) or off (a stalled disk never delays RESP's reads).")
     package static let leases = Setting(
         "leases", kind: .words(LeaseMode.self), standard: "off",
         help: "Leases for reads with consistency=lease: off or on; the same on all nodes.")
@@ -182,7 +186,7 @@ package struct Setting: Hashable, Sendable {
         [
             id, address, advertise, port, http, resp, peers, peerPort, join, rack, transport, engine, history,
             compression, io, allocator, memory, storeMemory, threads,
-            leases,
+            loopSync, leases,
             stallLimit, heartbeatInterval, electionTimeout, logRetained, snapshotRate, scrubRate, featureLevel, fault,
             data,
             logLevel, logFormat, traceFile, traceSampling, consoleReports,

@@ -39,11 +39,11 @@ struct NodeStack {
         let gate = ServiceGate(directory: directory, needsUsers: configuration.access.mode != .off)
         let authenticator = try Authenticator.ofNode(
             configuration, gate: gate, inbox: runtime.inbox, connections: connections, logger: logger)
-        let layer = RequestLayer(timer: metrics.requests.stages, output: connections.output, store: gate.keyValue)
-        let etcd = Self.etcd(configuration, gate, layer, runtime.inbox, metrics, authenticator)
-        let fatal = FatalSignal(logger: logger)
         let isRejoining = folder.identity.cluster?.members.count ?? 1 > 1
         let hasPeers = isRejoining || !configuration.peers.isEmpty
+        let layer = Self.layer(configuration, gate, metrics, connections, hasPeers: hasPeers)
+        let etcd = Self.etcd(configuration, gate, layer, runtime.inbox, metrics, authenticator)
+        let fatal = FatalSignal(logger: logger)
         // Bind the peer listener before its port is advertised. A node without peers needs neither it nor their loops.
         var listeners: [any Service] = []
         if runtimeOptions.transport == .tcp, hasPeers {
@@ -91,6 +91,17 @@ struct NodeStack {
         self.services = services
     }
 
+    /// The request layer. Only the loops of RESP may sync the log, because the others answer probes.
+    private static func layer(
+        _ configuration: ServerConfiguration, _ gate: ServiceGate, _ metrics: NodeMetrics,
+        _ connections: ConnectionGate, hasPeers: Bool
+    ) -> RequestLayer {
+        let respSyncs = configuration.loopSyncs && configuration.resp != nil && !hasPeers
+        return RequestLayer(
+            timer: metrics.requests.stages, output: connections.output,
+            syncingLoops: respSyncs ? MultiThreadedEventLoopGroup.singleton : nil, store: gate.keyValue)
+    }
+
     /// etcd's API, which both the gRPC and the HTTP listener serve.
     private static func etcd(
         _ configuration: ServerConfiguration, _ gate: ServiceGate, _ layer: RequestLayer, _ inbox: HostInbox,
@@ -125,7 +136,7 @@ struct NodeStack {
         let users = UserRoutes(service: gate.handle { $0.access }, authenticator: authenticator, bootstrapToken: token)
         // Like the other groups of loops, it runs until the process ends.
         let loops =
-            configuration.httpThreads == configuration.threads
+            configuration.httpThreads == configuration.threads && layer.syncingLoops == nil
             ? .singleton : MultiThreadedEventLoopGroup(numberOfThreads: configuration.httpThreads)
         let server = HTTPServer(
             address: address, layer: layer, node: gate, hashes: gate.handle { $0.stateHash }, cluster: gate,

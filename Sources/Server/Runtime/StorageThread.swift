@@ -1,5 +1,6 @@
 // A log writer: a thread that drains its queue, joins each group's appends so that they share a sync, and tells the
 // host. Requests that arrive during a sync form the next batch (group commit). It never retries a failed write or sync.
+// An event loop may perform a batch in place of the idle thread; see ``ShortWriteWait``.
 import Base
 import Cluster
 import Foundation
@@ -11,11 +12,14 @@ final class StorageThread: @unchecked Sendable {
     /// A write that takes longer is reported. In nanoseconds.
     static let slowTime: UInt64 = 200_000_000
 
-    // Unchecked: `queue` and `stopped` are touched only while `condition` is locked, and `writer` and `events` only in
-    // `perform(draining:)`.
+    // Unchecked: `queue`, `stopped` and `isTaken` are touched only while `condition` is locked. `batch`, `writer` and
+    // `events` belong to the thread that has set `isTaken`.
     private let condition = NSCondition()
     private var queue: [StorageRequest] = []
     private var stopped = false
+    /// Whether a thread performs a batch. That thread looks at the queue again afterwards.
+    private var isTaken: Bool = false
+    private var batch: [StorageRequest] = []
     private var writer: StorageWriter = StorageWriter()
     private var events: [HostEvent] = []
     /// When the write under way began; 0 when none is.
@@ -57,9 +61,36 @@ final class StorageThread: @unchecked Sendable {
         let isFirst = queue.isEmpty
         for place in requests.indices where isOwn(place) { queue.append(requests[place]) }
         if isFirst { progress.noteSubmitted() }
+        let mustWake = isFirst && !isTaken && !(holdsShortWrite && progress.acceptOffer(for: self))
         condition.unlock()
         // Signal after unlocking, or the thread would wake only to wait for the lock.
-        if isFirst { condition.signal() }
+        if mustWake { condition.signal() }
+    }
+
+    /// Whether the queue holds a write of keys, and one sync suffices for all of it.
+    private var holdsShortWrite: Bool {
+        queue.indices.contains { queue[$0].group == .keyValue }
+            && queue.indices.allSatisfy {
+                queue[$0].isSmallAppend && (queue[$0].isShared || queue[$0].group == .keyValue)
+            }
+    }
+
+    /// Performs the queue on this thread if it is still a short write, and leaves anything else to the writer's thread.
+    /// - Returns: the nanoseconds that the disk took; nil if nothing was performed.
+    func performQueue() -> UInt64? {
+        var nanoseconds: UInt64?
+        condition.lock()
+        if !isTaken, !stopped, holdsShortWrite {
+            takeQueue()
+            condition.unlock()
+            nanoseconds = performBatch()
+            condition.lock()
+            isTaken = false
+        }
+        let mustWake = stopped || !queue.isEmpty
+        condition.unlock()
+        if mustWake { condition.signal() }
+        return nanoseconds
     }
 
     /// Finishes what is queued, then ends the thread.
@@ -73,28 +104,28 @@ final class StorageThread: @unchecked Sendable {
 
     private func loop() {
         var wait = ProcessorWait()
-        var requests: [StorageRequest] = []
-        while take(&requests) {
-            let now = perform(draining: &requests)
+        var hasTaken = false
+        while waitForBatch(releasing: exchange(&hasTaken, with: true)) {
+            _ = performBatch()
+            let now = MonotonicClock.now()
             if wait.showsShortage(now: now, statistics: ProcessorWait.statisticsOfThisThread) {
                 inbox.shortOfProcessorsUntil.store(now + ProcessorWait.shortageTime, ordering: .relaxed)
             }
         }
     }
 
-    /// Performs and reports one batch of the queue. Any thread that may block can call it, but only one at a time.
-    /// - Returns: the time at which it ended.
-    private func perform(draining requests: inout [StorageRequest]) -> UInt64 {
-        let begun = MonotonicClock.now()
-        writer.plan(draining: &requests, batchesGain: batches)
-        while let pass = writer.nextPass() { perform(pass) }
-        let now = MonotonicClock.now()
-        progress.noteReported(after: now - begun)
-        return now
+    /// Performs and reports the batch that this thread has taken. Returns the nanoseconds that the disk took.
+    private func performBatch() -> UInt64 {
+        var nanoseconds: UInt64 = 0
+        writer.plan(draining: &batch, batchesGain: batches)
+        while let pass = writer.nextPass() { nanoseconds += perform(pass) }
+        progress.noteReported(after: nanoseconds)
+        return nanoseconds
     }
 
     /// Performs and times one pass, sends its acknowledgements to peers, and brings the receipts to the host.
-    private func perform(_ pass: StorageWriter.Pass) {
+    /// - Returns: the nanoseconds that the disk took.
+    private func perform(_ pass: StorageWriter.Pass) -> UInt64 {
         let start = MonotonicClock.now()
         // Replacing a store may take long, and must not count as a stuck disk.
         if !pass.isInstall { busySinceOrZero.store(start, ordering: .relaxed) }
@@ -113,17 +144,25 @@ final class StorageThread: @unchecked Sendable {
             events.append(.stored(receipt))
         }
         inbox.deliver(draining: &events, lane: .control)
+        return taken
     }
 
-    /// Waits for requests, and exchanges the queue for an empty array. Returns false once the thread must end.
-    private func take(_ requests: inout [StorageRequest]) -> Bool {
+    /// Waits for requests, and takes them as the next batch. Returns false once the thread must end.
+    /// - Parameter releasing: whether this thread has taken the last batch.
+    private func waitForBatch(releasing: Bool) -> Bool {
         condition.lock()
         defer { condition.unlock() }
-        while queue.isEmpty {
-            if stopped { return false }
+        if releasing { isTaken = false }
+        while isTaken || queue.isEmpty {
+            if stopped, !isTaken { return false }
             condition.wait()
         }
-        swap(&queue, &requests)
+        takeQueue()
         return true
+    }
+
+    private func takeQueue() {
+        swap(&queue, &batch)
+        isTaken = true
     }
 }

@@ -21,6 +21,7 @@ private final class HeldStore: PlainKeysOnly {
         var valuesRead = 0
         var isAlone = false
         var waits = 0
+        var syncs = 0
     }
 
     let state = Mutex(State())
@@ -30,7 +31,10 @@ private final class HeldStore: PlainKeysOnly {
         state.withLock { $0.proposals.append((runs, completion)) }
     }
 
-    func finishShortWrite() { state.withLock { $0.waits += 1 } }
+    func finishShortWrite(maySync: Bool, after propose: () -> Void) {
+        propose()
+        state.withLock { if maySync { $0.syncs += 1 } else { $0.waits += 1 } }
+    }
 
     func confirmAtOnce(_ consistency: ReadConsistency) -> Bool { seen.isAlone }
 
@@ -96,7 +100,10 @@ private final class Client: KeyClient {
         let store = HeldStore()
         let requests: KeyDispatcher
 
-        init() { requests = RequestLayer { [store] in .success(store) }.requests(on: loop) }
+        init(maySync: Bool = false) {
+            let syncing = maySync ? loop : EmbeddedEventLoop()
+            requests = RequestLayer(syncingLoops: syncing) { [store] in .success(store) }.requests(on: loop)
+        }
 
         func submit(_ operation: KeyOperation, _ client: Client, _ tag: Int, timeout: UInt64 = 1 << 50) {
             let request = KeyTicket(
@@ -137,6 +144,20 @@ private final class Client: KeyClient {
             run.loop.run()
         }
         #expect(run.store.seen.waits == waits)
+        for proposal in run.store.seen.proposals { proposal.done(0, .success(.first(1))) }
+        run.finish()
+    }
+
+    @Test(arguments: [(true, 1, -1, 25), (true, 1, 19, 9), (true, 2, -1, 0), (false, 1, -1, 0)])
+    func aLoopSyncsForOneClientThatHasOnlyWritten(maySync: Bool, writesEach: Int, readAt: Int, syncs: Int) {
+        let (run, client) = (Loop(maySync: maySync), Client())
+        run.store.state.withLock { $0.isAlone = true }
+        for pass in 0..<40 {
+            if pass == readAt { run.submit(Self.get("a"), client, 0) }
+            for tag in 0..<writesEach { run.submit(Self.put("a"), client, 1 + 2 * pass + tag) }
+            run.loop.run()
+        }
+        #expect(run.store.seen.syncs == syncs && run.store.seen.waits == 0 && run.store.seen.proposals.count == 40)
         for proposal in run.store.seen.proposals { proposal.done(0, .success(.first(1))) }
         run.finish()
     }

@@ -37,7 +37,7 @@ import Testing
             diagnostics: Diagnostics(), writes: writes, wake: {}, takeTurn: { turns.add(1, ordering: .relaxed) })
         writes.noteSubmitted()
         for _ in 0..<3 {
-            inbox.finishShortWrite()
+            inbox.finishShortWrite(maySync: false) {}
             #expect(inbox.prepareToSleep())
         }
         let count = turns.load(ordering: .relaxed)
@@ -50,6 +50,8 @@ import Testing
             let real = ShortWriteWait(limit: ShortWriteWaitTests.hour)
             let isAwaited = Occurrence()
             var endsSoon: Bool { real.endsSoon }
+
+            func perform(after turn: () -> Void) -> Bool { real.perform(after: turn) }
 
             func wait() {
                 isAwaited.happen()
@@ -68,7 +70,7 @@ import Testing
             steps.withLock { $0.append("written") }
             writes.real.noteReported(after: 1)
         }
-        inbox.finishShortWrite()
+        inbox.finishShortWrite(maySync: false) {}
         #expect(thread.join(seconds: 600))
         let taken = steps.withLock { $0 }
         #expect(taken == ["written", "turn"])

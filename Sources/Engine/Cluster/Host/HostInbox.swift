@@ -105,13 +105,18 @@ final class ReceivedBytes: Sendable {
     func change(by bytes: Int) { count.add(bytes, ordering: .relaxed) }
 }
 
-/// How a thread outside the host waits for the log writers.
+/// How a thread outside the host waits for the log writers, or does their work.
 package protocol WriteWait: Sendable {
     /// Whether a write is under way, and recent writes were fast.
     var endsSoon: Bool { get }
 
     /// Returns when a log writer has brought its receipts to the inbox, or else after a few milliseconds at most.
     func wait()
+
+    /// Calls `turn`. If that gives a short write of keys to an idle log writer, and recent writes were fast, this
+    /// thread performs the write and delivers its receipt. That has no deadline.
+    /// - Returns: whether it did.
+    func perform(after turn: () -> Void) -> Bool
 }
 
 /// Thread-safe queue in front of a ``ClusterHost``.
@@ -251,12 +256,16 @@ public final class HostInbox: Sendable {
         if content.withLock({ $0.bulkSize.bytes }) > Self.deliveredBytesMax { wake() } else { takeTurn() }
     }
 
-    /// Waits for a short log write that is under way, and runs the turn that follows it on this thread. The rules of
-    /// ``deliver(_:lane:)`` apply.
-    package func finishShortWrite() {
-        guard let writes, writes.endsSoon, holdTurn() else { return }
+    /// Calls `propose`, waits for the log write if it is short, and runs the turn that follows it on this thread. The
+    /// rules of ``deliver(_:lane:)`` apply.
+    /// - Parameter maySync: whether this thread may perform the write itself. A stalled disk then holds it.
+    package func finishShortWrite(maySync: Bool, after propose: () -> Void) {
+        guard let writes else { return propose() }
+        if !maySync { propose() } else if writes.perform(after: propose) { return }
+        guard writes.endsSoon, holdTurn() else { return }
         writes.wait()
-        releaseTurn()
+        // Proposals that have lingered behind that write are submitted in the next turn.
+        if maySync { _ = writes.perform(after: releaseTurn) } else { releaseTurn() }
     }
 
     /// Charges a proposal to the budget. Returns false if it must be refused.

@@ -81,7 +81,8 @@ public struct StorageRequest: Sendable {
         hardState == nil && !isInstall && truncateFrom == nil && seal == nil
     }
     /// Whether it holds nothing but entries, and few enough for the journal.
-    @inline(__always) var isSmallAppend: Bool { holdsOnlyEntries && frameBytes <= LogJournal.appendBytesMax }
+    @inline(__always)
+    package var isSmallAppend: Bool { holdsOnlyEntries && frameBytes <= LogJournal.appendBytesMax }
 
     mutating func append(_ batch: consuming FrameBatch) {
         frameBytes += batch.byteCount

@@ -36,12 +36,13 @@ package final class KeyDispatcher {
     /// The reads of this pass, by their consistency. Nearly always they all have the same.
     private var readers: [(consistency: ReadConsistency, batch: RequestBatch)] = []
     private var isHandOverDue = false
-    private var traffic: PassTraffic = PassTraffic()
+    private var traffic: PassTraffic
 
     init(
         on loop: any EventLoop, timer: WriteStageMetrics?, output: OutputBudget, places: AnswerPlaces,
-        store: @escaping RequestLayer.Store
+        maySync: Bool, store: @escaping RequestLayer.Store
     ) {
+        traffic = PassTraffic(maySync: maySync)
         self.places = places
         self.loop = loop
         self.timer = timer
@@ -333,8 +334,11 @@ package final class KeyDispatcher {
         isHandOverDue = false
         guard let reads else { return assertionFailure("a pass collects requests only once the node runs") }
         if let batch = writers.take() {
-            propose(batch, to: reads.store)
-            if traffic.endPass() { reads.store.finishShortWrite() }
+            if traffic.endPass() {
+                reads.store.finishShortWrite(maySync: traffic.maySync) { propose(batch, to: reads.store) }
+            } else {
+                propose(batch, to: reads.store)
+            }
         }
         for (consistency, batch) in exchange(&readers, with: []) {
             let confirmed = open.mailbox.callback { (confirmation: Result<Void, RequestError>) in
@@ -387,38 +391,6 @@ package final class KeyDispatcher {
             let grant = memory.map { MemoryGrant(result.memoryBytes, for: .answers, in: $0) }
             answered((run, result, MonotonicClock.now(), grant))
         }
-    }
-}
-
-/// Watches the requests of each pass, to decide whether the loop waits for its log write (decision 31).
-private struct PassTraffic {
-    /// With fewer connections, a wait saves fewer wake-ups than its timer costs.
-    private static var writersMin: Int { 4 }
-    /// After a pass with many connections, this many smaller passes wait too. Once a loop stops waiting its passes stay
-    /// small, because each request wakes it.
-    private static var smallPassesMax: Int { 7 }
-
-    private var waitsLeft: Int = 0
-    private var writeCount: Int = 0
-    private var writerCount: Int = 0
-    private var lastWriter: ObjectIdentifier?
-    private var hasReads: Bool = false
-
-    mutating func noteRead() { hasReads = true }
-
-    mutating func noteWrite(of client: ObjectIdentifier) {
-        writeCount += 1
-        if exchange(&lastWriter, with: client) != client { writerCount += 1 }
-    }
-
-    /// Returns whether the loop should wait for the log: many connections write one key at a time, and each would wake
-    /// it. With reads or pipelines it has work to do in the meantime.
-    mutating func endPass() -> Bool {
-        let isPlain = !hasReads && writeCount < 2 * writerCount
-        let waits = !isPlain ? 0 : writerCount >= Self.writersMin ? 1 + Self.smallPassesMax : waitsLeft
-        self = PassTraffic()
-        waitsLeft = max(0, waits - 1)
-        return waits > 0
     }
 }
 

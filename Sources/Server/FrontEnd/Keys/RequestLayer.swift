@@ -9,11 +9,20 @@ package final class RequestLayer: Sendable {
     /// The node's store, or why it is not there yet. Once it is there, it stays.
     package typealias Store = @Sendable () -> Result<any KeyValueBatchService, RequestError>
 
+    /// The loops that may write and sync the log themselves. A stalled disk holds them, so they must serve no probes.
+    package let syncingLoops: (any EventLoopGroup)?
     private let dispatchers: LoopLocal<KeyDispatcher>
 
-    package init(timer: WriteStageMetrics? = nil, output: OutputBudget = OutputBudget(), store: @escaping Store) {
+    package init(
+        timer: WriteStageMetrics? = nil, output: OutputBudget = OutputBudget(),
+        syncingLoops: (any EventLoopGroup)? = nil, store: @escaping Store
+    ) {
+        self.syncingLoops = syncingLoops
         let places = AnswerPlaces(in: output.memory)
-        dispatchers = LoopLocal { KeyDispatcher(on: $0, timer: timer, output: output, places: places, store: store) }
+        dispatchers = LoopLocal { loop in
+            let maySync = syncingLoops?.makeIterator().contains { $0 === loop } ?? false
+            return KeyDispatcher(on: loop, timer: timer, output: output, places: places, maySync: maySync, store: store)
+        }
     }
 
     /// Call it on `loop`, once for each connection.
