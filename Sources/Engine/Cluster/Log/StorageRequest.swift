@@ -173,7 +173,6 @@ public struct StorageRequest: Sendable {
 
     /// True when `next` may share this request's write: it has the same group and durability, and no truncation,
     /// snapshot or seal of its own.
-    @inline(__always)
     public func canAbsorb(_ next: StorageRequest) -> Bool {
         next.group == group && next.truncateFrom == nil && !next.isInstall && next.seal == nil
             && next.durability == durability
