@@ -36,6 +36,7 @@ final class VirtualNode: HostEnvironment {
 
     private let alarm: Alarm = Alarm()
     private var requests: [StorageRequest] = []
+    private var writer: StorageWriter = StorageWriter()
     private var lanes: [VirtualLane] = []
     private var running: Node?
 
@@ -83,14 +84,14 @@ final class VirtualNode: HostEnvironment {
     }
 
     private func writeLogs() {
-        let batches = StorageTurn(requests).batches
-        requests.removeAll(keepingCapacity: true)
-        for batch in batches {
-            var receipts = StorageTurn.performTogether(batch)
-            for (peer, answers) in StorageReceipt.drainAnswers(of: &receipts) {
+        writer.plan(draining: &requests, batchesGain: true)
+        while let pass = writer.nextPass() {
+            _ = writer.perform(pass)
+            writer.report(pass) { answers, peer in
                 send(answers, lane: .control, to: peer)
+            } receive: { (receipt: consuming StorageReceipt) in
+                inbox.post(moving: .stored(receipt), lane: .control)
             }
-            for receipt in receipts { inbox.post(.stored(receipt), lane: .control) }
         }
     }
 
