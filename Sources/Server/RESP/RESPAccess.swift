@@ -28,22 +28,22 @@ struct RESPAccess {
     /// Forgets who has signed in.
     mutating func signOut() { self = RESPAccess(authenticator) }
 
-    private func origin(_ channel: any Channel) -> RequestOrigin {
-        RequestOrigin(authenticator.connections.connection(of: channel), on: .resp)
+    private func origin(_ channel: (any Channel)?) -> RequestOrigin {
+        RequestOrigin(channel.flatMap { authenticator.connections.connection(of: $0) }, on: .resp)
     }
 
     /// Signs in by the client's certificate before the first command is whole: it may be larger than an unauthenticated
     /// caller's.
-    mutating func tryCertificate(of channel: any Channel) {
+    mutating func tryCertificate(of flow: ConnectionFlow) {
         guard !isIdentified, !hasTriedCertificate, authenticator.mode == .require else { return }
-        let origin = origin(channel)
+        let origin = origin(flow.channel)
         guard origin.certificate != nil, authenticator.table() != nil else { return }
         hasTriedCertificate = true
-        try? identify(channel)
+        try? identify(flow)
     }
 
     /// The request itself if it may run, and else the reply that refuses it.
-    mutating func screen(_ request: RESPRequest, bytes: Int, on channel: any Channel) -> RESPRequest {
+    mutating func screen(_ request: RESPRequest, bytes: Int, on flow: ConnectionFlow) -> RESPRequest {
         if case .signIn(let credentials, let hello) = request {
             return authenticator.mode == .off ? Self.withoutUsers(credentials, hello) : request
         }
@@ -54,7 +54,7 @@ struct RESPAccess {
         default: break
         }
         do throws(AccessRefusal) {
-            try identify(channel)
+            try identify(flow)
             try check(request, bytes: bytes)
             return request
         } catch {
@@ -70,9 +70,9 @@ struct RESPAccess {
         }
     }
 
-    private mutating func identify(_ channel: any Channel) throws(AccessRefusal) {
+    private mutating func identify(_ flow: ConnectionFlow) throws(AccessRefusal) {
         guard !isIdentified else { return }
-        caller = try authenticator.authenticate(from: origin(channel))
+        caller = try authenticator.authenticate(from: origin(flow.channel))
         isIdentified = true
     }
 

@@ -48,8 +48,9 @@ final class RESPConnection: StreamHandler {
     /// The request layer holds reads back until their turn has come, and this connection can buffer their answers.
     private var hasWaitingReads: Bool { readOrder?.isEmpty == false }
 
-    /// Nil while a pass borrows it, and after the last answer.
-    private var parser: RESPParser? = RESPParser()
+    private var parser: RESPParser = RESPParser()
+    /// While a pass borrows the parser, nothing else may touch it.
+    private var isParsing: Bool = false
     private let transaction: RESPTransaction = RESPTransaction()
     /// A request that must wait for those before it. Its command is still in the parser.
     private var held: RESPRequest?
@@ -85,13 +86,14 @@ final class RESPConnection: StreamHandler {
 // MARK: - The flow
 
 extension RESPConnection {
-    func receive(_ bytes: ByteBuffer) { parser?.append(bytes) }
+    /// Input reaches a pass only if one of its commands closes the channel.
+    func receive(_ bytes: ByteBuffer) { if !isParsing { parser.append(bytes) } }
 
     var takesInput: Bool { intake == .open }
     var isAnswered: Bool { answers.count == 0 }
 
     var nextRequest: (number: UInt64, isUnfinished: Bool) {
-        (answers.oldest, intake == .open && parser?.bufferedBytes ?? 0 > 0)
+        (answers.oldest, intake == .open && parser.bufferedBytes > 0)
     }
 
     func flowChanged(to stage: ConnectionFlow.Stage) {
@@ -99,7 +101,8 @@ extension RESPConnection {
         guard stage == .flushing || stage == .closed else { return }
         if stage == .flushing { flow.write(NIOAny(ByteBuffer()), bytes: 0, isAwaited: true) }
         answers.reset()
-        (held, parser, sender) = (nil, nil, nil)
+        (held, sender) = (nil, nil)
+        if !isParsing { parser = RESPParser() }
         transaction.reset()
         if hasWaitingReads { requests.resume(self) }
     }
@@ -116,21 +119,24 @@ extension RESPConnection {
 
     func releaseBuffers() {
         answers.releaseBuffers()
-        if parser?.bufferedBytes == 0 { parser = RESPParser() }
+        if parser.bufferedBytes == 0 { parser = RESPParser() }
     }
 
     /// One pass: starts the commands that may start, and writes the answers that are due, which may let more start.
     func advance() {
-        while flow.takesAnswers, let channel = flow.channel {
+        while flow.takesAnswers {
             requests.together {
                 if hasWaitingReads { requests.resume(self) }
-                let isDrained = startRequests(channel)
+                isParsing = true
+                let isDrained = startRequests(&parser)
+                isParsing = false
+                if !flow.takesAnswers { parser = RESPParser() }
                 if intake != .suspended { intake = isDrained ? .open : .stalled }
             }
             assert(held == nil || intake == .stalled, "a held request stops the intake")
-            if !unsentScripts.isEmpty {
+            if !unsentScripts.isEmpty, let loop = flow.channel?.eventLoop {
                 let group = ScriptGroup(client: self, begun: now, members: exchange(&unsentScripts, with: []))
-                scripts.scheduler(on: channel.eventLoop, requests: requests, metrics: operations.script).submit(group)
+                scripts.scheduler(on: loop, requests: requests, metrics: operations.script).submit(group)
             }
             guard writeAnswers(), intake != .open || hasWaitingReads || refusedCount != nil else { break }
         }
@@ -139,9 +145,9 @@ extension RESPConnection {
     }
 
     private func countMemory() {
-        let buffered = parser?.bufferedBytes ?? 0
+        let buffered = parser.bufferedBytes
         // A few bytes are usually still in the channel's own buffer.
-        let bufferBytes = buffered > InputBudget.uncountedBytesMax ? parser?.capacityBytes ?? 0 : 0
+        let bufferBytes = buffered > InputBudget.uncountedBytesMax ? parser.capacityBytes : 0
         flow.holdInput(
             bytes: buffered + transaction.queuedBytes + answers.inFlightBytes,
             awaitsAnswer: intake != .open || !isAnswered,
@@ -154,12 +160,10 @@ extension RESPConnection {
 
 extension RESPConnection {
     /// Returns true if all buffered requests were started and more may start now.
-    private func startRequests(_ channel: any Channel) -> Bool {
+    @inline(never)  // Swift lends a parameter to the calls below, but would copy a property for each.
+    private func startRequests(_ parser: inout RESPParser) -> Bool {
         now = MonotonicClock.now()
-        access.tryCertificate(of: channel)
-        // Swift lends a local variable to the calls below, but would copy a property for each.
-        var parser = self.parser.take() ?? RESPParser()
-        defer { if flow.takesAnswers { self.parser = parser } }
+        access.tryCertificate(of: flow)
         if refusedCount != nil { return refuseRequests(&parser) }
         while flow.stage == .open, intake != .suspended {
             guard flow.isWritable, answers.allowsRequest else { return false }
@@ -167,7 +171,7 @@ extension RESPConnection {
             let request: RESPRequest
             do {
                 guard try parser.parse() else { return true }
-                request = held.take() ?? access.screen(RESPRequest(parser), bytes: parser.argumentBytes, on: channel)
+                request = held.take() ?? access.screen(RESPRequest(parser), bytes: parser.argumentBytes, on: flow)
             } catch {
                 reply(.fatal("ERR Protocol error: \(error.message)"))
                 return false
@@ -347,7 +351,7 @@ extension RESPConnection {
 
     /// Starts authentication. Later commands are not parsed until its outcome is queued.
     private func signIn(_ credentials: Credentials, _ hello: RESPHello?) {
-        guard let channel = flow.context?.channel else { return }
+        guard let channel = flow.channel else { return }
         let handle = NIOLoopBound(self, eventLoop: channel.eventLoop)
         intake = .suspended
         access.beginSignIn(credentials, on: channel) { result in
