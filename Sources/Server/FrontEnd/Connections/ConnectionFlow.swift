@@ -157,6 +157,8 @@ package final class ConnectionFlow {
     var awaitsReader: Bool { hasBacklog || isReadWanted && openWrites > 0 }
     /// Whether the next large answer need not wait for memory. Those who hold it may wait for this connection's turn.
     package var mayOverdraw: Bool { readAhead?.hasTurn == true && !hasBacklog && gate.output.isHalfSpent }
+    /// Whether only the owner could make ``read()`` wait.
+    var readsFreely: Bool { stage == .open && !input.isCounted }
     var refusesEachRequest: Bool { owner?.refusesEachRequest == true }
     var progress: OutputProgress { OutputProgress(of: channel, completedWrites: completedWrites) }
 

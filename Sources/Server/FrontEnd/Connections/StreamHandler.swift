@@ -33,7 +33,12 @@ extension StreamHandler {
         if flow.stage == .open { receive(bytes) } else { flow.discard(bytes: bytes.readableBytes) }
     }
 
-    package func channelReadComplete(context: ChannelHandlerContext) { flow.proceed() }
+    package func channelReadComplete(context: ChannelHandlerContext) {
+        let flow = flow
+        flow.proceed()
+        // With a read pending, the channel need not ask for one through the whole pipeline.
+        if flow.readsFreely, takesInput { context.read() }
+    }
 
     package func channelWritabilityChanged(context: ChannelHandlerContext) {
         flow.noteWritability()
