@@ -97,7 +97,10 @@ extension RESPConnection {
     }
 
     func flowChanged(to stage: ConnectionFlow.Stage) {
-        if stage == .open { flow.sendDirectly() }
+        if stage == .open {
+            flow.sendDirectly()
+            flow.adoptMeter()
+        }
         guard stage == .flushing || stage == .closed else { return }
         if stage == .flushing { flow.write(NIOAny(ByteBuffer()), bytes: 0, isAwaited: true) }
         answers.reset()

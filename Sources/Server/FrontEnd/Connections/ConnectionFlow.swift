@@ -108,6 +108,8 @@ package final class ConnectionFlow {
     package private(set) var channel: (any Channel)?
     /// Nil unless the protocol has asked for it, and nothing stands between the protocol and the socket.
     private var direct: DirectOutput?
+    /// Nil while the meter is in the pipeline.
+    private var meter: ConnectionMeter?
     /// Nil once closed, which breaks the cycle.
     private var owner: (any FlowOwner)?
 
@@ -175,6 +177,13 @@ package final class ConnectionFlow {
     /// its output.
     package func sendDirectly() {
         if gate.certificates == nil, let channel { direct = DirectOutput(channel) }
+    }
+
+    /// Takes the connection's meter out of the pipeline. Call it after ``sendDirectly()``, and before any input.
+    package func adoptMeter() {
+        guard let pipeline = channel?.pipeline.syncOperations else { return }
+        meter = try? pipeline.handler(type: ConnectionMeter.self)
+        if let meter { pipeline.removeHandler(meter, promise: nil) }
     }
 
     /// The channel is closed, or another handler has taken it over.
@@ -288,10 +297,20 @@ extension ConnectionFlow {
     /// Returns false if the protocol has left the pipeline.
     func insertBeforeParser(_ handler: ReadAhead) -> Bool {
         guard let parser = owner?.parsingHandler, let pipeline = channel?.pipeline.syncOperations else { return false }
+        // The meter must see the input as it arrives.
+        if let meter = meter.take() { try? pipeline.addHandler(meter, position: .before(parser)) }
         return (try? pipeline.addHandler(handler, position: .before(parser))) != nil
     }
 
     func noteOverflow() { gate.count(.slowReader) }
+
+    /// Counts input, and returns whether it is in time to be served.
+    func admit(_ bytes: ByteBuffer) -> Bool {
+        meter?.countReceived(bytes)
+        guard stage != .open else { return true }
+        discard(bytes: bytes.readableBytes)
+        return false
+    }
 
     /// Counts input that comes too late to be served.
     package func discard(bytes: Int) {
@@ -352,6 +371,7 @@ extension ConnectionFlow {
     package func write(_ data: NIOAny, bytes: Int, isAwaited: Bool = false, promise: EventLoopPromise<Void>? = nil) {
         guard let context else { return promise?.fail(ChannelError.ioOnClosedChannel) ?? () }
         direct?.noteQueued()
+        meter?.countSent(data)
         uncountedBytes += bytes
         guard isAwaited || uncountedBytes >= Self.uncountedBytesMax else {
             return context.write(data, promise: promise)

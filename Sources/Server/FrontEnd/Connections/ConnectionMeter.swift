@@ -1,10 +1,11 @@
 // Counts a front end's connections and their bytes, without changing the data. It sits next to the socket or to TLS,
-// where reads and writes are largest, so that counting needs the fewest additions.
+// where reads and writes are largest, so that counting needs the fewest additions. Every event pays for each handler
+// that it passes, so a ``ConnectionFlow`` may take the meter out of the pipeline, and show it the bytes itself.
 import Cluster
 package import NIOCore
 import Telemetry
 
-package final class ConnectionMeter: ChannelDuplexHandler {
+package final class ConnectionMeter: ChannelDuplexHandler, RemovableChannelHandler {
     package typealias InboundIn = ByteBuffer
     package typealias OutboundIn = IOData
 
@@ -19,7 +20,10 @@ package final class ConnectionMeter: ChannelDuplexHandler {
 
     /// Adds a meter at the head of a connection's pipeline. Call it on the connection's event loop.
     package static func install(on channel: any Channel, _ metrics: ConnectionMetrics) throws {
-        try channel.pipeline.syncOperations.addHandler(ConnectionMeter(metrics), position: .first)
+        let meter = ConnectionMeter(metrics)
+        try channel.pipeline.syncOperations.addHandler(meter, position: .first)
+        metrics.opened.increment()
+        channel.closeFuture.assumeIsolated().whenComplete { _ in meter.metrics.closed.increment() }
     }
 
     /// Counts a connection for another front end from now on, because its first byte has shown its protocol.
@@ -33,21 +37,22 @@ package final class ConnectionMeter: ChannelDuplexHandler {
     /// Adds the channel's receive buffer to a grant. It grows with the reads, and stays until the connection closes.
     func countBuffer(in state: MemoryGrant) { self.state = state }
 
-    package func handlerAdded(context: ChannelHandlerContext) { metrics.opened.increment() }
-
-    package func handlerRemoved(context: ChannelHandlerContext) { metrics.closed.increment() }
-
-    package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        let bytes = unwrapInboundIn(data)
+    func countReceived(_ bytes: ByteBuffer) {
         metrics.receivedBytes.increment(by: UInt64(bytes.readableBytes))
         if bytes.capacity > bufferBytes, let state {
             state.resize(to: state.bytes + bytes.capacity - exchange(&bufferBytes, with: bytes.capacity))
         }
+    }
+
+    func countSent(_ data: NIOAny) { metrics.sentBytes.increment(by: UInt64(unwrapOutboundIn(data).readableBytes)) }
+
+    package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        countReceived(unwrapInboundIn(data))
         context.fireChannelRead(data)
     }
 
     package func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        metrics.sentBytes.increment(by: UInt64(unwrapOutboundIn(data).readableBytes))
+        countSent(data)
         context.write(data, promise: promise)
     }
 }

@@ -30,7 +30,7 @@ extension StreamHandler {
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let bytes = Bytes.unwrapInboundIn(data)
-        if flow.stage == .open { receive(bytes) } else { flow.discard(bytes: bytes.readableBytes) }
+        if flow.admit(bytes) { receive(bytes) }
     }
 
     package func channelReadComplete(context: ChannelHandlerContext) {
