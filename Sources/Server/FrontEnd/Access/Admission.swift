@@ -53,6 +53,12 @@ extension Caller {
         return permitted
     }
 
+    /// Admits a plain read or put of one key, without copying the key.
+    func admit(_ action: Action, key: UnsafeRawBufferPointer, bytes: Int, for ticket: KeyTicket) throws(AccessRefusal) {
+        try require(action, Resource.key(Array(key)).auditName) { $0.allows(action, .key, named: key) }
+        if case .request = ticket.counting { try charge(bytes: max(bytes, ticket.receivedBytes), by: .all) }
+    }
+
     /// Counts a request that has its permission but is not an operation yet, or throws because a rate is reached.
     package func charge(bytes: Int) throws(AccessRefusal) { try charge(bytes: bytes, by: .all) }
 

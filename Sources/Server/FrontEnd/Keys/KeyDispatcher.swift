@@ -3,7 +3,7 @@
 // connections become a few proposals, and the reads share one confirmation that this node's state is current.
 //
 //   a plain SET       submit(BorrowedPut) - addWriter - handOver - propose - OpenRequests.answer
-//   any other write   submit(KeyOperation) - start - addToPass - addWriter, and on as above
+//   any other write   submitOwned - start - addToPass - addWriter, and on as above
 //   a GET             get - confirm - handOver - ConfirmedReads.serve
 //
 // Writes reach the log in the order of their submission. A refused request must never reach the store. A write that an
@@ -70,10 +70,16 @@ package final class KeyDispatcher {
 
     /// Submits any operation.
     package func submit(_ operation: KeyOperation, _ request: KeyTicket) {
-        if case .get(let key, let consistency) = operation {
-            // The key is copied if it is needed after the call.
-            return key.withUnsafeBytes { get($0, consistency, request) }
+        // The bytes are copied if they are needed after the call.
+        switch operation {
+        case .get(let key, let consistency): key.withUnsafeBytes { get($0, consistency, request) }
+        case .write(.put(let key, let value), nil):
+            key.withUnsafeBytes { key in value.withUnsafeBytes { submit(BorrowedPut(key: key, value: $0), request) } }
+        default: submitOwned(operation, request)
         }
+    }
+
+    private func submitOwned(_ operation: KeyOperation, _ request: KeyTicket) {
         guard let opened = open.begin(request, isWrite: operation.canWrite) else { return }
         guard opened.isWrite, mustWaitForUsers(request.caller) else { return start(operation, opened) }
         users.enqueue(opened, bytes: operation.byteCount) { [self] in start(operation, opened) }
@@ -81,26 +87,35 @@ package final class KeyDispatcher {
 
     /// Submits a put. It is answered by a number or by a ``KeyspaceAnswer``; always by the latter if it has a
     /// condition.
-    package func submit(_ put: BorrowedPut, _ request: KeyTicket) {
-        let order = !chains.isIdle || put.isConditional ? request.client.writeOrder : nil
-        // A put that must wait outlives the socket's buffer, so it is copied. A conditional put that is too large goes
-        // the same way, to be refused with the message of a transaction.
-        if mustWaitForUsers(request.caller) || order?.mustWait == true || put.isConditional && !put.isWithinLimits {
-            return submit(put.owned, request)
+    package func submit(_ put: BorrowedPut, _ request: consuming KeyTicket) {
+        // A put that must wait outlives the socket's buffer, so it is copied.
+        if mustWaitForUsers(request.caller) { return submitOwned(put.owned, request) }
+        // A plain put is never deferred, so it needs a chain only behind a write that may be.
+        if put.isConditional || !chains.isIdle && request.client.writeOrder?.isBusy == true {
+            return submitInChain(put, request)
+        }
+        guard let write = open.begin(consume request, isWrite: true) else { return }
+        guard admit(.write, key: put.key, bytes: put.byteCount, write), reads != nil || started(for: write) != nil
+        else { return }
+        do throws(RequestError) {
+            try writes.append(put)
+        } catch {
+            return open.answer(write, with: .failed(error))
+        }
+        addWriter(consume write)
+    }
+
+    /// Submits a put that an entry may defer.
+    private func submitInChain(_ put: BorrowedPut, _ request: KeyTicket) {
+        let order = request.client.writeOrder
+        // A conditional put that is too large is refused with the message of a transaction.
+        if order?.mustWait == true || put.isConditional && !put.isWithinLimits {
+            return submitOwned(put.owned, request)
         }
         guard var write = open.begin(request, isWrite: true) else { return }
         guard !request.caller.isChecked || admit(put.withoutValues.owned, bytes: put.byteCount, write) != nil,
             let reads = started(for: write)
         else { return }
-        guard put.isConditional || order?.isBusy == true else {
-            // A plain put is never deferred, so it needs a chain only behind a write that may be.
-            do throws(RequestError) {
-                try writes.append(put)
-            } catch {
-                return open.answer(write, with: .failed(error))
-            }
-            return addWriter(write)
-        }
         if put.isConditional, request.caller.isUser, case .keyspace(let reading, _, _) = put.withoutValues.owned {
             write.keyspace = OpenRequest.Keyspace(reading)
         }
@@ -117,11 +132,8 @@ package final class KeyDispatcher {
     /// Submits a read. The buffer is read only during the call.
     package func get(_ key: UnsafeRawBufferPointer, _ consistency: ReadConsistency, _ request: KeyTicket) {
         guard var read = open.begin(request, isWrite: false) else { return }
-        if request.caller.isChecked {
-            guard admit(.get(key: Array(key), consistency), bytes: key.count, read) != nil else { return }
-            read.isCheckedAgain = request.caller.needsConfirmation(for: consistency)
-        }
-        guard let reads = started(for: read) else { return }
+        guard admit(.read, key: key, bytes: key.count, read), let reads = started(for: read) else { return }
+        read.isCheckedAgain = request.caller.needsConfirmation(for: consistency)
         if let problem = KeyValueLimits.check(key: key, valueBytes: 0) {
             return open.answer(read, with: .failed(problem))
         }
@@ -196,6 +208,18 @@ package final class KeyDispatcher {
         return nil
     }
 
+    /// Passes a plain read or put through the admission. Returns false if it is refused, and so answered.
+    private func admit(_ action: Action, key: UnsafeRawBufferPointer, bytes: Int, _ opened: OpenRequest) -> Bool {
+        guard opened.request.caller.isChecked else { return true }
+        do throws(AccessRefusal) {
+            try opened.request.caller.admit(action, key: key, bytes: bytes, for: opened.request)
+            return true
+        } catch {
+            open.answer(opened, with: .refused(error))
+            return false
+        }
+    }
+
     /// Serves a read, at once or under the confirmation of this pass.
     @inline(__always)  // A call would copy the request of every GET.
     private func confirm(
@@ -220,9 +244,9 @@ package final class KeyDispatcher {
 
     private func addWriter(_ write: consuming OpenRequest) {
         if writers == nil { writers = beginBatch() }
-        traffic.noteWrite(of: ObjectIdentifier(write.request.client))
+        traffic.noteWrite(of: write.request.sender.clientID)
         arrivalSum += Double(write.request.begun)
-        writers?.append(write)
+        writers?.append(consume write)
     }
 
     /// Returns the way to the store. If the node has not started yet, it answers the request and returns nil.

@@ -64,6 +64,7 @@ extension KeyClient {
 /// Who asks, and where answers go. Requests that agree in all of this may share one, so that they are cheap to copy.
 package final class KeySender {
     let client: any KeyClient
+    let clientID: ObjectIdentifier
     package let caller: Caller
     /// Nanoseconds after which a request is given up.
     package var timeout: UInt64
@@ -78,6 +79,7 @@ package final class KeySender {
     ) {
         self.timeout = timeout
         self.client = client
+        clientID = ObjectIdentifier(client)
         self.caller = caller
     }
 }

@@ -64,7 +64,7 @@ final class RequestBatch: Expiring {
     var deadline: UInt64 { requests.indices.reduce(.max) { min($0, requests[$1]?.deadline ?? .max) } }
 
     func append(_ request: consuming OpenRequest) {
-        requests.append(request)
+        requests.append(consume request)
         waiting += 1
         if waiting == 1 { number = open.startTiming(self) }
     }
@@ -126,10 +126,11 @@ final class OpenRequests {
     init(on loop: any EventLoop, output: OutputBudget) { (self.loop, self.output) = (loop, output) }
 
     /// Nil if there are too many requests; the request is answered then.
-    func begin(_ request: KeyTicket, isWrite: Bool) -> OpenRequest? {
-        let spans = TraceFile.isInUse ? OpenRequest.Spans(request, isWrite: isWrite) : nil
-        let open = OpenRequest(
-            request: request, isWrite: isWrite, spans: spans, deadline: request.begun + request.sender.timeout)
+    @inline(__always)  // A call would copy the request.
+    func begin(_ request: consuming KeyTicket, isWrite: Bool) -> OpenRequest? {
+        let spans = TraceFile.isInUse ? OpenRequest.Spans(copy request, isWrite: isWrite) : nil
+        let deadline = request.begun + request.sender.timeout
+        let open = OpenRequest(request: request, isWrite: isWrite, spans: spans, deadline: deadline)
         count += 1
         guard count > Self.requestsMax else { return open }
         answer(open, with: .failed(.unavailable("\(Self.requestsMax) requests are in flight already; try again")))
