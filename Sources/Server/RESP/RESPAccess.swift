@@ -13,7 +13,8 @@ struct RESPAccess {
     private let authenticator: Authenticator
     /// An unauthenticated caller until the connection has authenticated.
     private(set) var caller: Caller
-    private var isIdentified: Bool
+    /// Once this holds, ``screen(_:bytes:on:)`` lets GET and SET pass.
+    private(set) var isIdentified: Bool
     private var hasTriedCertificate = false
 
     init(_ authenticator: Authenticator) {
@@ -21,9 +22,6 @@ struct RESPAccess {
         caller = authenticator.anonymous(from: RequestOrigin(listener: .resp))
         isIdentified = !authenticator.isActive
     }
-
-    /// Whether ``screen(_:bytes:on:)`` lets every command for keys pass.
-    var admitsAll: Bool { !authenticator.isActive }
 
     /// Forgets who has signed in.
     mutating func signOut() { self = RESPAccess(authenticator) }

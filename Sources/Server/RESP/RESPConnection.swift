@@ -271,10 +271,10 @@ extension RESPConnection {
         return true
     }
 
-    /// Whether the next GETs can be answered straight from the store, without a ticket or a place in the queue.
+    /// Whether the next GETs may be answered straight from the store, without a ticket or a place in the queue.
     private var mayGetAtOnce: Bool {
-        answers.count == 0 && held == nil && access.admitsAll && !transaction.isOpen
-            && (transaction.database ?? client.database) == .zero && requests.readsAtOnce(for: access.caller)
+        answers.count == 0 && held == nil && access.isIdentified && !transaction.isOpen
+            && (transaction.database ?? client.database) == .zero
     }
 
     private func getAtOnce(_ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>) -> Int {

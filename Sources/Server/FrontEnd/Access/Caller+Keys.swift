@@ -43,6 +43,17 @@ extension Caller {
         isUser && (consistency == .linearizable || consistency == .lease)
     }
 
+    /// Whether the caller may read a key now. Nothing is recorded.
+    func mayRead(_ key: UnsafeRawBufferPointer) -> Bool { grants.allows(.read, .key, named: key) }
+
+    /// The keys before the first one that the caller may not read now. Nothing is recorded.
+    func readablePrefix(
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>
+    ) -> UnsafeBufferPointer<UnsafeRawBufferPointer> {
+        let grants = grants
+        return UnsafeBufferPointer(rebasing: keys.prefix { grants.allows(.read, .key, named: $0) })
+    }
+
     // MARK: Keys with revisions
 
     /// Throws unless the caller may do this with every key that the range could hold.

@@ -140,26 +140,27 @@ package final class KeyDispatcher {
         confirm(read, key: key, consistency, reads)
     }
 
-    /// Whether ``getAtOnce(_:by:operation:begun:_:)`` may serve anything: no rule needs to see this caller's reads one
-    /// by one, and they need no confirmation.
-    package func readsAtOnce(for caller: Caller) -> Bool {
-        !caller.isChecked && reads?.store.readsAtOnce == true
-    }
-
     /// Serves linearizable reads together and inside the call, which spares each its own request. The connection must
-    /// have no request in flight. The buffers are valid only during the calls.
+    /// have no request in flight. As for any read, the caller needs the permission before and after the store is read.
+    /// The buffers are valid only during the calls.
     /// - Parameter accept: encodes a value, or returns false if the connection has no room.
     /// - Returns: how many reads were served, from the first on. The next one must be submitted.
     package func getAtOnce(
         _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, by caller: Caller, operation: OperationMetrics,
         begun: UInt64, _ accept: (UnsafeRawBufferPointer?) -> Bool
     ) -> Int {
-        guard !caller.isChecked, operation.tracer == nil, let reads else { return 0 }
-        var sent = 0
-        let count = reads.store.withValuesAtOnce(of: keys) { value in
+        // Rates and traces need to see each read.
+        guard operation.tracer == nil, !caller.isChecked || !caller.authenticator.limits.hasRates,
+            let store = reads?.store, store.readsAtOnce
+        else { return 0 }
+        let allowed = caller.isChecked ? caller.readablePrefix(of: keys) : keys
+        var (place, sent) = (0, 0)
+        let count = store.withValuesAtOnce(of: allowed) { value in
             let bytes = value?.count ?? 0
-            guard bytes <= LargeReads.smallBytesMax || reads.large.admits(bytes), accept(value) else { return false }
-            sent += bytes
+            guard bytes <= LargeReads.smallBytesMax || reads?.large.admits(bytes) == true,
+                !caller.isChecked || caller.isConfirmed && caller.mayRead(allowed[place]), accept(value)
+            else { return false }
+            (place, sent) = (place + 1, sent + bytes)
             return true
         }
         guard count > 0 else { return 0 }
