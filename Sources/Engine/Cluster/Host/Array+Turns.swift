@@ -3,10 +3,10 @@
 
 extension Array {
     /// Whether the array is small enough to keep its space between uses.
-    private var keepsSpace: Bool { capacity * MemoryLayout<Element>.stride <= 64 * 1024 }
+    @inlinable var keepsSpace: Bool { capacity * MemoryLayout<Element>.stride <= 64 * 1024 }
 
     /// Empties the array for its next use.
-    mutating func removeAllForReuse() { removeAll(keepingCapacity: keepsSpace) }
+    @inlinable package mutating func removeAllForReuse() { removeAll(keepingCapacity: keepsSpace) }
 
     /// Moves the elements into `body` in order, and leaves the array empty for its next use.
     @inline(__always)

@@ -2,7 +2,7 @@
 // ready. The dispatcher admits each request as it is parsed, and collects it. When the pass ends, the writes of all
 // connections become a few proposals, and the reads share one confirmation that this node's state is current.
 //
-//   a plain SET       submit(BorrowedPut) - addWriter - handOver - propose - OpenRequests.answer
+//   a plain SET       submit(BorrowedPut) - addWriter - handOver - propose - WritePass - finish
 //   any other write   submitOwned - start - addToPass - addWriter, and on as above
 //   a GET             get - confirm - handOver - ConfirmedReads.serve
 //
@@ -17,6 +17,9 @@ import NIOCore
 
 /// The request layer of one event loop. Each request gets exactly one answer, unless its client is gone.
 package final class KeyDispatcher {
+    /// About as many passes as a busy loop has with the engine at once.
+    private static let sparePassesMax: Int = 8
+
     let loop: any EventLoop
     let findStore: RequestLayer.Store
     private let open: OpenRequests
@@ -27,7 +30,10 @@ package final class KeyDispatcher {
 
     /// The encoded writes of this pass, and their requests in the same order.
     private var writes = KeyValueWrites()
-    private var writers: RequestBatch?
+    private var pass: WritePass
+    private var hasWriters: Bool = false
+    /// Earlier passes that are answered.
+    private var sparePasses: [WritePass] = []
     /// The sum of the writers' times of arrival, whose mean goes to the metrics. An integer would overflow.
     private var arrivalSum: Double = 0
     private var chains: WriteChains = WriteChains()
@@ -49,6 +55,7 @@ package final class KeyDispatcher {
         findStore = store
         open = OpenRequests(on: loop, output: output)
         users = UsersWait(open)
+        pass = WritePass(of: open)
     }
 
     /// Carries the engine's answers to this loop.
@@ -126,7 +133,7 @@ package final class KeyDispatcher {
             return open.answer(write, with: .failed(error))
         }
         addWriter(write)
-        chains.add(placement, in: order)
+        if let sent = chains.add(placement, in: order) { pass.keep(sent) }
     }
 
     /// Submits a read. The buffer is read only during the call.
@@ -232,7 +239,8 @@ package final class KeyDispatcher {
         if let place = readers.firstIndex(where: { $0.consistency == consistency }) {
             return readers[place].batch.append(read, key: key)
         }
-        let batch = beginBatch()
+        scheduleHandOver()
+        let batch = RequestBatch(of: open)
         batch.append(read, key: key)
         readers.append((consistency, batch))
     }
@@ -244,10 +252,10 @@ package final class KeyDispatcher {
     private func mustWaitForUsers(_ caller: Caller) -> Bool { caller.isUser && (!users.isEmpty || !caller.isConfirmed) }
 
     private func addWriter(_ write: consuming OpenRequest) {
-        if writers == nil { writers = beginBatch() }
+        if !exchange(&hasWriters, with: true) { scheduleHandOver() }
         traffic.noteWrite(of: write.request.sender.clientID)
         arrivalSum += Double(write.request.begun)
-        writers?.append(consume write)
+        pass.batch.append(consume write)
     }
 
     /// Returns the way to the store. If the node has not started yet, it answers the request and returns nil.
@@ -281,7 +289,7 @@ package final class KeyDispatcher {
             return true
         }
         addWriter(write)
-        chains.add(placement, in: order)
+        if let sent = chains.add(placement, in: order) { pass.keep(sent) }
         return true
     }
 
@@ -347,24 +355,26 @@ package final class KeyDispatcher {
 
     // MARK: The end of a pass
 
-    private func beginBatch() -> RequestBatch {
-        if !exchange(&isHandOverDue, with: true) {
-            // NIO runs tasks once it has handled every socket that was ready.
-            loop.assumeIsolatedUnsafeUnchecked().execute { self.handOver() }
-        }
-        return RequestBatch(of: open)
+    private func scheduleHandOver() {
+        guard !exchange(&isHandOverDue, with: true) else { return }
+        // NIO runs tasks once it has handled every socket that was ready.
+        loop.assumeIsolatedUnsafeUnchecked().execute { self.handOver() }
     }
 
     private func handOver() {
         isHandOverDue = false
         guard let reads else { return assertionFailure("a pass collects requests only once the node runs") }
-        if let batch = writers.take() {
+        if exchange(&hasWriters, with: false) {
             if traffic.endPass() {
-                reads.store.finishShortWrite(maySync: traffic.maySync) { propose(batch, to: reads.store) }
+                // No read arrived in such a pass, so the answers may leave before this task ends.
+                open.mailbox.deliver {
+                    reads.store.finishShortWrite(maySync: traffic.maySync) { propose(to: reads.store) }
+                }
             } else {
-                propose(batch, to: reads.store)
+                propose(to: reads.store)
             }
         }
+        guard !readers.isEmpty else { return }
         for (consistency, batch) in exchange(&readers, with: []) {
             let confirmed = open.mailbox.callback { (confirmation: Result<Void, RequestError>) in
                 reads.serve(batch, after: confirmation)
@@ -374,49 +384,42 @@ package final class KeyDispatcher {
     }
 
     /// Proposes the writes of a pass. Each *run* of similar writes is one proposal, and is answered as a whole.
-    private func propose(_ batch: RequestBatch, to store: any KeyValueBatchService) {
+    private func propose(to store: any KeyValueBatchService) {
+        // A pass that the engine still holds is not used again, so that no answer can reach a later write.
+        var spare = sparePasses.popLast()
+        if !isKnownUniquelyReferenced(&spare) { spare = nil }
+        let ended = exchange(&pass, with: spare ?? WritePass(of: open))
         var runs = writes.drain()
-        let arrival = UInt64(exchange(&arrivalSum, with: 0) / Double(max(1, batch.count)))
+        let arrival = UInt64(exchange(&arrivalSum, with: 0) / Double(max(1, ended.batch.count)))
         for place in runs.indices { runs[place].arrival = arrival }
-        let sent = chains.drain()
-        // `batch` has every write, and `sent` only those answered one by one. `starts` has each run's place in both.
-        var starts = [(batch: 0, sent: 0)]
-        for run in runs {
-            let last = starts[starts.count - 1]
-            starts.append((last.batch + run.count, last.sent + (run.isAnsweredEach ? run.count : 0)))
-        }
-        assert(starts[runs.count] == (batch.count, sent.count), "answers find their requests by their places")
-        let turn = large.endPass()
-        let answered = open.mailbox.callback {
-            [self, runs, starts] (run: Int, result: Result<RunAnswer, RequestError>, applied: UInt64, _: MemoryGrant?)
-            in
-            defer { turn?.note(result, ofRuns: runs.count) }
-            let (start, end) = (starts[run], starts[run + 1])
-            var operations: [KeyOperation?]?
-            for place in 0..<end.batch - start.batch {
-                let write = batch.take(start.batch + place)
-                if start.sent < end.sent {
-                    finish(sent[start.sent + place], write, with: result.answer(at: place), store) {
-                        operations = operations ?? runs[run].operations
-                        return operations?.dropFirst(place).first ?? nil
-                    }
-                } else if let write {
-                    switch result {
-                    case .success(.first(let first)): open.answer(write, with: .number(first &+ UInt64(place)))
-                    default: open.answer(write, with: KeyAnswer(result.answer(at: place).result))
-                    }
+        ended.close(runs, turn: large.endPass(), for: self)
+        store.propose(runs) { run, result in ended.post(result, ofRun: run) }
+    }
+
+    /// Answers the writes of a run, or proposes them again.
+    func finish(_ run: WritePass.Run, of pass: WritePass, with answer: WritePass.Answer) {
+        if let first = run.firstDeferrable, let store = reads?.store {
+            lazy var operations = pass.operations(ofRun: answer.run)
+            for (place, request) in run.requests.enumerated() {
+                let write = pass.batch.take(request)
+                finish(pass.deferrable[first + place], write, with: answer.result.answer(at: place), store) {
+                    operations.dropFirst(place).first ?? nil
                 }
             }
-            guard let timer, case .success = result else { return }
-            timer.record(.answer, of: .keys, nanoseconds: timer.now() - applied, writes: end.batch - start.batch)
+        } else {
+            for (place, request) in run.requests.enumerated() {
+                guard let write = pass.batch.take(request) else { continue }
+                switch answer.result {
+                case .success(.first(let first)): open.answer(write, with: .number(first &+ UInt64(place)))
+                default: open.answer(write, with: KeyAnswer(answer.result.answer(at: place).result))
+                }
+            }
         }
-        // The answers of a turn count from the moment that the engine hands them over.
-        let memory = turn == nil ? nil : open.output.memory
-        store.propose(runs) { run, result in
-            let grant = memory.map { MemoryGrant(result.memoryBytes, for: .answers, in: $0) }
-            answered((run, result, MonotonicClock.now(), grant))
-        }
+        guard let timer, case .success = answer.result else { return }
+        timer.record(.answer, of: .keys, nanoseconds: timer.now() - answer.applied, writes: run.requests.count)
     }
+
+    func reuse(_ pass: WritePass) { if sparePasses.count < Self.sparePassesMax { sparePasses.append(pass) } }
 }
 
 extension OpenRequest {

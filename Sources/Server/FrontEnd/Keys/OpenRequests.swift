@@ -3,7 +3,6 @@ import Base
 import Cluster
 import KeyValue
 import NIOCore
-import Synchronization
 import Tracing
 
 /// A request that the layer has taken, until its answer.
@@ -54,6 +53,8 @@ final class RequestBatch: Expiring {
     private var keys: [UInt8] = []
     private var keyEnds: [Int] = []
     private var waiting = 0
+    /// No waiting request has an earlier deadline.
+    private(set) var deadline: UInt64 = .max
 
     init(of open: OpenRequests) { self.open = open }
 
@@ -61,9 +62,16 @@ final class RequestBatch: Expiring {
     var isDone: Bool { waiting == 0 }
     /// The request that was appended last; nil once it is taken.
     var last: KeyTicket? { requests.last??.request }
-    var deadline: UInt64 { requests.indices.reduce(.max) { min($0, requests[$1]?.deadline ?? .max) } }
+
+    /// Empties a batch of writes that is done, for its next use.
+    func reset() {
+        assert(isDone && keyEnds.isEmpty, "no request is lost")
+        requests.removeAllForReuse()
+        deadline = .max
+    }
 
     func append(_ request: consuming OpenRequest) {
+        deadline = min(deadline, request.deadline)
         requests.append(consume request)
         waiting += 1
         if waiting == 1 { number = open.startTiming(self) }
@@ -97,7 +105,10 @@ final class RequestBatch: Expiring {
 
     /// Takes out the requests whose time is over, after a sweep has removed the batch. The others go on waiting.
     fileprivate func drainExpired(now: UInt64) -> [OpenRequest] {
-        defer { if !isDone { number = open.startTiming(self) } }
+        defer {
+            deadline = requests.reduce(.max) { min($0, $1?.deadline ?? .max) }
+            if !isDone { number = open.startTiming(self) }
+        }
         return requests.indices.filter { requests[$0]?.deadline ?? .max <= now }.compactMap(take)
     }
 }
@@ -112,12 +123,15 @@ final class OpenRequests {
     private(set) lazy var mailbox = Mailbox(of: self, on: loop)
     private var count = 0
     private var batches: DeadlineTable<RequestBatch> = DeadlineTable()
-    /// The clients that have answers to send; nil while answers are given inside a client's own call.
-    private var answered: [any KeyClient]?
+    /// False while answers are given inside a client's own call.
+    private var isDelivering: Bool = false
+    /// The clients that have answers to send, and the last of them.
+    private var answered: [any KeyClient] = []
+    private var lastAnswered: ObjectIdentifier?
     /// The bytes of the large ones among those answers. They count in the budget until their clients have written them.
     private var answeredBytes: Int = 0
 
-    /// Successes of one operation that arrived together, and are not in the metrics yet.
+    /// Successes of one operation that are not in the metrics yet: their bytes, and the last that arrived together.
     private var tally: (operation: OperationMetrics?, begun: UInt64, count: UInt64, received: Int, sent: Int) = (
         nil, 0, 0, 0, 0
     )
@@ -154,12 +168,13 @@ final class OpenRequests {
         }
         if open.isWrite, let change = open.keyspace?.request { request.caller.record(change, answer) }
         let sent = request.client.accept(answer, to: request.tag)
-        if answered != nil {
+        if isDelivering {
             if sent > LargeReads.smallBytesMax {
                 answeredBytes += sent
                 output.change(by: sent)
             }
-            if answered?.last !== request.client { answered?.append(request.client) }
+            let client = request.sender.clientID
+            if exchange(&lastAnswered, with: client) != client { answered.append(request.client) }
         }
         if request.caller.isChecked, case .request = request.counting, outcome == .ok {
             request.caller.count(bytes: sent)
@@ -186,10 +201,13 @@ final class OpenRequests {
             operation.record(since: open.request.begun, outcome)
             return operation.count(received: open.request.receivedBytes, sent: sent)
         }
-        if tally.operation !== operation || tally.begun != open.request.begun {
+        if tally.operation !== operation {
             recordTally()
-            (tally.operation, tally.begun) = (operation, open.request.begun)
+            tally.operation = operation
+        } else if tally.begun != open.request.begun, tally.count > 0 {
+            operation.record(since: tally.begun, .ok, count: exchange(&tally.count, with: 0))
         }
+        tally.begun = open.request.begun
         tally.count += 1
         tally.received += open.request.receivedBytes
         tally.sent += sent
@@ -212,9 +230,12 @@ final class OpenRequests {
 
     /// Runs `body`, and then lets each client send its answers together.
     func deliver(_ body: () -> Void) {
-        answered = []
+        assert(!isDelivering && answered.isEmpty, "only a task of the loop delivers")
+        isDelivering = true
         tallying(body)
-        for client in answered.take() ?? [] { client.sendAnswers() }
+        (isDelivering, lastAnswered) = (false, nil)
+        for place in answered.indices { answered[place].sendAnswers() }
+        answered.removeAllForReuse()
         if answeredBytes > 0 { output.change(by: -exchange(&answeredBytes, with: 0)) }
     }
 
@@ -240,38 +261,6 @@ final class OpenRequests {
         deliver {
             for open in expired {
                 answer(open, with: .failed((open.isWrite ? PendingRequests.Kind.write : .read).timeout))
-            }
-        }
-    }
-}
-
-extension OpenRequests {
-    /// Carries the engine's answers to the event loop. Those that arrive before the loop runs share one wake-up.
-    ///
-    /// It holds at most one entry for each open request and each watch.
-    final class Mailbox: Sendable {
-        private let open: NIOLoopBound<OpenRequests>
-        private let waiting = Mutex<[@Sendable () -> Void]>([])
-
-        fileprivate init(of open: OpenRequests, on loop: any EventLoop) {
-            self.open = NIOLoopBound(open, eventLoop: loop)
-        }
-
-        /// A function for any thread, which makes `body` run on the event loop.
-        func callback<Value: Sendable>(_ body: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
-            let body = NIOLoopBound(body, eventLoop: open.eventLoop)
-            return { [self] value in post { body.value(value) } }
-        }
-
-        private func post(_ work: @escaping @Sendable () -> Void) {
-            let wasEmpty = waiting.withLock { waiting in
-                waiting.append(work)
-                return waiting.count == 1
-            }
-            guard wasEmpty else { return }
-            open.eventLoop.execute { [self] in
-                let all = waiting.withLock { exchange(&$0, with: []) }
-                open.value.deliver { for work in all { work() } }
             }
         }
     }

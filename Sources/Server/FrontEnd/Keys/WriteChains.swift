@@ -5,7 +5,7 @@
 import Cluster
 import KeyValue
 
-/// Gives the writes of one event loop their chains, and collects those of a pass that an entry may defer.
+/// Gives the writes of one event loop their chains.
 struct WriteChains {
     /// What can happen to a write in its entry.
     enum Kind {
@@ -35,7 +35,6 @@ struct WriteChains {
         let countsNet: Bool
     }
 
-    private var deferrable: [DeferrableWrite] = []
     /// The number of connections that have such writes in flight.
     private var busyOrders: Int = 0
     /// Loops and nodes begin at different slots, so that their chains rarely share one.
@@ -55,26 +54,19 @@ struct WriteChains {
         return Placement(kind: kind, chain: ChainID(slot: slot, knownBreak: knownBreak), countsNet: true)
     }
 
-    /// Notes that a write has joined the pass.
-    mutating func add(_ write: Placement, in order: WriteOrder?) {
+    /// Notes that a write has joined the pass. Returns nil if no entry can defer it.
+    mutating func add(_ write: Placement, in order: WriteOrder?) -> DeferrableWrite? {
         let isBehind = order?.isBusy == true
-        guard isBehind || write.kind != .plain else { return }
+        guard isBehind || write.kind != .plain else { return nil }
         if order != nil, !isBehind { busyOrders += 1 }
         let number = order?.begin(in: write.chain, isPlain: write.kind == .plain) ?? 0
-        deferrable.append(DeferrableWrite(order: order, number: number, kind: write.kind, countsNet: write.countsNet))
+        return DeferrableWrite(order: order, number: number, kind: write.kind, countsNet: write.countsNet)
     }
 
     /// Makes a connection's later writes wait behind one that is not proposed yet, until ``end(in:isApplied:)``.
     mutating func hold(_ order: WriteOrder) {
         busyOrders += 1
         _ = order.begin(in: nil, isPlain: false)
-    }
-
-    /// Ends the pass, and returns its writes that an entry may defer.
-    mutating func drain() -> [DeferrableWrite] {
-        let drained = exchange(&deferrable, with: [])
-        deferrable.reserveCapacity(drained.count)
-        return drained
     }
 
     mutating func noteBreak(_ number: UInt64) { knownBreak = max(knownBreak, number) }

@@ -81,15 +81,15 @@ package final class OperationMetrics: Sendable {
         if nanoseconds >= SlowOperations.thresholdNanoseconds {
             noteSlow(outcome, milliseconds: nanoseconds / 1_000_000)
         }
-        let counter =
+        let place =
             switch outcome {
-            case .ok: outcomes[0]
-            case .rejected: outcomes[1]
-            case .redirected: outcomes[2]
-            case .unavailable: outcomes[3]
-            case .failed: outcomes[4]
+            case .ok: 0
+            case .rejected: 1
+            case .redirected: 2
+            case .unavailable: 3
+            case .failed: 4
             }
-        counter.increment(by: count)
+        outcomes[place].increment(by: count)
     }
 
     /// HTTP redirects nobody: a node that does not lead answers 503.

@@ -1,0 +1,89 @@
+// The writes that an event loop proposes together, from the first of them until the engine has answered the last. The
+// engine answers each run as a whole, and the runs in any order.
+import Base
+import Cluster
+import KeyValue
+
+/// The requests of one pass's writes. Its dispatcher uses it again for a later pass.
+///
+/// Unchecked: it lives on its event loop. Other threads only call ``post(_:ofRun:)``. What that reads is unchanged
+/// from ``close(_:turn:for:)`` until every run is answered.
+final class WritePass: @unchecked Sendable {
+    /// What the engine says of one run.
+    struct Answer: Sendable {
+        let run: Int
+        let result: Result<RunAnswer, RequestError>
+        /// When the engine handed it over, on the monotonic clock.
+        let applied: UInt64
+        /// The answers of a turn count from that moment.
+        let grant: MemoryGrant?
+    }
+
+    /// Where the writes of a run are.
+    struct Run {
+        /// Their places in ``WritePass/batch``.
+        let requests: Range<Int>
+        /// The place of the first in ``WritePass/deferrable``; nil unless they are answered one by one.
+        let firstDeferrable: Int?
+    }
+
+    /// Every write, in the order of the log.
+    let batch: RequestBatch
+    /// Those that an entry may defer.
+    private(set) var deferrable: [DeferrableWrite] = []
+    private var runs: [Run] = []
+    /// Empty unless a write may be deferred.
+    private var proposed: [WriteRun] = []
+    private let mailbox: OpenRequests.Mailbox
+    private let memory: MemoryBudget
+    private var turn: LargeWrites.Turn?
+    private var unansweredRuns: Int = 0
+    /// Nil unless runs are with the engine, which breaks the cycle.
+    private var dispatcher: KeyDispatcher?
+
+    init(of open: OpenRequests) {
+        (batch, mailbox, memory) = (RequestBatch(of: open), open.mailbox, open.output.memory)
+    }
+
+    func keep(_ write: DeferrableWrite) { deferrable.append(write) }
+
+    /// Notes which runs the writes have become. Their answers go to `dispatcher`.
+    func close(_ proposed: [WriteRun], turn: LargeWrites.Turn?, for dispatcher: KeyDispatcher) {
+        var (start, deferrableCount) = (0, 0)
+        for place in proposed.indices {
+            let (count, isAnsweredEach) = (proposed[place].count, proposed[place].isAnsweredEach)
+            runs.append(Run(requests: start..<start + count, firstDeferrable: isAnsweredEach ? deferrableCount : nil))
+            start += count
+            if isAnsweredEach { deferrableCount += count }
+        }
+        assert((start, deferrableCount) == (batch.count, deferrable.count), "answers find requests by their places")
+        if deferrableCount > 0 { self.proposed = proposed }
+        (self.turn, self.dispatcher, unansweredRuns) = (turn, dispatcher, runs.count)
+    }
+
+    /// Decodes the writes of a run, to propose again those that an entry has deferred. Kept as operations, the writes
+    /// in flight could take ten times the memory that the engine counts for them.
+    func operations(ofRun run: Int) -> [KeyOperation?] { proposed[run].operations }
+
+    /// Passes the answer to a run on to the event loop. Any thread may call it.
+    func post(_ result: Result<RunAnswer, RequestError>, ofRun run: Int) {
+        let grant = turn == nil ? nil : MemoryGrant(result.memoryBytes, for: .answers, in: memory)
+        mailbox.post(.run(self, Answer(run: run, result: result, applied: MonotonicClock.now(), grant: grant)))
+    }
+
+    func deliver(_ answer: Answer) {
+        guard let dispatcher else { return assertionFailure("the engine answers each run once") }
+        dispatcher.finish(runs[answer.run], of: self, with: answer)
+        turn?.note(answer.result, ofRuns: runs.count)
+        unansweredRuns -= 1
+        guard unansweredRuns == 0 else { return }
+        batch.reset()
+        runs.removeAllForReuse()
+        if !deferrable.isEmpty {
+            deferrable.removeAllForReuse()
+            proposed = []
+        }
+        (turn, self.dispatcher) = (nil, nil)
+        dispatcher.reuse(self)
+    }
+}
