@@ -1,4 +1,5 @@
 // The request layer on an event loop that the test runs by hand, in front of a store that answers when it is told to.
+import AccessControl
 import Base
 import Cluster
 import NIOCore
@@ -50,6 +51,17 @@ private final class HeldStore: PlainKeysOnly {
         state.withLock { $0.valuesRead += 1 }
         body(key)
         return true
+    }
+
+    var readsAtOnce: Bool { seen.isAlone }
+
+    func withValuesAtOnce(
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+    ) -> Int {
+        keys.prefix { key in
+            state.withLock { $0.valuesRead += 1 }
+            return body(key)
+        }.count
     }
 
     func read(
@@ -280,6 +292,35 @@ private final class Client: KeyClient {
         run.loop.run()
         run.requests.resume(client)
         #expect(client.answers == [0: "a", 1: "a"])
+        run.finish()
+    }
+
+    @Test func aUsersReadsAreServedAtOnceOnlyWhileTheyArePermitted() async throws {
+        let questions = Mutex<[@Sendable (Bool) -> Void]>([])
+        let lease = UsersLease(clock: AccessClock(now: { 1 }), version: { 0 }, hasPeers: { true }) { _, done in
+            questions.withLock { $0.append(done) }
+        }
+        let users = try await FakeUsers()
+        let caller = try await users.authenticator(lease: lease)
+            .authenticate(.password(user: "ada", Array("secret".utf8)), from: RequestOrigin(listener: .resp))
+        let (run, metrics) = (Loop(), KeyMetrics(RequestMetrics(), of: .resp))
+        run.store.state.withLock { $0.isAlone = true }
+        run.submit(Self.get("first"), Client(), 0)
+        func served(_ keys: StaticString..., afterEach: () -> Void = {}) -> Int {
+            let keys = keys.map { UnsafeRawBufferPointer(start: $0.utf8Start, count: $0.utf8CodeUnitCount) }
+            return keys.withUnsafeBufferPointer { keys in
+                run.requests.getAtOnce(keys, by: caller, operation: metrics.get, begun: MonotonicClock.now()) { _ in
+                    afterEach()
+                    return true
+                }
+            }
+        }
+        #expect(served("a/1") == 0, "the users are not confirmed yet")
+        for answer in questions.withLock({ $0 }) { answer(true) }
+        let before = run.store.seen.valuesRead
+        #expect(served("a/1", "a/2", "b", "a/3") == 2 && run.store.seen.valuesRead == before + 2)
+        let untilRemoved = served("a/1", "a/2") { try? users.apply(.removeUser(name: "ada")) }
+        #expect(untilRemoved == 1 && served("a/1") == 0)
         run.finish()
     }
 
