@@ -12,6 +12,26 @@ import Testing
         try KafkaFrame.readRequest(MetadataRequest.self, version: version, from: bytes(hex))
     }
 
+    @Test func aProduceInUsedMemoryKeepsNothingOfTheOneBefore() throws {
+        var (used, frame) = (ProduceRequest(), ByteBuffer())
+        for (version, count) in [(Int16(9), 3), (2, 3), (3, 1), (9, 0), (8, 20)] {
+            var (request, topic, partition) = (ProduceRequest(), ProduceRequest.Topic(), ProduceRequest.Partition())
+            (partition.index, partition.records) = (Int32(version), version == 2 ? [] : [1, 2])
+            (topic.name, topic.partitions) = ("t\(version)", Array(repeating: partition, count: count))
+            (request.transactionalID, request.topics) = (version == 9 ? "id" : nil, [topic])
+            var body = try KafkaFrame.request(request, version: version, correlationID: 0, clientID: "")
+            body.moveReaderIndex(forwardBy: 14)
+            try KafkaFrame.readRequest(into: &used, version: version, from: body)
+            #expect(used == request)
+
+            var response = ProduceResponse()
+            response.topics = Array(repeating: ProduceResponse.Topic(), count: 10 * count)
+            let new = try KafkaFrame.response(response, to: ProduceRequest.self, version: version, correlationID: 7)
+            try KafkaFrame.writeResponse(&response, version: version, correlationID: 7, into: &frame)
+            #expect(frame == new)
+        }
+    }
+
     @Test(arguments: [
         (Int16(4), "00000015 0003 0004 00000007 000163 00000001 0003616263 01"),
         (9, "00000016 0003 0009 00000007 000163 00 02 0461626300 01 00 00 00"),
