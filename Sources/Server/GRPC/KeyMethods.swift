@@ -16,6 +16,7 @@ struct KeyMethods: Sendable {
     let authenticator: Authenticator
     let operations: KeyMetrics
     let tracer: TraceFile?
+    let spares: LoopLocal<HTTP2Spares> = LoopLocal { _ in HTTP2Spares() }
 
     /// The client's trace context; nil if it sent none, or if tracing is off.
     func trace(in headers: HeaderBlock) -> InstrumentationContext? {
@@ -87,7 +88,8 @@ enum KeyMethod: CaseIterable {
     }
 
     /// Encodes an answer, or throws the status of a failure.
-    func response(_ answer: KeyAnswer) throws(RPCError) -> [UInt8] {
+    /// - Parameter buffer: its memory is used for a number.
+    func response(_ answer: KeyAnswer, in buffer: inout [UInt8]) throws(RPCError) -> [UInt8] {
         switch answer {
         case .failed(let error, let id): throw error.status.named(id)
         case .refused(let refusal, let id): throw RPCError(refusal).named(id)
@@ -98,9 +100,12 @@ enum KeyMethod: CaseIterable {
             switch self {
             case .put, .delete, .increment, .openSession:
                 // Each of these answers is one varint, in field 1.
-                var writer = ProtobufWriter(capacity: 1 + ProtobufWriter.size(ofVarint: number))
+                buffer.removeAll(keepingCapacity: true)
+                var writer = ProtobufWriter()
+                swap(&writer.bytes, &buffer)
                 writer.write(1, number: number)
-                return writer.bytes
+                swap(&writer.bytes, &buffer)
+                return buffer
             case .closeSession, .get, .pipeline: return []
             }
         }

@@ -39,8 +39,10 @@ import Testing
             (.increment, Strata_V1_IncrementResponse.with { $0.value = Int64(bitPattern: number) }),
             (.openSession, Strata_V1_OpenSessionResponse.with { $0.client = number }),
         ]
+        var used: [UInt8] = [1, 2, 3]
         for (method, expected) in answers {
-            #expect(try method.response(.number(number)) == Array(expected.serializedData()))
+            let response = try method.response(.number(number), in: &used)
+            #expect(try response == Array(expected.serializedData()))
         }
     }
 }

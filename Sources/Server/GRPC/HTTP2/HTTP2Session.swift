@@ -11,9 +11,11 @@ final class HTTP2Stream {
     /// How far the answer has come. It has ended when the server has sent its last frame, or has reset the stream.
     fileprivate enum Progress { case nothing, headers, data, ended }
 
-    let id: Int32
-    /// The session never looks at this; it belongs to the delegate.
+    fileprivate(set) var id: Int32 = 0
+    /// The session never looks at these two; they belong to the delegate.
     var call: CallState = CallState()
+    /// Small memory for a request or an answer. It stays when the object serves another stream.
+    var buffer: [UInt8] = []
     fileprivate(set) var isInputOpen: Bool = true
 
     fileprivate var progress: Progress = .nothing
@@ -24,7 +26,14 @@ final class HTTP2Stream {
     fileprivate var isDeferred: Bool = false
     fileprivate var stopsInputAtEnd: Bool = false
 
-    fileprivate init(id: Int32) { self.id = id }
+    /// Leaves the memory of a request to its answer, and then to a later stream.
+    func keepIfSmall(_ used: consuming [UInt8]) { if used.capacity <= 512 { buffer = used } }
+
+    /// Prepares the object of a closed stream for another one.
+    fileprivate func clear() {
+        (call, outbox, trailers) = (CallState(), Outbox(), nil)
+        (isInputOpen, progress, isDeferred, stopsInputAtEnd) = (true, .nothing, false, false)
+    }
 
     var unsentBytes: Int { outbox.byteCount }
     var hasSentHeaders: Bool { progress != .nothing }
@@ -39,7 +48,6 @@ final class HTTP2Session {
     private static let batchBytes: Int = 128 * 1024
     /// The frame size that every client takes, and for which the library has a buffer from the start.
     private static let usualFrameBytes: Int = 16 * 1024
-    private static let needsIncrementalStreams: Bool = strata_nghttp2_needs_incremental_streams() != 0
 
     fileprivate enum Trailers {
         case success
@@ -65,9 +73,10 @@ final class HTTP2Session {
     private var newestStream: Int32 = 0
     private var stage: Stage = .open
     private var session: OpaquePointer?
-    /// Set while the library runs.
-    private var delegate: (any HTTP2SessionDelegate)?
-    private var headers: HeaderBlock = HeaderBlock()
+    /// Set while the library runs. Unsafe: it is an argument of the call that runs the library, so it needs no retain.
+    private var delegate: Unmanaged<GRPCConnection>?
+    let spares: HTTP2Spares
+    private let headers: HeaderBlock = HeaderBlock()
     private var floods: FloodGuard = FloodGuard()
     private var output: ByteBuffer = ByteBuffer()
     /// The sum of all outboxes.
@@ -75,26 +84,22 @@ final class HTTP2Session {
     private var pingAfterGoAway: UInt64?
 
     /// Queues the server's settings and the connection's window.
-    init(_ limits: HTTP2Limits) {
-        self.limits = limits
+    init(_ limits: HTTP2Limits, spares: HTTP2Spares) {
+        (self.limits, self.spares) = (limits, spares)
         // The library calls back only inside this object's methods, and is deleted with it.
         let this = Unmanaged.passUnretained(self).toOpaque()
-        let result = nghttp2_session_server_new2(&session, Self.callbacks, this, Self.options)
+        var allocator = Self.makeAllocator(for: this)
+        let result = nghttp2_session_server_new3(&session, Self.callbacks, this, Self.options, &allocator)
         precondition(result == 0, "no memory for an HTTP/2 session")
-        var settings: [nghttp2_settings_entry] = [
-            (NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, limits.streamWindowBytes),
-            (NGHTTP2_SETTINGS_MAX_FRAME_SIZE, GRPCServerSettings.frameBytesMax),
-            (NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, HeaderBlock.bytesMax),
-            (NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, GRPCServerSettings.callsMax),
-        ].map { nghttp2_settings_entry(settings_id: Int32($0.0.rawValue), value: UInt32($0.1)) }
-        if Self.needsIncrementalStreams {
-            settings.append(nghttp2_settings_entry(settings_id: STRATA_NGHTTP2_NO_RFC7540_PRIORITIES, value: 1))
-        }
+        let settings = Self.settings(within: limits)
         check(nghttp2_submit_settings(session, 0, settings, settings.count))
         check(nghttp2_session_set_local_window_size(session, 0, 0, Int32(GRPCServerSettings.windowBytes)))
     }
 
-    deinit { nghttp2_session_del(session) }
+    deinit {
+        stage = .closed
+        nghttp2_session_del(session)
+    }
 
     /// Whether the caller is inside `receive` or `drainFrames`. Neither may be called then.
     var isRunning: Bool { delegate != nil }
@@ -112,14 +117,13 @@ final class HTTP2Session {
         !isRefused && nghttp2_session_want_read(session) == 0 && nghttp2_session_want_write(session) == 0
     }
 
-    func receive(_ bytes: ByteBuffer, for delegate: any HTTP2SessionDelegate) {
+    func receive(_ bytes: ByteBuffer, for delegate: GRPCConnection) {
         guard !isRefused else { return }
-        assert(!isRunning, "the library is not re-entered")
-        self.delegate = delegate
-        let result = bytes.withUnsafeReadableBytes {
-            nghttp2_session_mem_recv(session, $0.baseAddress?.assumingMemoryBound(to: UInt8.self), $0.count)
+        let result = runLibrary(for: delegate) {
+            bytes.withUnsafeReadableBytes {
+                nghttp2_session_mem_recv(session, $0.baseAddress?.assumingMemoryBound(to: UInt8.self), $0.count)
+            }
         }
-        self.delegate = nil
         if result < 0 {
             refuse(result == Int(NGHTTP2_ERR_BAD_CLIENT_MAGIC.rawValue) ? .protocolError : .enhanceYourCalm)
         } else if nghttp2_session_get_outbound_queue_size(session) > max(Self.waitingFramesMax, 4 * streams.count) {
@@ -128,25 +132,30 @@ final class HTTP2Session {
     }
 
     /// The next bytes for the socket; nil if there are none, or if the client's windows are used up.
-    func drainFrames(for delegate: any HTTP2SessionDelegate) -> ByteBuffer? {
+    func drainFrames(for delegate: GRPCConnection) -> ByteBuffer? {
         guard !isRefused else { return drainRefusal() }
         guard nghttp2_session_want_write(session) != 0 else { return nil }
-        assert(!isRunning, "the library is not re-entered")
-        self.delegate = delegate
         output = ByteBufferAllocator().buffer(capacity: min(unsentBytes, Self.batchBytes) + 512)
         while output.readableBytes < Self.batchBytes, !isRefused {
             var frame: UnsafePointer<UInt8>?
-            let count = nghttp2_session_mem_send(session, &frame)
+            let count = runLibrary(for: delegate) { nghttp2_session_mem_send(session, &frame) }
             if count < 0 { refuse(.internalError) }
             guard count > 0 else { break }
             output.writeBytes(UnsafeRawBufferPointer(start: frame, count: count))
         }
-        self.delegate = nil
         let frames = exchange(&output, with: ByteBuffer())
         return frames.readableBytes > 0 ? frames : drainRefusal()
     }
 
+    private func runLibrary(for delegate: GRPCConnection, _ body: () -> Int) -> Int {
+        assert(!isRunning, "the library is not re-entered")
+        self.delegate = .passUnretained(delegate)
+        defer { self.delegate = nil }
+        return withExtendedLifetime(delegate, body)
+    }
+
     func advance(seconds: Int) {
+        spares.removeAll()
         floods.advance(seconds: seconds)
         if streams.capacity > 4 * streams.count + 16 { streams = streams.filter { _ in true } }
     }
@@ -159,6 +168,7 @@ final class HTTP2Session {
     /// - Returns: the streams that were open.
     func close() -> [HTTP2Stream] {
         stage = .closed
+        spares.removeAll()
         return Array(exchange(&streams, with: [:]).values)
     }
 
@@ -215,12 +225,12 @@ extension HTTP2Session {
         stream.progress = .headers
         var provider = nghttp2_data_provider()
         provider.read_callback = { _, id, _, length, flags, _, this in
-            owner(this).measureData(of: id, atMost: length, flags: flags)
+            HTTP2Session.withOwner(this) { $0.measureData(of: id, atMost: length, flags: flags) }
         }
         if let fields {
             fields.withPairs { check(nghttp2_submit_response(session, stream.id, $0, $1, &provider)) }
         } else {
-            let pairs = Self.responsePairs
+            let pairs = ResponseFields.responsePairs
             check(nghttp2_submit_response(session, stream.id, pairs.baseAddress, pairs.count, &provider))
         }
     }
@@ -312,24 +322,14 @@ extension HTTP2Session {
         switch trailers {
         case .omitted: stream.progress = .ended
         case .success:
-            check(nghttp2_submit_trailer(session, stream.id, Self.successPairs.baseAddress, Self.successPairs.count))
+            let pairs = ResponseFields.successPairs
+            check(nghttp2_submit_trailer(session, stream.id, pairs.baseAddress, pairs.count))
         case .fields(let fields): fields.withPairs { check(nghttp2_submit_trailer(session, stream.id, $0, $1)) }
         }
     }
-
-    // These are never changed and never freed, so all threads may read them.
-    nonisolated(unsafe) private static let responsePairs: UnsafeBufferPointer<nghttp2_nv> =
-        ResponseFields.response.lastingPairs()
-    nonisolated(unsafe) private static let successPairs: UnsafeBufferPointer<nghttp2_nv> =
-        ResponseFields.success.lastingPairs()
 }
 
 // MARK: - The library's callbacks
-
-/// The session whose library calls back. See ``HTTP2Session/init(_:)``.
-private func owner(_ pointer: UnsafeMutableRawPointer?) -> HTTP2Session {
-    Unmanaged<HTTP2Session>.fromOpaque(pointer.unsafelyUnwrapped).takeUnretainedValue()
-}
 
 extension HTTP2Session {
     // The library copies both into each session. They are never changed and never freed.
@@ -341,49 +341,47 @@ extension HTTP2Session {
         let result = nghttp2_session_callbacks_new(&table)
         precondition(result == 0, "no memory for HTTP/2's callbacks")
         nghttp2_session_callbacks_set_on_begin_frame_callback(table) { _, head, this in
-            owner(this).run { if let head { $0.beginFrame(head.pointee) } }
+            HTTP2Session.handleEvent(this) { if let head { $0.beginFrame(head.pointee) } }
         }
         nghttp2_session_callbacks_set_on_begin_headers_callback(table) { _, _, this in
-            owner(this).run { $0.headers.clear() }
+            HTTP2Session.handleEvent(this) { $0.headers.clear() }
         }
         nghttp2_session_callbacks_set_on_header_callback(table) { _, _, name, nameBytes, value, valueBytes, _, this in
-            owner(this).run {
+            HTTP2Session.handleEvent(this) {
                 $0.addField(
                     UnsafeBufferPointer(start: name, count: nameBytes),
                     UnsafeBufferPointer(start: value, count: valueBytes))
             }
         }
         nghttp2_session_callbacks_set_on_data_chunk_recv_callback(table) { _, _, id, bytes, count, this in
-            owner(this).run { $0.receiveData(UnsafeRawBufferPointer(start: bytes, count: count), on: id) }
+            HTTP2Session.handleEvent(this) {
+                $0.receiveData(UnsafeRawBufferPointer(start: bytes, count: count), on: id)
+            }
         }
         nghttp2_session_callbacks_set_on_frame_recv_callback(table) { _, frame, this in
-            owner(this).run { if let frame { $0.endFrame(frame) } }
+            HTTP2Session.handleEvent(this) { if let frame { $0.endFrame(frame) } }
         }
         // Without it, a DATA frame has at most 16 KiB. The library lowers the result to what the client allows.
         nghttp2_session_callbacks_set_data_source_read_length_callback(table) { _, _, _, _, _, allowed, this in
-            owner(this).chooseFrameBytes(atMost: Int(allowed))
+            HTTP2Session.withOwner(this) { $0.chooseFrameBytes(atMost: Int(allowed)) }
         }
         nghttp2_session_callbacks_set_send_data_callback(table) { _, frame, head, count, _, this in
-            owner(this).writeData(count, of: frame?.pointee.hd.stream_id ?? 0, after: head)
+            HTTP2Session.withOwner(this) { $0.writeData(count, of: frame?.pointee.hd.stream_id ?? 0, after: head) }
         }
         nghttp2_session_callbacks_set_on_frame_send_callback(table) { _, frame, this in
-            owner(this).run { if let frame { $0.noteSent(frame.pointee.hd) } }
+            HTTP2Session.handleEvent(this) { if let frame { $0.noteSent(frame.pointee.hd) } }
         }
         nghttp2_session_callbacks_set_on_frame_not_send_callback(table) { _, frame, error, this in
-            owner(this).run { if let frame { $0.noteUnsent(frame.pointee.hd, because: error) } }
+            HTTP2Session.handleEvent(this) { if let frame { $0.noteUnsent(frame.pointee.hd, because: error) } }
         }
         nghttp2_session_callbacks_set_on_stream_close_callback(table) { _, id, _, this in
-            owner(this).run { $0.closeStream(id) }
+            HTTP2Session.handleEvent(this) { $0.closeStream(id) }
         }
         return table
     }
 
-    /// Stops the library once the connection is refused.
-    @inline(__always)  // no closure is made for a callback
-    private func run(_ body: (HTTP2Session) -> Void) -> Int32 {
-        if !isRefused { body(self) }
-        return isRefused ? NGHTTP2_ERR_CALLBACK_FAILURE.rawValue : 0
-    }
+    @inline(__always)
+    private func tell(_ body: (GRPCConnection) -> Void) { delegate?._withUnsafeGuaranteedRef(body) }
 
     private func beginFrame(_ head: nghttp2_frame_hd) {
         if !floods.allowsFrame(head) { refuse(.enhanceYourCalm, "too_many_empty_frames") }
@@ -396,7 +394,7 @@ extension HTTP2Session {
     /// The connection's window is refilled as bytes arrive. The windows of the streams bound what is buffered.
     private func receiveData(_ bytes: UnsafeRawBufferPointer, on id: Int32) {
         check(nghttp2_session_consume_connection(session, bytes.count))
-        if let stream = streams[id] { delegate?.streamReceived(bytes, on: stream) }
+        if let stream = streams[id] { tell { $0.streamReceived(bytes, on: stream) } }
     }
 
     private func endFrame(_ frame: UnsafePointer<nghttp2_frame>) {
@@ -408,13 +406,13 @@ extension HTTP2Session {
         case NGHTTP2_DATA.rawValue:
             guard let stream = streams[head.stream_id] else { return }
             stream.isInputOpen = !head.endsStream
-            delegate?.frameEnded(on: stream)
+            tell { $0.frameEnded(on: stream) }
         case NGHTTP2_WINDOW_UPDATE.rawValue:
-            if let stream = streams[head.stream_id] { delegate?.windowChanged(of: stream) }
-        case NGHTTP2_SETTINGS.rawValue: delegate?.windowChanged(of: nil)
+            if let stream = streams[head.stream_id] { tell { $0.windowChanged(of: stream) } }
+        case NGHTTP2_SETTINGS.rawValue: tell { $0.windowChanged(of: nil) }
         case NGHTTP2_PING.rawValue:
             let data = withUnsafeBytes(of: frame.pointee.ping.opaque_data) { $0.loadUnaligned(as: UInt64.self) }
-            delegate?.pingReceived(data.bigEndian, isAnswer: UInt32(head.flags) & NGHTTP2_FLAG_ACK.rawValue != 0)
+            tell { $0.pingReceived(data.bigEndian, isAnswer: UInt32(head.flags) & NGHTTP2_FLAG_ACK.rawValue != 0) }
         default: break
         }
     }
@@ -427,9 +425,9 @@ extension HTTP2Session {
             return check(nghttp2_submit_rst_stream(session, 0, id, code.rawValue))
         }
         if Self.needsIncrementalStreams { check(strata_nghttp2_make_incremental(session, id)) }
-        let stream = HTTP2Stream(id: id)
-        (streams[id], newestStream) = (stream, id)
-        delegate?.streamOpened(stream, with: headers)
+        let stream = spares.popStream() ?? HTTP2Stream()
+        (stream.id, streams[id], newestStream) = (id, stream, id)
+        tell { $0.streamOpened(stream, with: headers) }
     }
 
     /// The library grows its buffer to this size, so a connection with small answers keeps the usual one.
@@ -462,7 +460,7 @@ extension HTTP2Session {
         stream.outbox.move(count, to: &output)
         if stream.progress == .headers { stream.progress = .data }
         unsentBytes -= count
-        delegate?.streamSent(bytes: count, on: stream)
+        tell { $0.streamSent(bytes: count, on: stream) }
         return output.readableBytes < Self.batchBytes ? 0 : NGHTTP2_ERR_PAUSE.rawValue
     }
 
@@ -482,9 +480,13 @@ extension HTTP2Session {
     }
 
     private func closeStream(_ id: Int32) {
-        guard let stream = streams.removeValue(forKey: id) else { return }
-        if stream.progress != .ended { delegate?.streamCancelled(stream) }
-        delegate?.streamClosed(stream)
+        guard var stream = streams.removeValue(forKey: id) else { return }
+        if stream.progress != .ended { tell { $0.streamCancelled(stream) } }
+        tell { $0.streamClosed(stream) }
         assert(!streams.isEmpty || unsentBytes == 0, "only open streams have unsent bytes")
+        // A timer or a call may still refer to it.
+        guard isKnownUniquelyReferenced(&stream) else { return }
+        stream.clear()
+        spares.keep(stream)
     }
 }

@@ -1,6 +1,7 @@
 // What an ``HTTP2Session`` and its user say to each other.
 
-/// Is told what a session reads and writes, inside `receive` and `drainFrames`.
+/// Is told what a session reads and writes, inside `receive` and `drainFrames`. The session knows the one
+/// class that conforms, so that it can call it without a retain.
 protocol HTTP2SessionDelegate: AnyObject {
     func streamOpened(_ stream: HTTP2Stream, with headers: HeaderBlock)
     /// A part of a DATA frame.

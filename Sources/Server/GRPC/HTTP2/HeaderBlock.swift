@@ -4,7 +4,7 @@ import CNghttp2
 import Glibc
 
 /// The decoded fields of one HEADERS frame and its continuations.
-struct HeaderBlock {
+final class HeaderBlock {
     /// SETTINGS_MAX_HEADER_LIST_SIZE, for which each field counts 32 bytes more (RFC 9113 §6.5.2).
     static let bytesMax: Int = 16 * 1024
 
@@ -13,14 +13,14 @@ struct HeaderBlock {
     /// Whether a field has a character that RFC 9113 §8.2.1 forbids.
     private(set) var isMalformed: Bool = false
 
-    mutating func clear() {
+    func clear() {
         bytes.removeAll(keepingCapacity: true)
         lengths.removeAll(keepingCapacity: true)
         isMalformed = false
     }
 
     /// Copies a field; false if the block would be too large.
-    mutating func append(name: UnsafeBufferPointer<UInt8>, value: UnsafeBufferPointer<UInt8>) -> Bool {
+    func append(name: UnsafeBufferPointer<UInt8>, value: UnsafeBufferPointer<UInt8>) -> Bool {
         guard bytes.count + name.count + value.count + 32 * (lengths.count + 1) <= Self.bytesMax else { return false }
         if nghttp2_check_header_name(name.baseAddress, name.count) == 0
             || nghttp2_check_header_value(value.baseAddress, value.count) == 0

@@ -55,7 +55,7 @@ struct Outbox {
         assert(count <= byteCount, "a frame was measured for these bytes")
         var left = count
         byteCount -= count
-        while left > 0, let message = first {
+        while left > 0, let message = first.take() {
             let part = writtenOfFirst..<min(message.byteCount, writtenOfFirst + left)
             let prefixBytes = message.prefixBytes
             // The bytes are copied before each closure ends.
@@ -65,7 +65,7 @@ struct Outbox {
             message.head.withUnsafeBytes { Self.copy(part, of: $0, at: prefixBytes, to: &output) }
             message.body.withUnsafeBytes { Self.copy(part, of: $0, at: prefixBytes + message.head.count, to: &output) }
             (left, writtenOfFirst) = (left - part.count, part.upperBound)
-            guard writtenOfFirst == message.byteCount else { return }
+            guard writtenOfFirst == message.byteCount else { return first = message }
             if older.isEmpty, !newer.isEmpty {
                 swap(&older, &newer)
                 older.reverse()

@@ -58,6 +58,10 @@ struct ResponseFields {
 // MARK: - For libnghttp2
 
 extension ResponseFields {
+    // These are never changed and never freed, so all threads may read them.
+    nonisolated(unsafe) static let responsePairs: UnsafeBufferPointer<nghttp2_nv> = response.lastingPairs()
+    nonisolated(unsafe) static let successPairs: UnsafeBufferPointer<nghttp2_nv> = success.lastingPairs()
+
     /// The pairs are valid only during `body`. The library copies them.
     func withPairs(_ body: (UnsafePointer<nghttp2_nv>?, _ count: Int) -> Void) {
         var text = self.text
@@ -69,7 +73,7 @@ extension ResponseFields {
     }
 
     /// Pairs that are never freed, so that the library need not copy their text.
-    func lastingPairs() -> UnsafeBufferPointer<nghttp2_nv> {
+    private func lastingPairs() -> UnsafeBufferPointer<nghttp2_nv> {
         let lastingText: UnsafeMutableBufferPointer<UInt8> = .allocate(capacity: text.count)
         _ = lastingText.initialize(fromContentsOf: text)
         let flags = NGHTTP2_NV_FLAG_NO_COPY_NAME.rawValue | NGHTTP2_NV_FLAG_NO_COPY_VALUE.rawValue

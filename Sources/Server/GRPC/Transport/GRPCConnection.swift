@@ -59,7 +59,7 @@ final class GRPCConnection: ChannelInboundHandler {
         produce: ProduceMethods? = nil, on loop: any EventLoop, start: @escaping (ServiceCall) -> Void
     ) {
         (self.accepted, self.gate) = (accepted, gate)
-        session = HTTP2Session(GRPCServerSettings.limits(within: gate.memory))
+        session = HTTP2Session(GRPCServerSettings.limits(within: gate.memory), spares: keys.spares.part(on: loop))
         unsent = UnsentBytes(in: gate.output)
         footprint = ConnectionFootprint(in: gate.memory)
         (keyMethods, etcdService, produceMethods) = (keys, etcd, produce)
@@ -206,7 +206,8 @@ extension GRPCConnection: HTTP2SessionDelegate {
             if keys == nil { keys = KeyStreams(self, keyMethods) }
             let trace = keyMethods.trace(in: headers)
             let call = KeyCall(method: method, requestID: fields.requestID, trace: trace, timeout: fields.timeout)
-            stream.call.begin(fields.route, .key(call), messages: MessageReader(bytesMax: bytesMax, isSingle: true))
+            let messages = MessageReader(bytesMax: bytesMax, isSingle: true, buffer: exchange(&stream.buffer, with: []))
+            stream.call.begin(fields.route, .key(call), messages: messages)
             if let caller = identify(fields.authorization, for: stream.id) { stream.call.startReading(from: caller) }
         case (.etcd(let method), let service?):
             guard !method.isLasting || admitStreamingCall(on: stream) else { return }
@@ -326,7 +327,7 @@ extension GRPCConnection {
 
     /// Lets a call take the messages that have arrived, and then the end of its request.
     func advance(_ stream: HTTP2Stream) {
-        defer { intake.settle(stream) }
+        defer { if !stream.isSettled { intake.settle(stream) } }
         guard stream.call.stage != .ended else { return }
         do throws(RPCError) {
             switch stream.call.route {
@@ -464,14 +465,14 @@ extension GRPCConnection {
     }
 
     private func endCall(of stream: HTTP2Stream) {
-        defer { intake.settle(stream) }
+        defer { if !stream.isSettled { intake.settle(stream) } }
         guard stream.call.stage != .ended else { return }
-        let service = stream.call.service
+        let service = stream.call.hasTask ? stream.call.service : nil
         stream.call.end()
         switch stream.call.route {
-        case .key: keys?.endCall(of: stream)
+        case .key(.pipeline): keys?.endPipeline(on: stream)
         case .etcd: etcd?.endCall(of: stream)
-        case .produce: break
+        case .key, .produce: break
         case .service, .peer: service?.close()
         }
     }

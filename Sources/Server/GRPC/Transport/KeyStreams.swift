@@ -56,9 +56,11 @@ final class KeyStreams {
         else { return }
         // The new call may raise the limit.
         release(0)
-        let (id, message) = (stream.id, stream.call.nextMessage())
+        let (id, message) = (stream.id, stream.call.nextMessage() ?? [])
         try stream.call.endInput()
-        switch try call.method.request(message ?? []) {
+        let request = try call.method.request(message)
+        stream.keepIfSmall(consume message)
+        switch consume request {
         case .one(let operation): submit(operation, of: call, from: caller, Tag(id))
         case .pipeline(let operations):
             pipelines[id] = try KeyPipeline(operations, beside: pipelined)
@@ -84,7 +86,7 @@ final class KeyStreams {
         requests.submit(operation, request)
     }
 
-    func endCall(of stream: HTTP2Stream) {
+    func endPipeline(on stream: HTTP2Stream) {
         guard let pipeline = pipelines.removeValue(forKey: stream.id) else { return }
         pipelined -= pipeline.openCount
         countResults(bytes: -pipeline.heldBytes)
@@ -160,7 +162,7 @@ extension KeyStreams: KeyClient {
             return sent
         }
         do throws(RPCError) {
-            unsentBytes += connection.send(try method.response(answer), on: stream)
+            unsentBytes += connection.send(try method.response(answer, in: &stream.buffer), on: stream)
             if sent > UnaryAnswers.scarceBytesMax { connection.limitHold(of: stream) }
             connection.succeed(stream)
         } catch {

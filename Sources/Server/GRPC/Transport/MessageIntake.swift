@@ -51,6 +51,11 @@ struct CallInput {
     fileprivate mutating func noteStall() { stalledSeconds += ConnectionControl.tickSeconds }
 }
 
+extension HTTP2Stream {
+    /// Whether ``MessageIntake`` has nothing to do. The usual call is small, comes in one frame and is taken at once.
+    var isSettled: Bool { !isInputOpen && call.input.isNegligible && !call.hasMessage }
+}
+
 /// A connection's part of the budget for requests. It lives on the connection's event loop.
 final class MessageIntake {
     /// How long a message may wait for memory.
@@ -103,8 +108,7 @@ final class MessageIntake {
 
     /// Counts what a stream holds now, and opens its window as far as it may be open.
     func settle(_ stream: HTTP2Stream) {
-        // The usual call is small, comes in one frame and is taken at once.
-        if !stream.isInputOpen, stream.call.input.isNegligible, !stream.call.hasMessage { return }
+        if stream.isSettled { return }
         let isPeer = stream.call.route.isPeer
         // A service takes its messages in a task. It reports that only if the window or the budget waits for it.
         let isWindowLow = stream.call.input.windowBytes < (isPeer ? GRPCServerSettings.windowBytes : windowBytes) / 2

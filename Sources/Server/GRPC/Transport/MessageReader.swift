@@ -32,7 +32,7 @@ struct MessageReader {
     private let isSingle: Bool
     private var prefixSeen = 0
     private var length = 0
-    private var partial: [UInt8] = []
+    private var partial: [UInt8]
     /// The oldest whole message stands outside the queue, so that a call with one message allocates no queue.
     private var oldest: [UInt8]?
     private var later: CircularBuffer<[UInt8]>?
@@ -41,7 +41,11 @@ struct MessageReader {
     /// The messages that were complete so far.
     private(set) var messageCount: UInt64 = 0
 
-    init(bytesMax: Int, isSingle: Bool = false) { (self.bytesMax, self.isSingle) = (bytesMax, isSingle) }
+    /// - Parameter buffer: its memory is used for the first message.
+    init(bytesMax: Int, isSingle: Bool = false, buffer: consuming [UInt8] = []) {
+        if !buffer.isEmpty { buffer.removeAll(keepingCapacity: true) }
+        (self.bytesMax, self.isSingle, partial) = (bytesMax, isSingle, buffer)
+    }
 
     private var isInMessage: Bool { prefixSeen > 0 }
     var hasMessage: Bool { oldest != nil }
@@ -100,7 +104,7 @@ struct MessageReader {
         }
     }
 
-    private mutating func enqueue(_ message: [UInt8]) {
+    private mutating func enqueue(_ message: consuming [UInt8]) {
         guard oldest != nil else { return oldest = message }
         if later == nil { later = CircularBuffer(initialCapacity: 2) }
         later?.append(message)
