@@ -1,6 +1,6 @@
 // Lets an event loop wait for a log write while the disk is fast. The requests that arrive meanwhile then don't wake it
-// one by one, and share the next write. A loop that serves no probes may also perform the write, which saves two thread
-// switches. It can't leave a call that stalls. See Docs/Decisions/0031-a-loop-waits-for-a-short-write.md.
+// one by one, and share the next write. A loop that serves no probes may also perform the write, which saves two
+// wake-ups. It can't leave a call that stalls. See Docs/Decisions/0031-a-loop-waits-for-a-short-write.md.
 import Base
 import Cluster
 import Synchronization
