@@ -200,11 +200,12 @@ final class CaseClient {
             engine: node.handle { KafkaEngine(broker: $0.broker, groups: $0.consumerGroups) }, inbox: nil,
             settings: KafkaSettings(), metrics: RequestMetrics())
         let produce = KafkaAPI(pipelined: { (_, reply: KafkaReply<ProduceRequest>) in
+            let loop = try #require(reply.connection.flow.channel).eventLoop
             store.confirm(.linearizable, reads: 1) { _ in
                 var (response, topic) = (ProduceResponse(), ProduceResponse.Topic())
                 topic.name = store.value
                 response.topics = [topic]
-                reply.send(response)
+                loop.execute { [response] in reply.send(response) }
             }
         })
         return KafkaServer(
