@@ -37,11 +37,13 @@ import Testing
         }
 
         /// Does what a node does when it starts, and asks for the journal's file.
-        func start(isAllowed: Bool = true, pause: @escaping @Sendable () -> Void = {}) throws {
+        func start(isAllowed: Bool = true, fileBytes: Int = 64 * 1024, pause: @escaping @Sendable () -> Void = {})
+            throws
+        {
             try LogJournal.settle(directory: "data", fileSystem: disk)
             later = Later()
             var options = LogJournal.Options()
-            (options.fileBytes, options.pause) = (64 * 1024, { _ in pause() })
+            (options.fileBytes, options.pause) = (fileBytes, { _ in pause() })
             journal = LogJournal(
                 directory: "data", id: random.next(), fileSystem: disk, options: options, isAllowed: { isAllowed },
                 background: { [later] work in later.work.withLock { $0.append(work) } })
@@ -215,6 +217,32 @@ import Testing
         folder.append(to: [1, 3])
         #expect(folder.append(to: [1]).map(\.isJournaled) == [true])
         try folder.restartAndCheck()
+    }
+
+    @Test func largeAppendsShareTheJournalAndLeaveItsEndToSmallOnes() throws {
+        let folder = try Folder(seed: 4, logs: 2)
+        try folder.start(fileBytes: 2 << 20)
+        folder.runBackground()
+        func isJournaled(bytes: Int, logs: Int = 2) -> Bool {
+            var appends = folder.logs.prefix(logs).map { log in
+                var batch = FrameBatch()
+                batch.append(
+                    kind: .records, index: log.lastIndex + 1, term: 1, baseOffset: log.nextOffset, recordCount: 1,
+                    payload: [UInt8](repeating: UInt8(log.lastIndex + 1), count: bytes))
+                return LogAppend(log, batch, durability: .power)
+            }
+            SegmentedLog.append(together: &appends)
+            #expect(appends.allSatisfy { $0.failure == nil && $0.log.durableIndex == $0.log.lastIndex })
+            return appends.contains { $0.isJournaled }
+        }
+        #expect(!isJournaled(bytes: LogJournal.largeAppendBytesMax))
+        #expect(isJournaled(bytes: 200_000) && !isJournaled(bytes: 200_000, logs: 1))
+        #expect((0..<4).map { _ in isJournaled(bytes: 200_000) } == [true, true, true, false])
+        #expect(isJournaled(bytes: 100))
+        let before = try folder.logs.map { try LogModel.readAll($0, maxBytes: .max) }
+        folder.disk.crash()
+        try folder.start()
+        #expect(try folder.logs.map { try LogModel.readAll($0, maxBytes: .max) } == before)
     }
 
     @Test func aFullJournalLeavesTheSyncsToTheLogs() throws {

@@ -80,9 +80,13 @@ public struct StorageRequest: Sendable {
     @inline(__always) private var holdsOnlyEntries: Bool {
         hardState == nil && !isInstall && truncateFrom == nil && seal == nil
     }
-    /// Whether it holds nothing but entries, and few enough for the journal.
+    /// Whether it holds nothing but entries, and so few that it holds up no other request.
     @inline(__always)
     package var isSmallAppend: Bool { holdsOnlyEntries && frameBytes <= LogJournal.appendBytesMax }
+    /// Whether the journal would save it a sync. It may be too large for ``isSmallAppend``.
+    @inline(__always) var suitsJournal: Bool {
+        holdsOnlyEntries && durability == .power && frameBytes <= LogJournal.largeAppendBytesMax
+    }
 
     mutating func append(_ batch: consuming FrameBatch) {
         frameBytes += batch.byteCount

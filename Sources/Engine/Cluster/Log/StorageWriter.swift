@@ -21,8 +21,9 @@ package struct StorageWriter {
 
     /// A request that has absorbed its group's next ones. Runs are performed in their order.
     private struct Run: Comparable {
-        /// Appends that need at most the journal's write go first. A snapshot's install goes last.
-        enum Kind: Int { case quick, slow, install }
+        /// Appends that need at most the journal's write go first, the small ones before the large ones. A snapshot's
+        /// install goes last.
+        enum Kind: Int { case quick, large, slow, install }
 
         /// Its position in `requests`.
         let place: Int
@@ -40,6 +41,9 @@ package struct StorageWriter {
             )
         }
     }
+
+    /// The most large appends in one pass. A longer pass would delay their answers, and could look like a stalled disk.
+    private static let largeRunsMax: Int = 16
 
     private var requests: [StorageRequest] = []
     private var runs: [Run] = []
@@ -95,15 +99,20 @@ package struct StorageWriter {
         let isReady = journal?.isReady == true
         for number in runs.indices {
             let place = runs[number].place
-            let isQuick = requests[place].isSmallAppend && (isReady || requests[place].durability == .process)
-            runs[number].kind = isQuick ? .quick : requests[place].isInstall ? .install : .slow
+            if requests[place].isSmallAppend, isReady || requests[place].durability == .process {
+                runs[number].kind = .quick
+            } else if isReady, requests[place].suitsJournal {
+                runs[number].kind = .large
+            } else if requests[place].isInstall {
+                runs[number].kind = .install
+            }
             runs[number].isVote = requests[place].hardState != nil
         }
         if runs.indices.dropFirst().contains(where: { runs[$0] < runs[$0 - 1] }) { runs.sort() }
         guard let journal, !isReady else { return }
-        // The small appends of a batch would have shared one sync.
+        // The appends of a batch would have shared one sync.
         var (missed, batch) = (0, -1)
-        for run in runs where run.kind == .slow && requests[run.place].isSmallAppend {
+        for run in runs where run.kind == .slow && requests[run.place].suitsJournal {
             if exchange(&batch, with: run.batch) == run.batch { missed += 1 }
         }
         if missed > 0 { journal.noteMissedSavings(missed) }
@@ -119,10 +128,15 @@ package struct StorageWriter {
             return nil
         }
         let (batch, kind) = (runs[first].batch, runs[first].kind)
-        passedCount += 1
-        while kind == .quick || kind == .slow && batchesGain, passedCount < runs.count,
-            runs[passedCount].batch == batch, runs[passedCount].kind == kind
-        {
+        let countMax =
+            switch kind {
+            case .quick: runs.count
+            case .large: Self.largeRunsMax
+            case .slow: batchesGain ? runs.count : 1
+            case .install: 1
+            }
+        let end = min(first + countMax, runs.count)
+        while passedCount < end, runs[passedCount].batch == batch, runs[passedCount].kind == kind {
             passedCount += 1
         }
         return Pass(runs: first..<passedCount, isInstall: requests[runs[first].place].isInstall)

@@ -79,8 +79,11 @@ package final class LogJournal: Sendable {
         var statistics: Statistics = Statistics()
     }
 
-    /// A larger append syncs its own file, because writing it twice would cost more.
+    /// The largest append that counts as small. The journal takes those as long as it has room.
     package static let appendBytesMax: Int = 64 * 1024
+    /// Appends up to this size use the journal if they come together with others. A larger one syncs its own file,
+    /// because writing it twice would cost more.
+    package static let largeAppendBytesMax: Int = 256 * 1024
     /// After a failed creation, the next try waits for this many times the usual savings.
     private static let retryFactor: Int = 1000
     /// A checkpoint begins when this share of the ring is used, and aims to end before the second one is.
@@ -183,6 +186,9 @@ package final class LogJournal: Sendable {
     }
 
     // MARK: appends
+
+    /// Whether large appends may use the journal. The end of the ring is kept for small ones.
+    var takesLargeAppends: Bool { state.withLock { $0.ring.usedShare } < Self.checkpointShares.upperBound }
 
     /// Whether the next checkpoint has to sync this log anyway.
     func holdsUnsyncedBytes(of folder: String) -> Bool { state.withLock { $0.current[folder]?.file != nil } }
