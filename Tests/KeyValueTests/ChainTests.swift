@@ -45,6 +45,31 @@ extension KeyspaceReplica {
         #expect(try other.records().map(\.value) == [[1, 2], [9]])
     }
 
+    @Test(arguments: [nil, ChainID(slot: 1, knownBreak: 0)], [nil, ChainID(slot: 2, knownBreak: 9)])
+    func aDeferredWriteJoinsAnotherChainAsANewOneWould(old: ChainID?, new: ChainID?) throws {
+        let session = WriteSequence(client: 3, sequence: 2, acknowledged: 1)
+        let steps: [TransactionStep] = [.append(key: [1], suffix: [2]), .deleteAll]
+        var operations: [KeyOperation] = steps.flatMap { step in
+            [nil, session].map {
+                .keyspace(.transaction(KeyTransaction(then: [step])), session: $0, consistency: .linearizable)
+            }
+        }
+        if old != nil, new != nil {
+            operations += [
+                .write(.put(key: [1], value: [2]), session: nil), .write(.delete(key: [1]), session: session),
+            ]
+        }
+        var (first, again, fresh) = (KeyValueWrites(), KeyValueWrites(), KeyValueWrites())
+        for operation in operations {
+            try first.append(operation, in: old, countsNet: old != nil)
+            try fresh.append(operation, in: new, countsNet: true)
+        }
+        for write in first.drain().flatMap(\.writes) { again.append(write, in: new, countsNet: true) }
+        let (found, expected) = (again.drain(), fresh.drain())
+        #expect(found.map(\.payload) == expected.map(\.payload))
+        #expect(found.allSatisfy { $0.requiredLevel == FeatureLevel.writeChains && $0.isAnsweredEach })
+    }
+
     @Test func aChainedCommandHasItsBytes() throws {
         var query = RangeQuery(.key([7]))
         query.part = .bytes(start: 1, end: -1)

@@ -175,11 +175,20 @@ enum CommandList {
             bytes.append(littleEndian: session.sequence)
             bytes.append(littleEndian: session.acknowledged)
         }
-        if let chain {
-            bytes.append(chain.slot)
-            bytes.append(littleEndian: chain.knownBreak)
-        }
+        if let chain { append(chain, to: &bytes) }
         return start
+    }
+
+    private static func append(_ chain: ChainID, to bytes: inout [UInt8]) {
+        bytes.append(chain.slot)
+        bytes.append(littleEndian: chain.knownBreak)
+    }
+
+    /// Where a command's session ends, and where its action begins. Its chain lies between the two.
+    /// - Parameter first: the byte with the command's kind, from which both are counted.
+    private static func offsets(after first: UInt8) -> (chain: Int, action: Int) {
+        let chain = first & sessionFlag == 0 ? 1 : 25
+        return (chain, chain + (first & chainFlag == 0 ? 0 : ChainID.byteCount))
     }
 
     private static func endCommand(at start: Int, in bytes: inout [UInt8]) {
@@ -291,6 +300,14 @@ enum CommandList {
         return commands.count == count ? (stamp, commands) : nil
     }
 
+    /// The commands of a list that a ``Builder`` has made, without their lengths.
+    static func split(_ payload: [UInt8]) -> [ArraySlice<UInt8>] {
+        var reader = ByteReader(payload[Tag.second.headerBytes...])
+        var commands: [ArraySlice<UInt8>] = []
+        while let command = reader.readCounted() { commands.append(command) }
+        return commands
+    }
+
     /// Whether applying a list reads the store, while history is off. Malformed lists do nothing.
     /// - Parameter deletesRead: whether a plain delete must find out if its key exists.
     static func readsStore(_ payload: ArraySlice<UInt8>, deletesRead: Bool) -> Bool {
@@ -299,7 +316,7 @@ enum CommandList {
         while let body = reader.readCounted() {
             guard let first = body.first, let kind = Kind(rawValue: first & kindMask) else { continue }
             let hasSession = first & sessionFlag != 0
-            let rest = body.dropFirst((hasSession ? 25 : 1) + (first & chainFlag != 0 ? ChainID.byteCount : 0))
+            let rest = body.dropFirst(offsets(after: first).action)
             let reads: Bool =
                 switch kind {
                 case .increment, .deleteCounting: true
@@ -409,6 +426,20 @@ extension CommandList {
             countCommand(ofLevel: chain != nil || countsNet ? FeatureLevel.writeChains : FeatureLevel.keyspace)
             let start = begin(.request, session: nil, chain: chain, countsNet: countsNet, in: &payload)
             put.encode(into: &payload)
+            endCommand(at: start, in: &payload)
+        }
+
+        /// Appends a command of an earlier list, in another chain. Its session and its action stay as they are.
+        mutating func append(_ write: EncodedWrite, in chain: ChainID?, countsNet: Bool) {
+            let first = write.bytes[0]
+            let isNet = countsNet && first & kindMask == Kind.request.rawValue
+            countCommand(ofLevel: max(write.requiredLevel, chain != nil || isNet ? FeatureLevel.writeChains : 0))
+            let start = payload.count
+            payload.append(littleEndian: UInt32(0))
+            payload.append(first & ~chainFlag | (chain == nil ? 0 : chainFlag) | (isNet ? netFlag : 0))
+            payload.append(contentsOf: write.bytes[1..<offsets(after: first).chain])
+            if let chain { CommandList.append(chain, to: &payload) }
+            payload.append(contentsOf: write.bytes[offsets(after: first).action...])
             endCommand(at: start, in: &payload)
         }
 

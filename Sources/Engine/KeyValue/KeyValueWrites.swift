@@ -38,8 +38,8 @@ package struct WriteRun: Sendable {
     package let payload: [UInt8]
     package let count: Int
     let requiredLevel: UInt32
-    /// Whether the answer is ``RunAnswer/each(_:)``.
-    package private(set) var isAnsweredEach: Bool = false
+    /// Nil unless its commands are answered one by one.
+    private var commands: CommandTraits?
     /// When its writes reached this node, on average; 0 if their stages are not timed.
     package var arrival: UInt64 = 0
 
@@ -55,13 +55,38 @@ package struct WriteRun: Sendable {
     }
 
     /// Creates a run whose commands are answered one by one.
-    init(_ list: CommandList.Builder) {
+    init(_ list: CommandList.Builder, of commands: CommandTraits = CommandTraits(addsData: true)) {
         (payload, count, requiredLevel) = (list.payload, list.count, list.requiredLevel)
-        isAnsweredEach = true
+        self.commands = commands
     }
 
-    /// The writes of a run that ``isAnsweredEach``, for proposing again those that an entry has deferred.
-    package var operations: [KeyOperation?] { CommandList.decode(payload[...])?.commands.map(\.operation) ?? [] }
+    /// Whether the answer is ``RunAnswer/each(_:)``.
+    package var isAnsweredEach: Bool { commands != nil }
+
+    /// Copies the writes of a run that ``isAnsweredEach``, for proposing again those that an entry has deferred.
+    package var writes: [EncodedWrite] {
+        guard let commands else { return [] }
+        return CommandList.split(payload).map {
+            EncodedWrite(bytes: Array($0), requiredLevel: requiredLevel, traits: commands)
+        }
+    }
+}
+
+/// What all commands of a run have in common.
+struct CommandTraits: Equatable {
+    let addsData: Bool
+    /// The command needs a proposal of its own.
+    var isReserving: Bool = false
+}
+
+/// A write as its run has proposed it. It can join another run without being decoded.
+package struct EncodedWrite {
+    let bytes: [UInt8]
+    /// That of its whole run, which the cluster has accepted.
+    let requiredLevel: UInt32
+    fileprivate let traits: CommandTraits
+
+    package var byteCount: Int { bytes.count }
 }
 
 /// Collects writes into runs, and keeps the order in which they arrived.
@@ -74,7 +99,7 @@ package struct KeyValueWrites {
     private enum RunKind: Equatable {
         case puts, deletes
         case expiringPuts(milliseconds: Int64)
-        case requests(addData: Bool)
+        case requests(CommandTraits)
     }
 
     private var runs: [WriteRun] = []
@@ -101,7 +126,7 @@ package struct KeyValueWrites {
                 key: put.key, value: put.value, as: put.milliseconds.map { .expiringPuts(milliseconds: $0) } ?? .puts)
         }
         if let problem = KeyValueLimits.check(key: put.key, valueBytes: put.value.count) { throw problem }
-        beginCommand(addsData: true, bytes: put.byteCount)
+        beginCommand(CommandTraits(addsData: true), bytes: put.byteCount)
         if put.isConditional { return list.append(put, in: chain, countsNet: countsNet) }
         var batch = WriteBatch()
         batch.putRow(key: put.key, value: put.value)
@@ -141,12 +166,18 @@ package struct KeyValueWrites {
             endRun()
             return runs.append(WriteRun(command))
         }
-        // A cluster that lacks the level refuses the whole run.
-        let standsAlone = command.isReserving || level > FeatureLevel.keyspace && !countsNet && chain == nil
-        if standsAlone { endRun() }
-        beginCommand(addsData: command.grows, bytes: operation.byteCount)
-        list.append(command)
-        if standsAlone { endRun() }
+        let traits = CommandTraits(addsData: command.grows, isReserving: command.isReserving)
+        addCommand(traits, ofLevel: level, bytes: operation.byteCount, hasChains: countsNet || chain != nil) {
+            $0.append(command)
+        }
+    }
+
+    /// Adds a write of an earlier run again. It is answered by ``RunAnswer/each(_:)``, with or without a chain.
+    package mutating func append(_ write: EncodedWrite, in chain: ChainID?, countsNet: Bool) {
+        let hasChains = countsNet || chain != nil
+        addCommand(write.traits, ofLevel: write.requiredLevel, bytes: write.byteCount, hasChains: hasChains) {
+            $0.append(write, in: chain, countsNet: countsNet)
+        }
     }
 
     /// Removes and returns all runs.
@@ -155,8 +186,20 @@ package struct KeyValueWrites {
         return exchange(&runs, with: [])
     }
 
-    private mutating func beginCommand(addsData: Bool, bytes: Int) {
-        let kind = RunKind.requests(addData: addsData)
+    private mutating func addCommand(
+        _ traits: CommandTraits, ofLevel level: UInt32, bytes: Int, hasChains: Bool,
+        encode: (inout CommandList.Builder) -> Void
+    ) {
+        // A cluster that lacks the level refuses the whole run.
+        let standsAlone = traits.isReserving || level > FeatureLevel.keyspace && !hasChains
+        if standsAlone { endRun() }
+        beginCommand(traits, bytes: bytes)
+        encode(&list)
+        if standsAlone { endRun() }
+    }
+
+    private mutating func beginCommand(_ traits: CommandTraits, bytes: Int) {
+        let kind = RunKind.requests(traits)
         if kind != self.kind || list.byteCount + bytes > Self.runBytesMax { endRun() }
         self.kind = kind
     }
@@ -176,7 +219,7 @@ package struct KeyValueWrites {
 
     private mutating func endRun() {
         assert(plain == nil || list.count == 0, "a run has writes of one kind")
-        if list.count > 0 { return runs.append(WriteRun(list.drain())) }
+        if case .requests(let traits) = kind, list.count > 0 { return runs.append(WriteRun(list.drain(), of: traits)) }
         guard let batch = plain.take() else { return }
         lastPlainBytes = min(batch.bytes.count, Self.runBytesMax)
         if case .expiringPuts(let milliseconds) = kind {
@@ -210,31 +253,6 @@ extension KeyValueCommand {
         } else {
             self.init(action: .request(request), session: session, countsNet: countsNet)
         }
-    }
-
-    /// The write that ``KeyValueWrites`` has encoded as this command; nil if it encodes none so.
-    fileprivate var operation: KeyOperation? {
-        let request: KeyspaceRequest
-        switch action {
-        case .openSession: return .openSession()
-        case .openOwnedSession(let owner): return .openSession(owner)
-        case .closeSession(let client): return .closeSession(client: client)
-        case .increment(let key, let amount): return .write(.increment(key: key, by: amount), session: session)
-        case .deleteCounting(let keys): return .write(.deleteCounting(keys: keys), session: session)
-        case .write(let batch):
-            return batch.first { _ in true }.map {
-                .write($0.kind == .put ? .put(key: $0.key, value: $0.value) : .delete(key: $0.key), session: session)
-            }
-        case .expiringWrite(let batch, let milliseconds):
-            let puts = batch.map { KeyPut(key: $0.key, value: $0.value, expiry: .after(milliseconds: milliseconds)) }
-            request = .transaction(KeyTransaction(then: puts.map { .put($0) }))
-        case .request(let own): request = own
-        case .conditionalPut(let put):
-            guard let own = put.request else { return nil }
-            request = own
-        case .maintenance: return nil
-        }
-        return .keyspace(request, session: session, consistency: .linearizable)
     }
 }
 

@@ -198,8 +198,8 @@ package final class KeyDispatcher {
             }
         }
         let order = opened.request.client.writeOrder
-        if let order, order.mustWait { return order.enqueue(WriteOrder.Waiter(write: operation, open: opened)) }
-        addToPass(operation, opened, in: order, reads.store)
+        if let order, order.mustWait { return order.enqueue(WriteOrder.Waiter(write: .new(operation), open: opened)) }
+        addToPass(.new(operation), opened, in: order, reads.store)
     }
 
     /// Passes an operation through the admission, and checks that its session is the caller's own.
@@ -274,22 +274,26 @@ package final class KeyDispatcher {
     /// - Returns: false if it waits for memory, and the later writes of its connection behind it.
     @discardableResult
     private func addToPass(
-        _ operation: KeyOperation, _ write: consuming OpenRequest, in order: WriteOrder?,
+        _ pending: PendingWrite, _ write: consuming OpenRequest, in order: WriteOrder?,
         _ store: any KeyValueBatchService
     ) -> Bool {
-        guard large.admits(operation) || write.request.client.mayOverdraw else {
-            hold(WriteOrder.Waiter(write: operation, open: write), in: order)
+        guard large.admits(pending) || write.request.client.mayOverdraw else {
+            hold(WriteOrder.Waiter(write: pending, open: write), in: order)
             return false
         }
-        let placement = chains.place(WriteChains.Kind(operation, in: order, store), in: order, store)
+        let placement = chains.place(WriteChains.Kind(pending, in: order, store), in: order, store)
         do throws(RequestError) {
-            try writes.append(operation, in: placement.chain, countsNet: placement.countsNet)
+            switch pending {
+            case .new(let operation): try writes.append(operation, in: placement.chain, countsNet: placement.countsNet)
+            case .deferred(let encoded, _, _):
+                writes.append(encoded, in: placement.chain, countsNet: placement.countsNet)
+            }
         } catch {
             open.answer(write, with: .failed(error))
             return true
         }
         addWriter(write)
-        if let sent = chains.add(placement, in: order) { pass.keep(sent) }
+        if let sent = chains.add(placement, in: order, mayNeedTurn: pending.mayNeedTurn) { pass.keep(sent) }
         return true
     }
 
@@ -325,10 +329,10 @@ package final class KeyDispatcher {
     /// Answers a write, or proposes it again.
     /// - Parameters:
     ///   - admitted: nil if the request was answered at its deadline.
-    ///   - operation: decodes the write from its run.
+    ///   - encoded: finds the write in its run.
     private func finish(
         _ sent: DeferrableWrite, _ admitted: OpenRequest?, with applied: CommandAnswer,
-        _ store: any KeyValueBatchService, operation: () -> KeyOperation?
+        _ store: any KeyValueBatchService, encoded: () -> EncodedWrite
     ) {
         let deferral = applied.deferral
         if let deferral { chains.noteBreak(deferral) }
@@ -338,14 +342,10 @@ package final class KeyDispatcher {
                 if case .success = applied.result { isApplied = true }
                 open.answer(
                     admitted, with: sent.isKeyspace ? admitted.answer(from: applied) : KeyAnswer(applied.result))
-            } else if let write = operation() {
-                if let order = sent.order {
-                    order.takeBack(WriteOrder.Waiter(write: write, open: admitted), number: sent.number)
-                } else {
-                    addToPass(write, admitted, in: nil, store)
-                }
+            } else if let order = sent.order {
+                order.takeBack(WriteOrder.Waiter(write: sent.again(encoded()), open: admitted), number: sent.number)
             } else {
-                open.answer(admitted, with: .failed(CommandAnswer.crowdedOut))
+                addToPass(sent.again(encoded()), admitted, in: nil, store)
             }
         }
         guard let order = sent.order else { return }
@@ -399,11 +399,11 @@ package final class KeyDispatcher {
     /// Answers the writes of a run, or proposes them again.
     func finish(_ run: WritePass.Run, of pass: WritePass, with answer: WritePass.Answer) {
         if let first = run.firstDeferrable, let store = reads?.store {
-            lazy var operations = pass.operations(ofRun: answer.run)
+            lazy var encoded = pass.writes(ofRun: answer.run)
             for (place, request) in run.requests.enumerated() {
                 let write = pass.batch.take(request)
                 finish(pass.deferrable[first + place], write, with: answer.result.answer(at: place), store) {
-                    operations.dropFirst(place).first ?? nil
+                    encoded[place]
                 }
             }
         } else {

@@ -119,15 +119,12 @@ final class LargeWrites {
     }
 
     /// Whether a write may join this pass. One that needs a turn then counts in it.
-    func admits(_ operation: KeyOperation) -> Bool {
-        // Other writes wait for the end of a reservation, and may hold all turns meanwhile.
-        guard case .keyspace(.transaction(let transaction), _, _) = operation, transaction.reservation == nil,
-            isSmallNode || memory.availableBytes(for: .answers) < memory.usedBytes(of: .answers),
-            transaction.returnsValues
+    func admits(_ write: PendingWrite) -> Bool {
+        guard write.mayNeedTurn, isSmallNode || memory.availableBytes(for: .answers) < memory.usedBytes(of: .answers)
         else { return true }
         guard let turn, turn.hasRoom else { return false }
         turn.writesLeft -= 1
-        turn.requestBytesLeft -= operation.byteCount
+        turn.requestBytesLeft -= write.byteCount
         return true
     }
 
@@ -191,6 +188,19 @@ extension Result<RunAnswer, RequestError> {
     var memoryBytes: Int {
         guard case .success(.each(let answers)) = self else { return 0 }
         return answers.reduce(0) { $0 + $1.bytes.capacity }
+    }
+}
+
+extension PendingWrite {
+    /// Whether it waits for a turn while the node is short of memory.
+    var mayNeedTurn: Bool {
+        switch self {
+        case .new(.keyspace(.transaction(let transaction), _, _)):
+            // Other writes wait for the end of a reservation, and may hold all turns meanwhile.
+            transaction.reservation == nil && transaction.returnsValues
+        case .new: false
+        case .deferred(_, _, let mayNeedTurn): mayNeedTurn
+        }
     }
 }
 

@@ -13,10 +13,19 @@ struct WriteChains {
         case plain
         /// It may be deferred, because the history must keep the values that it deletes.
         case deleteWithHistory
+        /// A plain write that was deferred. It keeps the form that it had in its chain, so it needs a chain again.
+        case plainAgain
         /// It may be deferred, and is answered by a ``KeyspaceAnswer``.
         case keyspace, keyspaceInSession
 
-        init(_ operation: KeyOperation, in order: WriteOrder?, _ store: any KeyValueBatchService) {
+        init(_ write: PendingWrite, in order: WriteOrder?, _ store: any KeyValueBatchService) {
+            switch write {
+            case .new(let operation): self.init(operation, in: order, store)
+            case .deferred(_, let kind, _): self = kind == .plain ? .plainAgain : kind
+            }
+        }
+
+        private init(_ operation: KeyOperation, in order: WriteOrder?, _ store: any KeyValueBatchService) {
             if case .keyspace(_, let session, _) = operation {
                 self = session == nil ? .keyspace : .keyspaceInSession
             } else if operation.mayBeDeferred(guardsHistory: order != nil && store.allowsChains && store.keepsHistory) {
@@ -55,12 +64,13 @@ struct WriteChains {
     }
 
     /// Notes that a write has joined the pass. Returns nil if no entry can defer it.
-    mutating func add(_ write: Placement, in order: WriteOrder?) -> DeferrableWrite? {
+    mutating func add(_ write: Placement, in order: WriteOrder?, mayNeedTurn: Bool = false) -> DeferrableWrite? {
         let isBehind = order?.isBusy == true
         guard isBehind || write.kind != .plain else { return nil }
         if order != nil, !isBehind { busyOrders += 1 }
         let number = order?.begin(in: write.chain, isPlain: write.kind == .plain) ?? 0
-        return DeferrableWrite(order: order, number: number, kind: write.kind, countsNet: write.countsNet)
+        return DeferrableWrite(
+            order: order, number: number, kind: write.kind, countsNet: write.countsNet, mayNeedTurn: mayNeedTurn)
     }
 
     /// Makes a connection's later writes wait behind one that is not proposed yet, until ``end(in:isApplied:)``.
@@ -79,6 +89,19 @@ struct WriteChains {
     }
 }
 
+/// A write that is admitted, but not in the log.
+enum PendingWrite {
+    case new(KeyOperation)
+    case deferred(EncodedWrite, WriteChains.Kind, mayNeedTurn: Bool)
+
+    var byteCount: Int {
+        switch self {
+        case .new(let operation): operation.byteCount
+        case .deferred(let encoded, _, _): encoded.byteCount
+        }
+    }
+}
+
 /// A write in flight that an entry may defer. Its keys and values are not kept, because that would cost each write a
 /// copy: a deferral is rare, and the proposal has the same bytes.
 struct DeferrableWrite {
@@ -87,6 +110,10 @@ struct DeferrableWrite {
     let number: UInt64
     fileprivate let kind: WriteChains.Kind
     fileprivate let countsNet: Bool
+    fileprivate let mayNeedTurn: Bool
+
+    /// The write for its next proposal, given its bytes in the last one.
+    func again(_ encoded: EncodedWrite) -> PendingWrite { .deferred(encoded, kind, mayNeedTurn: mayNeedTurn) }
 
     /// Whether it is answered by a ``KeyspaceAnswer``.
     var isKeyspace: Bool { kind == .keyspace || kind == .keyspaceInSession }

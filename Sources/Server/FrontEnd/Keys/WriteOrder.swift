@@ -7,7 +7,7 @@ import NIOCore
 package final class WriteOrder {
     /// A write that is not in the log.
     struct Waiter {
-        let write: KeyOperation
+        let write: PendingWrite
         var open: OpenRequest
     }
 

@@ -61,9 +61,8 @@ final class WritePass: @unchecked Sendable {
         (self.turn, self.dispatcher, unansweredRuns) = (turn, dispatcher, runs.count)
     }
 
-    /// Decodes the writes of a run, to propose again those that an entry has deferred. Kept as operations, the writes
-    /// in flight could take ten times the memory that the engine counts for them.
-    func operations(ofRun run: Int) -> [KeyOperation?] { proposed[run].operations }
+    /// The writes of a run, to propose again those that an entry has deferred.
+    func writes(ofRun run: Int) -> [EncodedWrite] { proposed[run].writes }
 
     /// Passes the answer to a run on to the event loop. Any thread may call it.
     func post(_ result: Result<RunAnswer, RequestError>, ofRun run: Int) {
