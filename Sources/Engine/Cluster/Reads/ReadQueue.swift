@@ -19,6 +19,8 @@ struct ReadQueue {
     private var reads: [(request: ReadRequest, stage: Stage)] = []
     /// Whether new reads still need a confirmation request.
     private(set) var hasWaiting: Bool = false
+    /// No confirmed read waits for an earlier entry; nil if none is confirmed. It spares most turns the search.
+    private var lowestConfirmed: LogIndex?
     private var lastContext: UInt64
 
     /// - Parameter contextSeed: contexts count up from here. It differs between starts of a node, so that an answer
@@ -60,7 +62,8 @@ struct ReadQueue {
     }
 
     mutating func confirm(_ read: ReadState) {
-        move(from: .confirming(context: read.context), to: .confirmed(index: read.index))
+        guard move(from: .confirming(context: read.context), to: .confirmed(index: read.index)) else { return }
+        lowestConfirmed = min(lowestConfirmed ?? .max, read.index)
     }
 
     /// Handles a failed confirmation. The reads retry in a later turn, under a new context.
@@ -77,12 +80,14 @@ struct ReadQueue {
 
     /// Takes out the confirmed reads whose index is applied. `serve` must not use this queue.
     mutating func drainServable(applied: LogIndex, _ serve: (ReadRequest) -> Void) {
-        guard !reads.isEmpty else { return }
+        guard let lowest = lowestConfirmed, lowest <= applied else { return }
+        var next: LogIndex?
         reads.removeAll { request, stage in
-            guard case .confirmed(let index) = stage, index <= applied else { return false }
-            serve(request)
-            return true
+            guard case .confirmed(let index) = stage else { return false }
+            if index <= applied { serve(request) } else { next = min(next ?? .max, index) }
+            return index <= applied
         }
+        lowestConfirmed = next
     }
 
     /// Removes and returns the expired reads. Pass `.max` to get all.
