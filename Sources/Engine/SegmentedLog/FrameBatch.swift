@@ -13,6 +13,12 @@ public struct FrameBatch: Sendable {
     private final class Table: @unchecked Sendable {
         var headers: [FrameHeader] = []
         var positions: [Int] = []
+
+        @inline(never)  // the caller then lends the table
+        func append(_ header: FrameHeader, at position: Int) {
+            headers.append(header)
+            positions.append(position)
+        }
     }
 
     /// The encoded frames.
@@ -93,9 +99,9 @@ public struct FrameBatch: Sendable {
     /// Records a frame that begins at `start`. The frames before it must be in `bytes`.
     private mutating func note(_ next: FrameHeader, at start: Int) {
         guard start > 0 || table != nil else { return }
-        let own = ownTable()
-        own.headers.append(next)
-        own.positions.append(start)
+        if !isKnownUniquelyReferenced(&table) { _ = ownTable() }
+        // Unsafe: there is a table now. Naming it in a variable would retain it for each frame.
+        table.unsafelyUnwrapped.append(next, at: start)
     }
 
     /// Encodes a frame at the end of the batch. Traps if the frame does not continue the batch.
