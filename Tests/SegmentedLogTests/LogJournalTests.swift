@@ -159,7 +159,7 @@ import Testing
         appendsLeft.withLock { $0 = 2 }
         folder.runBackground()
         #expect(folder.journal.statistics.checkpoints == 1 && appendsLeft.withLock { $0 } == 0)
-        #expect(folder.journal.holdsUnsyncedBytes(of: "data/1"))
+        #expect(folder.journal.holdsUnsyncedBytes(of: folder.logs[1]))
         try folder.restartAndCheck()
     }
 

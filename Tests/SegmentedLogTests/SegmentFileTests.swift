@@ -11,7 +11,7 @@ import Testing
     @Test(arguments: 1...5 as ClosedRange<UInt64>) func itReadsWhatWasAppended(seed: UInt64) throws {
         var random = SeededRandom(seed: seed, stream: 0)
         let plain = try SimulatedFileSystem(seed: seed).open("segment", .create)
-        let file = SegmentFile(plain)
+        let file = SegmentFile(plain, stem: "a")
         var model: [UInt8] = []
         for round in 0..<300 {
             let count = 1 + random.below(random.chance(5, in: 100) ? 20_000 : 600)
@@ -34,7 +34,7 @@ import Testing
     @Test func aFailedWriteIsRepeatedBeforeTheNextSync() throws {
         let disk = SimulatedFileSystem(seed: 1)
         let plain = try disk.open("segment", .create)
-        let file = SegmentFile(plain)
+        let file = SegmentFile(plain, stem: "a")
         try file.writeBehind(SyncMarkers([1]), [2, 3], at: 0)
         disk.failNext(operation: .write, reason: .device, pathSuffix: "segment")
         #expect(throws: FileIOError.self) { try file.sync() }

@@ -38,17 +38,16 @@ struct SyncMarkers: Sendable {
 ///
 /// Unchecked: nobody follows its pointers after the write for which they were listed.
 struct WriteBuffers: @unchecked Sendable {
-    private var buffers: [UnsafeRawBufferPointer] = []
+    private(set) var buffers: [UnsafeRawBufferPointer] = []
 
-    /// Returns the buffers that are not empty.
+    /// Puts the buffers that are not empty in place of the last ones.
     mutating func list(
         _ first: UnsafeRawBufferPointer, _ second: UnsafeRawBufferPointer = .init(start: nil, count: 0),
         _ third: UnsafeRawBufferPointer = .init(start: nil, count: 0)
-    ) -> [UnsafeRawBufferPointer] {
+    ) {
         buffers.removeAll(keepingCapacity: true)
         if !first.isEmpty { buffers.append(first) }
         if !second.isEmpty { buffers.append(second) }
         if !third.isEmpty { buffers.append(third) }
-        return buffers
     }
 }

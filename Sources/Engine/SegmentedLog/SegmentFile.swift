@@ -17,10 +17,12 @@ final class SegmentFile: File {
         var end: UInt64 { position + UInt64(bytes.count) }
     }
 
+    /// The segment's path without its suffix.
+    let stem: String
     private let file: any File
     private let waiting: Mutex<Waiting> = Mutex(Waiting())
 
-    init(_ file: any File) { self.file = file }
+    init(_ file: any File, stem: String) { (self.file, self.stem) = (file, stem) }
 
     /// Adds sync markers and frames at the log's end. The caller must make them durable elsewhere, or call ``sync()``.
     func writeBehind(_ markers: SyncMarkers, _ frames: [UInt8], at position: UInt64) throws(FileIOError) {
@@ -45,8 +47,12 @@ final class SegmentFile: File {
 
     /// Writes what waits, and returns the backend's own file, which an I/O batch needs.
     func flushed() throws(FileIOError) -> any File {
-        try waiting.withLock { waiting throws(FileIOError) in try flush(&waiting) }
+        try flush()
         return file
+    }
+
+    private func flush() throws(FileIOError) {
+        try waiting.withLock { waiting throws(FileIOError) in try flush(&waiting) }
     }
 
     /// Also frees the memory, because the log may be idle from now on.
@@ -94,7 +100,8 @@ final class SegmentFile: File {
     func write(_ buffers: [UnsafeRawBufferPointer], at position: UInt64, durability: WriteDurability)
         throws(FileIOError)
     {
-        try flushed().write(buffers, at: position, durability: durability)
+        try flush()
+        try file.write(buffers, at: position, durability: durability)
     }
 
     func sync() throws(FileIOError) { try flushed().sync() }

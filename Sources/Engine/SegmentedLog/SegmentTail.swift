@@ -26,7 +26,7 @@ struct SegmentTail: Sendable {
     private var access: Access
     /// Whether the file has bytes that only the journal makes durable.
     private var isJournaled: Bool = false
-    var buffers: WriteBuffers = WriteBuffers()
+    var listed: WriteBuffers = WriteBuffers()
 
     /// Describes a file of `fileEnd` bytes whose frames end at `end`.
     init(end: UInt64, fileEnd: UInt64, markedIndex: UInt64, mapsFile: Bool = false) {

@@ -14,8 +14,9 @@ extension SegmentedLog {
         if batch.isEmpty { return }
         try mutate { writer throws(SegmentedLogError) in
             let append = try begin(&writer, batch, durability)
-            if !writer.store(append.markers, batch.bytes, at: append.start.position, in: append.start.file) {
-                try write(&writer, append, batch)
+            let file = activeFile
+            if !writer.store(append.markers, batch.bytes, at: append.start.position, in: file) {
+                try write(&writer, append, batch, to: file)
             }
             try finish(&writer, append, batch)
         }
@@ -30,7 +31,7 @@ extension SegmentedLog {
         case writeAndSync
     }
 
-    /// An append that has its space but is not written yet.
+    /// An append that has its space but is not written yet. It holds no reference, so a copy is cheap.
     struct BegunAppend {
         fileprivate(set) var start: Start
         /// The sync markers to write before the batch.
@@ -47,7 +48,10 @@ extension SegmentedLog {
             _ batch: FrameBatch, _ writer: inout SegmentTail, _ body: ([UnsafeRawBufferPointer]) -> Result
         ) -> Result {
             let zeros = UnsafeRawBufferPointer(rebasing: SegmentedLog.zeros[..<zeroCount])
-            return markers.withBytes(before: batch.bytes) { body(writer.buffers.list($0, $1, zeros)) }
+            return markers.withBytes(before: batch.bytes) {
+                writer.listed.list($0, $1, zeros)
+                return body(writer.listed.buffers)
+            }
         }
     }
 
@@ -81,7 +85,7 @@ extension SegmentedLog {
     /// Completes an append after its write: syncs if needed, then makes the batch visible to readers.
     func finish(_ writer: inout SegmentTail, _ append: BegunAppend, _ batch: FrameBatch) throws(SegmentedLogError) {
         if append.completion == .writeAndSync {
-            try onDisk { () throws(FileIOError) in try append.start.file.sync() }
+            try onDisk { () throws(FileIOError) in try activeFile.sync() }
         }
         let framesStart = append.start.position + UInt64(append.markers.byteCount)
         writer.noteWrite(
@@ -158,15 +162,16 @@ extension SegmentedLog {
         writer.withLock { writer in state.withLock { writer.markedIndex >= $0.end.lastIndex } }
     }
 
+    /// The active segment's file. It stays the same while the caller holds the writer lock.
+    var activeFile: SegmentFile { state.withLock { $0.activeFile } }
+
     /// The log's end as one append sees it.
     struct Start {
-        var file: SegmentFile
         var position: UInt64
         var end: LogEnd
         var durableIndex: UInt64
 
-        init(_ state: SegmentList) {
-            file = state.activeFile
+        init(_ state: borrowing SegmentList) {
             position = state.endPosition
             end = state.end
             durableIndex = state.durableIndex
@@ -206,12 +211,12 @@ extension SegmentedLog {
     }
 
     private func write(
-        _ writer: inout SegmentTail, _ append: BegunAppend, _ batch: FrameBatch
+        _ writer: inout SegmentTail, _ append: BegunAppend, _ batch: FrameBatch, to file: SegmentFile
     ) throws(SegmentedLogError) {
         try append.withBuffers(batch, &writer) { buffers in
             Result { () throws(SegmentedLogError) in
                 try onDisk { () throws(FileIOError) in
-                    try append.start.file.write(buffers, at: append.start.position, durability: append.ownDurability)
+                    try file.write(buffers, at: append.start.position, durability: append.ownDurability)
                 }
             }
         }.get()

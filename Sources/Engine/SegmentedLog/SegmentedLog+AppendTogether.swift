@@ -29,6 +29,28 @@ public struct LogAppend: Sendable {
         log.journal === journal && durability == .power && isPending && batch.byteCount <= bytesMax
     }
 
+    // The steps of an append are calls on its place in the array, which lend its log and its batch.
+
+    @inline(never) fileprivate mutating func performAlone() {
+        do throws(SegmentedLogError) { try log.append(batch, durability: durability) } catch { failure = error }
+    }
+
+    @inline(never) fileprivate mutating func writeBehind() {
+        do throws(SegmentedLogError) { record = try log.appendBehind(batch) } catch { failure = error }
+    }
+
+    /// Ends an append that has a record. The log syncs its own file if the journal had no room.
+    @inline(never) fileprivate mutating func finish(isJournaled: Bool) {
+        self.isJournaled = isJournaled
+        guard !isJournaled else { return log.noteDurable(through: batch.lastIndex) }
+        do throws(SegmentedLogError) { try log.sync() } catch { fail(error) }
+    }
+
+    fileprivate mutating func fail(_ error: SegmentedLogError) {
+        log.poison(error)
+        failure = error
+    }
+
     /// Describes an append without performing it.
     public init(_ log: SegmentedLog, _ batch: FrameBatch, durability: WriteDurability) {
         self.log = log
@@ -46,18 +68,11 @@ extension SegmentedLog {
     public static func append(together appends: inout [LogAppend]) {
         for place in appends.indices { appends[place].failure = nil }
         defer { for place in appends.indices { appends[place].record = nil } }
-        if let journal = appends.isEmpty ? nil : appends[0].log.journal, journal.isReady {
+        if !appends.isEmpty, appends[0].log.isJournalReady, let journal = appends[0].log.journal {
             append(&appends, through: journal)
         }
         guard appends.indices.contains(where: { appends[$0].isPending }) else { return }
-        guard appends.count > 1 else {
-            do throws(SegmentedLogError) {
-                try appends[0].log.append(appends[0].batch, durability: appends[0].durability)
-            } catch {
-                appends[0].failure = error
-            }
-            return
-        }
+        guard appends.count > 1 else { return appends[0].performAlone() }
         var operations: [FileOperation] = []
         operations.reserveCapacity(min(appends.count, togetherMax))
         for start in stride(from: 0, to: appends.count, by: togetherMax) {
@@ -76,48 +91,39 @@ extension SegmentedLog {
         // next checkpoint, which spares it a file that grows with each sync.
         guard let first = appends.indices.first(where: { appends[$0].suits(journal, upTo: bytesMax) }),
             (first + 1..<appends.count).contains(where: { appends[$0].suits(journal, upTo: bytesMax) })
-                || journal.holdsUnsyncedBytes(of: appends[first].log.directory)
+                || journal.holdsUnsyncedBytes(of: appends[first].log)
         else { return }
         for place in first..<appends.count where appends[place].suits(journal, upTo: bytesMax) {
-            do throws(SegmentedLogError) {
-                appends[place].record = try appends[place].log.appendBehind(appends[place].batch)
-            } catch {
-                appends[place].failure = error
-            }
+            appends[place].writeBehind()
         }
         let committed = Result { () throws(SegmentedLogError) in
             try onDisk { () throws(FileIOError) in try journal.commit(&appends) }
         }
         for place in first..<appends.count {
             guard case .some = appends[place].record else { continue }
-            let (log, last) = (appends[place].log, appends[place].batch.lastIndex)
-            do throws(SegmentedLogError) {
-                appends[place].isJournaled = try place < committed.get()
-                if appends[place].isJournaled {
-                    log.state.withLock { $0.noteDurable(through: last) }
-                } else {
-                    try log.sync()
-                }
-            } catch {
-                log.poison(error)
-                appends[place].failure = error
+            switch committed {
+            case .success(let end): appends[place].finish(isJournaled: place < end)
+            case .failure(let error): appends[place].fail(error)
             }
         }
     }
 
+    fileprivate func noteDurable(through index: UInt64) { state.withLock { $0.noteDurable(through: index) } }
+
     /// Appends a batch without making it durable, and perhaps without writing it yet.
     /// - Returns: its record for the journal; nil, and nothing is written, if older bytes need a sync of the file.
-    private func appendBehind(_ batch: FrameBatch) throws(SegmentedLogError) -> LogJournal.Record? {
+    fileprivate func appendBehind(_ batch: FrameBatch) throws(SegmentedLogError) -> LogJournal.Record? {
         try mutate { writer throws(SegmentedLogError) in
             let append = try begin(&writer, batch, .process)
             let start = append.start
             guard start.durableIndex == start.end.lastIndex, writer.suitsJournal else { return nil }
+            let file = activeFile
             try onDisk { () throws(FileIOError) in
-                try start.file.writeBehind(append.markers, batch.bytes, at: start.position)
+                try file.writeBehind(append.markers, batch.bytes, at: start.position)
             }
             try finish(&writer, append, batch)
             return LogJournal.Record(
-                file: start.file, stem: state.withLock { $0.segments[$0.segments.count - 1].stem },
+                file: file,
                 written: start.position..<start.position + UInt64(append.markers.byteCount + batch.byteCount),
                 markers: append.markers, isFirst: writer.noteJournaled())
         }
@@ -139,7 +145,7 @@ extension SegmentedLog {
             if appends[first].isPending {
                 try log.mutate { writer throws(SegmentedLogError) in
                     let append = try log.begin(&writer, batch, durability)
-                    let file = try onDisk { () throws(FileIOError) in try append.start.file.flushed() }
+                    let file = try onDisk { () throws(FileIOError) in try log.activeFile.flushed() }
                     isStaged = true
                     let position = operations.count
                     append.withBuffers(batch, &writer) { buffers in

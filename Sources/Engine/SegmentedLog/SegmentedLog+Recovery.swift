@@ -335,7 +335,8 @@ struct LogOpening {
         report.segmentCount = segments.count
         report.byteCount = byteCount
         report.tornTail = torn
-        let state = SegmentList(segments, activeFile: SegmentFile(file), termStarts: report.termStarts)
+        let active = SegmentFile(file, stem: segments[segments.count - 1].stem)
+        let state = SegmentList(segments, activeFile: active, termStarts: report.termStarts)
         return RecoveredLog(state: state, writer: writer, report: report)
     }
 

@@ -43,7 +43,7 @@ extension SegmentedLog {
         let needed = start.position + count
         guard options.reservesSegments, needed > writer.fileEnd else { return }
         let end = max(needed, min(options.segmentBytes, segmentBytesMax))
-        try makingSpace { () throws(FileIOError) in try writer.reserve(upTo: end, in: start.file) }
+        try makingSpace { () throws(FileIOError) in try writer.reserve(upTo: end, in: activeFile) }
     }
 
     // MARK: closing a segment
@@ -130,7 +130,7 @@ extension SegmentedLog {
         writer = SegmentTail(
             end: created.segment.byteCount, fileEnd: created.writer.fileEnd, markedIndex: active.end.lastIndex,
             mapsFile: writer.mapsFile)
-        state.withLock { $0.append(created.segment, file: SegmentFile(created.file)) }
+        state.withLock { $0.append(created.segment, file: SegmentFile(created.file, stem: created.segment.stem)) }
     }
 
     /// Makes the active segment durable and exactly as long as its frames, then writes its index file. May be repeated.

@@ -76,7 +76,9 @@ extension SegmentedLog {
             }
             guard let previous else { return }
             let file = try onDisk { () throws(FileIOError) in try fileSystem.open(previous, .readWrite) }
-            state.withLock { $0.removeLast(continuingIn: SegmentFile(file)) }
+            state.withLock {
+                $0.removeLast(continuingIn: SegmentFile(file, stem: $0.segments[$0.segments.count - 2].stem))
+            }
             try removeFiles(of: segment)
         }
     }
@@ -216,7 +218,9 @@ extension SegmentedLog {
                 throw error
             }
             writer = created.writer
-            state.withLock { $0.reset(to: created.segment, file: SegmentFile(created.file)) }
+            state.withLock {
+                $0.reset(to: created.segment, file: SegmentFile(created.file, stem: created.segment.stem))
+            }
         }
     }
 }

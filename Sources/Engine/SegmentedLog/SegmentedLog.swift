@@ -110,7 +110,8 @@ public final class SegmentedLog: Sendable {
     /// The writer's state behind its lock. It is an object of its own, so that the journal can keep it without the log.
     final class Writer: Sendable {
         private let state: Mutex<SegmentTail>
-        /// The journal's generation when it last listed this log. While that is current, an append skips the lookup.
+        /// The journal's generation when it last listed this log, or 0 if the log has synced its file since. While that
+        /// is current, an append skips the lookup.
         let listedIn: Atomic<UInt64> = Atomic(0)
 
         init(_ state: SegmentTail) { self.state = Mutex(state) }
@@ -129,6 +130,8 @@ public final class SegmentedLog: Sendable {
     let options: Options
     /// Makes small appends durable together with those of other logs.
     package let journal: LogJournal?
+    /// Whether appends may go through the journal.
+    package var isJournalReady: Bool { journal?.isReady == true }
     /// The state of the log when it was opened.
     public let recovery: Recovery
     let state: Mutex<SegmentList>

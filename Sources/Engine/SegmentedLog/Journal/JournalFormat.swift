@@ -131,7 +131,6 @@ struct JournalBatch {
         _ kind: JournalRecord.Kind, path: String, rootBytes: Int, position: UInt64 = 0,
         _ markers: SyncMarkers = SyncMarkers(), _ frames: [UInt8] = []
     ) -> Bool {
-        var path = path
         let (nameBytes, count) = (path.utf8.count - rootBytes, markers.byteCount + frames.count)
         guard JournalRecord.headBytes + nameBytes + count <= memory.count - end else { return false }
         memory.set(kind.rawValue, at: end)
@@ -139,7 +138,8 @@ struct JournalBatch {
         memory.set(UInt32(position), at: end + 8)
         memory.set(UInt32(count), at: end + 12)
         end += JournalRecord.headBytes
-        path.withUTF8 { append(UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer($0)[rootBytes...])) }
+        let name = path.utf8
+        name.span.bytes.withUnsafeBytes { append(UnsafeRawBufferPointer(rebasing: $0[rootBytes...])) }
         markers.withBytes(before: frames) { markers, frames in
             append(markers)
             append(frames)

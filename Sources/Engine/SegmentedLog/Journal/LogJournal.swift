@@ -31,8 +31,6 @@ package final class LogJournal: Sendable {
     /// Where a log's file has taken an append that it has not synced.
     struct Record: Sendable {
         let file: SegmentFile
-        /// The segment's path without its suffix.
-        let stem: String
         /// The file positions of its sync markers and frames.
         let written: Range<UInt64>
         let markers: SyncMarkers
@@ -191,7 +189,11 @@ package final class LogJournal: Sendable {
     var takesLargeAppends: Bool { state.withLock { $0.ring.usedShare } < Self.checkpointShares.upperBound }
 
     /// Whether the next checkpoint has to sync this log anyway.
-    func holdsUnsyncedBytes(of folder: String) -> Bool { state.withLock { $0.current[folder]?.file != nil } }
+    func holdsUnsyncedBytes(of log: SegmentedLog) -> Bool {
+        state.withLock {
+            log.writer.listedIn.load(ordering: .relaxed) == $0.generation || $0.current[log.directory]?.file != nil
+        }
+    }
 
     /// Makes the appends durable that have a record, as far as the journal has room.
     /// - Returns: the position of the first one that it has no room for, or the count.
@@ -231,19 +233,18 @@ package final class LogJournal: Sendable {
         guard let isFirst = append.record?.isFirst else { return }
         defer { assert(state.current[append.log.directory] != nil, "a checkpoint would miss a log") }
         state.statistics.appends += 1
-        let writer = append.log.writer
-        guard writer.listedIn.exchange(state.generation, ordering: .relaxed) != state.generation || isFirst,
+        guard append.log.writer.listedIn.exchange(state.generation, ordering: .relaxed) != state.generation || isFirst,
             let file = append.record?.file, state.current[append.log.directory]?.file !== file
         else { return }
-        state.current[append.log.directory] = Entry(file: file, writer: writer)
+        state.current[append.log.directory] = Entry(file: file, writer: append.log.writer)
     }
 
     /// Returns false if the append has a record that does not fit.
     private func add(_ append: inout LogAppend, to batch: inout JournalBatch) -> Bool {
         guard let record = append.record else { return true }
-        assert(record.stem.hasPrefix(paths.root), "a log lies outside the journal's data folder")
+        assert(record.file.stem.hasPrefix(paths.root), "a log lies outside the journal's data folder")
         return batch.add(
-            .write, path: record.stem, rootBytes: paths.root.utf8.count, position: record.written.lowerBound,
+            .write, path: record.file.stem, rootBytes: paths.root.utf8.count, position: record.written.lowerBound,
             record.markers,
             append.batch.bytes)
     }
@@ -253,17 +254,19 @@ package final class LogJournal: Sendable {
     private func write(
         _ fill: (inout JournalBatch) -> Void, noting note: (inout State) -> Void
     ) throws(FileIOError) -> Bool {
-        try writing.withLock { buffers throws(FileIOError) in
+        try writing.withLock { listed throws(FileIOError) in
             var batch = JournalBatch(in: buffer)
             fill(&batch)
-            let (phase, ring, failure) = state.withLock { ($0.phase, $0.ring, $0.failure) }
-            if let failure { throw failure }
-            guard case .open(let journal) = phase, !batch.isEmpty, let place = ring.place(for: batch.paddedBytes) else {
-                return false
+            let (file, ring) = try state.withLock { state throws(FileIOError) -> ((any File)?, JournalRing) in
+                if let failure = state.failure { throw failure }
+                guard case .open(let journal) = state.phase else { return (nil, state.ring) }
+                return (journal.file, state.ring)
             }
+            guard let file, !batch.isEmpty, let place = ring.place(for: batch.paddedBytes) else { return false }
             let bytes = batch.finish(id: id, sequence: ring.head.sequence)
+            listed.list(bytes)
             try failingForGood { () throws(FileIOError) in
-                try journal.file.write(buffers.list(bytes), at: place, durability: .power)
+                try file.write(listed.buffers, at: place, durability: .power)
             }
             state.withLock { state in
                 assert(state.ring.head.sequence == ring.head.sequence, "two writes of the journal overlap")
@@ -279,7 +282,10 @@ package final class LogJournal: Sendable {
 
     /// The log in this folder has synced its files. When all have, the journal is emptied.
     func noteSynced(_ folder: String) {
-        let wasUnsynced = state.withLock { $0.current[folder]?.file.take() != nil }
+        let wasUnsynced = state.withLock { state in
+            state.current[folder]?.writer.listedIn.store(0, ordering: .relaxed)
+            return state.current[folder]?.file.take() != nil
+        }
         if wasUnsynced { planCheckpoint(if: Self.isIdle) }
     }
 
