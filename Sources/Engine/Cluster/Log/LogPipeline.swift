@@ -215,7 +215,7 @@ final class LogPipeline: LogReader {
         guard isBuilding else { return }
         sequence += 1
         release.sequence = sequence
-        if awaiting.isEmpty { isShared = file.journal?.isReady == true && request?.isSmallAppend == true }
+        if awaiting.isEmpty { isShared = file.isJournalReady && request?.isSmallAppend == true }
         request?.isShared = isShared
         awaiting.append(exchange(&release, with: StorageRelease()))
         if let request = request.take() { requests.append(request) }

@@ -87,7 +87,10 @@ struct LogTail {
         }
     }
 
+    // The reads are inlined, because a call would copy the tail first.
+
     /// The header of an entry that is in memory.
+    @inline(__always)
     func header(at index: LogIndex) -> FrameHeader? {
         guard contains(index) else { return nil }
         let (at, place) = locate(index)
@@ -95,13 +98,16 @@ struct LogTail {
     }
 
     /// An entry that is in memory.
+    @inline(__always)
     func entry(at index: LogIndex) -> CommittedEntry? {
         guard contains(index) else { return nil }
         let (at, place) = locate(index)
-        return CommittedEntry(header: batches[at].header(place), payload: batches[at].payload(place))
+        let batch = batches[at]
+        return CommittedEntry(header: batch.header(place), payload: batch.payload(place))
     }
 
     /// Headers from `from` on, within `maxBytes` unless the first entry is larger; nil when `from` is not in memory.
+    @inline(__always)
     func headers(from: LogIndex, through: LogIndex, maxBytes: Int) -> [EntryHeader]? {
         guard contains(from), let last = lastIndex else { return nil }
         var result: [EntryHeader] = []
@@ -109,7 +115,7 @@ struct LogTail {
         var index = from
         var at = position(of: from)
         while index <= min(through, last) {
-            let header = EntryHeader(batches[at].header(Int(index - batches[at].firstIndex)))
+            let header = EntryHeader(batches[at].header(Int(index - start(ofBatch: at))))
             bytes += Int(header.byteCount)
             if !result.isEmpty, bytes > maxBytes { break }
             result.append(header)
@@ -139,12 +145,18 @@ struct LogTail {
     }
 
     /// The position of the batch that holds `index`, and the entry's position in that batch.
+    @inline(__always)
     private func locate(_ index: LogIndex) -> (batch: Int, frame: Int) {
         let at = position(of: index)
-        return (at, Int(index - batches[at].firstIndex))
+        return (at, Int(index - start(ofBatch: at)))
     }
 
+    /// The first index of a batch that is in memory.
+    @inline(__always)
+    private func start(ofBatch at: Int) -> LogIndex { at > head ? ends[at - 1] + 1 : firstIndex ?? 0 }
+
     /// Position of the batch that holds `index`. O(log n).
+    @inline(__always)
     private func position(of index: LogIndex) -> Int {
         var low = head
         var high = batches.count - 1
