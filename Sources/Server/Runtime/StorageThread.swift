@@ -137,11 +137,10 @@ final class StorageThread: @unchecked Sendable {
                 .slowSync, "a write of \(pass.logCount) logs with its sync took \(taken / 1_000_000) ms")
         }
         measured(taken, syncs)
-        writer.report(pass) { batch, peer in
+        writer.report(pass, writtenAt: start + taken) { batch, peer in
             transport.withLock { $0 }?.send(batch, lane: .control, to: peer)
-        } receive: { (receipt: consuming StorageReceipt) in
-            receipt.writtenAt = start + taken
-            events.append(.stored(receipt))
+        } receive: {
+            events.append(.stored($0))
         }
         inbox.deliver(draining: &events, lane: .control)
         return taken

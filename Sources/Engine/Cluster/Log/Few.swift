@@ -27,6 +27,16 @@ enum Few<Element: Sendable>: RandomAccessCollection, Sendable {
         }
     }
 
+    /// Moves the elements into `body` in order, and leaves the list empty.
+    @inline(__always)
+    mutating func moveEach(_ body: (consuming Element) -> Void) {
+        switch exchange(&self, with: .empty) {
+        case .empty: break
+        case .one(let only): body(only)
+        case .many(var all): all.moveEach(body)
+        }
+    }
+
     mutating func append(_ element: consuming Element) {
         switch exchange(&self, with: .empty) {
         case .empty: self = .one(element)

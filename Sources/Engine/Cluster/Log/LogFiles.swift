@@ -16,6 +16,7 @@ final class LogFiles: Sendable {
     }
 
     /// Records a new segment after an append, before its entries are acknowledged.
+    @inline(never)  // the caller then retains only this object, and not each of its files
     func recordNewSegment(after durability: WriteDurability) throws(SegmentedLogError) {
         // A synced append also makes all earlier entries durable.
         if durability == .power { try hardStateFile.noteSynced() }

@@ -113,13 +113,25 @@ public struct StorageRequest: Sendable {
     }
 
     /// Performs every step before the append, and removes and returns the entries to append.
-    mutating func prepare() throws -> FrameBatch {
+    mutating func prepare() throws -> LogAppend? {
         if !holdsOnlyEntries { try performStepsBeforeEntries() }
-        if durability == .process, !batches.isEmpty { try hardStateFile.noteUnsynced() }
-        let (taken, byteCount) = (exchange(&batches, with: .empty), exchange(&frameBytes, with: 0))
-        if case .one(let only) = taken { return only }
+        guard frameBytes > 0 else { return nil }
+        if durability == .process { try hardStateFile.noteUnsynced() }
+        return LogAppend(log, removeFrames(), durability: durability)
+    }
+
+    private mutating func removeFrames() -> FrameBatch {
+        let byteCount = exchange(&frameBytes, with: 0)
+        switch exchange(&batches, with: .empty) {
+        case .empty: return FrameBatch()
+        case .one(let only): return only
+        case .many(let parts): return Self.join(parts, byteCount: byteCount)
+        }
+    }
+
+    private static func join(_ parts: [FrameBatch], byteCount: Int) -> FrameBatch {
         var all = FrameBatch()
-        for batch in taken {
+        for batch in parts {
             all.append(contentsOf: batch)
             if all.byteCount < byteCount { all.reserveCapacity(bytes: byteCount) }
         }
@@ -201,17 +213,10 @@ public struct StorageReceipt: Sendable {
     var answers: [Message] = []
     /// Bytes that the log writer sent to each peer on the host's behalf.
     var bytesSent: Few<(peer: NodeID, count: Int)> = .empty
-    private var expectation: ReceiptExpectation?
+    private let expectation: ReceiptExpectation?
 
     /// Whether the receipt must wake a sleeping host.
     var isExpected: Bool { expectation?.isUrgent.load(ordering: .relaxed) ?? true }
-
-    /// The receipt for a request that has succeeded, without its answers.
-    @inline(__always)
-    init(of request: borrowing StorageRequest) {
-        self.init(group: request.group, sequence: request.sequence, failure: nil)
-        expectation = request.files.expectation
-    }
 
     /// Removes the messages that waited for these writes and encodes them by peer.
     ///
@@ -226,14 +231,14 @@ public struct StorageReceipt: Sendable {
         return batches
     }
 
-    init(group: GroupID, sequence: UInt64, failure: String?) {
-        self.group = group
-        self.sequence = sequence
-        self.failure = failure
+    /// The receipt for requests that have succeeded, without their answers.
+    init(group: GroupID, sequence: UInt64, expectation: ReceiptExpectation?) {
+        (self.group, self.sequence, self.expectation) = (group, sequence, expectation)
     }
 
     init(group: GroupID, sequence: UInt64, failed error: any Error) {
-        self.init(group: group, sequence: sequence, failure: "\(error)")
+        self.init(group: group, sequence: sequence, expectation: nil)
+        failure = "\(error)"
         scope = FailureScope(running: error)
     }
 }

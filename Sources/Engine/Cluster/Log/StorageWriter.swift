@@ -153,13 +153,14 @@ package struct StorageWriter {
         for number in pass.runs {
             let place = runs[number].place
             syncs += requests[place].syncCount
-            receipts.append(StorageReceipt(of: requests[place]))
+            receipts.append(
+                StorageReceipt(
+                    group: requests[place].group, sequence: requests[place].sequence,
+                    expectation: requests[place].files.expectation))
             do {
-                let frames = try requests[place].prepare()
-                guard !frames.isEmpty else { continue }
+                guard let append = try requests[place].prepare() else { continue }
                 runs[number].append = appends.count
-                appends.append(
-                    LogAppend(requests[place].files.log, consume frames, durability: requests[place].durability))
+                appends.append(append)
             } catch {
                 fail(receipts.count - 1, error)
             }
@@ -194,13 +195,18 @@ package struct StorageWriter {
     }
 
     /// Hands over the messages that have waited for a pass, and then its receipts.
-    /// - Parameter send: must use the control lane. That saves the messages a trip through the host.
+    /// - Parameters:
+    ///   - writtenAt: see ``StorageReceipt/writtenAt``.
+    ///   - send: must use the control lane. That saves the messages a trip through the host.
     package mutating func report(
-        _ pass: Pass, send: (PeerBatch, NodeID) -> Void, receive: (consuming StorageReceipt) -> Void
+        _ pass: Pass, writtenAt: UInt64? = nil, send: (PeerBatch, NodeID) -> Void,
+        receive: (consuming StorageReceipt) -> Void
     ) {
         for (position, number) in pass.runs.enumerated() {
+            receipts[position].writtenAt = writtenAt
             guard case .none = receipts[position].failure else { continue }
-            for answer in requests[runs[number].place].answers { answers.add(answer, for: &receipts[position]) }
+            var waiting = exchange(&requests[runs[number].place].answers, with: .empty)
+            waiting.moveEach { answers.add($0, for: &receipts[position]) }
         }
         answers.drain(send)
         receipts.moveEach(receive)
