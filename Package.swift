@@ -167,13 +167,13 @@ let package = Package(
         .target(
             name: "CLua", path: "Sources/Server/CLua", cSettings: [.define("_GNU_SOURCE")],
             linkerSettings: [.linkedLibrary("lua5.1-cjson"), .linkedLibrary("lua5.1")]),
+        .systemLibrary(name: "CLinux", path: "Sources/Server/CLinux"),
         .target(name: "CSwiftRuntime", path: "Sources/Server/CSwiftRuntime"),
         .target(name: "CEngine", path: "Sources/Engine/CEngine", cSettings: [.define("_GNU_SOURCE")]),
         .target(name: "CBuildInfo", cSettings: [.define("STRATA_COMMIT", to: "\"\(commit)\"")]),
         .target(name: "BuildInfo", dependencies: ["CBuildInfo"], swiftSettings: settings),
         .target(name: "CEmbeddedFiles"),
         .target(name: "EmbeddedFiles", dependencies: ["CEmbeddedFiles"], swiftSettings: settings),
-
         module("Base", in: "", ["CEngine"]),
         disk("FileIO"),
         disk("PosixIO", ["Base", "FileIO"]),
@@ -227,9 +227,9 @@ let package = Package(
         part(
             "FrontEndKit", in: "Server/FrontEnd",
             [
-                "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "KeyValue", "PosixIO", "Raft", "Records",
-                "ServerConfig", "Telemetry", "UserInput", embeddedNIO, grpcCore, httpTypes, lifecycle, logging, system,
-                tracing,
+                "AccessControl", "Base", "Broker", "BuildInfo", "CLinux", "Cluster", "KeyValue", "PosixIO", "Raft",
+                "Records", "ServerConfig", "Telemetry", "UserInput", embeddedNIO, grpcCore, httpTypes, lifecycle,
+                logging, system, tracing,
             ] + nio + tls + cryptography),
         part(
             "PeerNetworking", in: "Server/PeerTransport",

@@ -12,14 +12,12 @@ package final class WorkerThread: Sendable {
     /// threads that they start inherit it.
     package static let bulkNiceness: Int32 = 10
 
-    private static let stackBytes = 1 << 20
-
     /// Starts the thread.
     /// - Parameters:
     ///   - name: as `top -H`, `perf` and `/proc/<pid>/task/*/comm` show it; the kernel keeps the first 15 bytes.
     ///   - niceness: of this thread alone, as in nice(2): Linux counts it per thread. Applied only if above 0.
     @discardableResult
-    package init(name: String, niceness: Int32 = 0, _ body: @escaping @Sendable () -> Void) {
+    package init(name: String, niceness: Int32 = 0, stackBytes: Int = 1 << 20, _ body: @escaping @Sendable () -> Void) {
         let end = end
         let start = Unmanaged.passRetained(
             ThreadStart {
@@ -31,7 +29,7 @@ package final class WorkerThread: Sendable {
             })
         var attributes = pthread_attr_t()
         pthread_attr_init(&attributes)
-        pthread_attr_setstacksize(&attributes, Self.stackBytes)
+        pthread_attr_setstacksize(&attributes, stackBytes)
         pthread_attr_setdetachstate(&attributes, Int32(PTHREAD_CREATE_DETACHED))
         var thread = pthread_t()
         let code = pthread_create(

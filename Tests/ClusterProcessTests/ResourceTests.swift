@@ -18,9 +18,9 @@ extension ProcessTests {
             #expect(try node.metric("strata_store_memory_budget_bytes") == storeBytes)
             let id = try #require(node.program?.identifier)
             let names = try Program.shell("cat /proc/\(id)/task/*/comm", folder: node.folder).output
-            // RESP has the first kind of loops. gRPC and HTTP each have a group of the second.
-            for (kind, groups) in [("NIO-SGLTN-", 1), ("NIO-ELT-", 2)] {
-                #expect(names.split(separator: "\n").count { $0.hasPrefix(kind) } == groups * threads, "\(kind)")
+            // The last are the loops of HTTP.
+            for kind in ["strata-resp-", "strata-rpc-", "NIO-SGLTN-"] {
+                #expect(names.split(separator: "\n").count { $0.hasPrefix(kind) } == threads, "\(kind)")
             }
         }
 
@@ -55,8 +55,9 @@ extension ProcessTests {
             try node.put("a", "b")
             let id = try #require(node.program?.identifier)
             let names = try Program.shell("cat /proc/\(id)/task/*/comm", folder: node.folder).output
-            let loops = names.split(separator: "\n").filter { $0.hasPrefix("NIO-") }
-            let sizes = Dictionary(grouping: loops) { $0.prefix { $0 != "#" } }.values.map(\.count).sorted()
+            let sizes = ["strata-resp-", "strata-rpc-", "NIO-"].map { kind in
+                names.split(separator: "\n").count { $0.hasPrefix(kind) }
+            }
             let processors = ResourceLimits.own.processors
             #expect(sizes == (processors == 1 ? [1, 1, 1] : [processors - 1, processors - 1, processors]))
         }

@@ -49,7 +49,7 @@ struct NodeStack {
         if runtimeOptions.transport == .tcp, hasPeers {
             let listener = try await TCPPeerListener(
                 host: configuration.address.host, port: configuration.peerPort, directory: directory,
-                inbox: runtime.inbox, connections: connections, group: PeerLoops.group, logger: logger)
+                inbox: runtime.inbox, connections: connections, group: PeerLoops.incoming, logger: logger)
             directory.tcpAddress =
                 configuration.advertised.addresses[.peers] ?? ListenAddress(host: "", port: listener.port)
             listeners.append(listener)
@@ -60,7 +60,7 @@ struct NodeStack {
         ) { fatal.fail(.refused($0)) }
         let resp = configuration.resp.map { address in
             let listener = RESPListener(
-                address: address, layer: layer, status: gate, group: MultiThreadedEventLoopGroup.singleton,
+                address: address, layer: layer, status: gate, group: Self.respLoops,
                 requests: metrics.requests, diagnostics: runtime.inbox.diagnostics, connections: connections,
                 authenticator: authenticator, logger: logger)
             return LateListener(delay: isRejoining ? LateListener.standardDelay : .zero) {
@@ -91,6 +91,8 @@ struct NodeStack {
         self.services = services
     }
 
+    private static let respLoops: SocketLoopGroup = SocketLoopGroup(name: "strata-resp")
+
     /// The request layer. Only the loops of RESP may sync the log, because the others answer probes.
     private static func layer(
         _ configuration: ServerConfiguration, _ gate: ServiceGate, _ metrics: NodeMetrics,
@@ -99,7 +101,7 @@ struct NodeStack {
         let respSyncs = configuration.loopSyncs && configuration.resp != nil && !hasPeers
         return RequestLayer(
             timer: metrics.requests.stages, output: connections.output,
-            syncingLoops: respSyncs ? MultiThreadedEventLoopGroup.singleton : nil, store: gate.keyValue)
+            syncingLoops: respSyncs ? respLoops : nil, store: gate.keyValue)
     }
 
     /// etcd's API, which both the gRPC and the HTTP listener serve.
@@ -136,7 +138,7 @@ struct NodeStack {
         let users = UserRoutes(service: gate.handle { $0.access }, authenticator: authenticator, bootstrapToken: token)
         // Like the other groups of loops, it runs until the process ends.
         let loops =
-            configuration.httpThreads == configuration.threads && layer.syncingLoops == nil
+            configuration.httpThreads == configuration.threads
             ? .singleton : MultiThreadedEventLoopGroup(numberOfThreads: configuration.httpThreads)
         let server = HTTPServer(
             address: address, layer: layer, node: gate, hashes: gate.handle { $0.stateHash }, cluster: gate,

@@ -87,7 +87,7 @@ final class RESPConnection: StreamHandler {
 
 extension RESPConnection {
     /// Input reaches a pass only if one of its commands closes the channel.
-    func receive(_ bytes: ByteBuffer) { if !isParsing { parser.append(bytes) } }
+    func take(_ bytes: ByteBuffer) { if flow.admit(bytes), !isParsing { parser.append(bytes) } }
 
     var takesInput: Bool { intake == .open }
     var isAnswered: Bool { answers.count == 0 }
@@ -98,7 +98,7 @@ extension RESPConnection {
 
     func flowChanged(to stage: ConnectionFlow.Stage) {
         if stage == .open {
-            flow.sendDirectly()
+            flow.bypassPipeline(to: self)
             flow.adoptMeter()
         }
         guard stage == .flushing || stage == .closed else { return }

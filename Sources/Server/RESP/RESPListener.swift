@@ -2,7 +2,7 @@
 package import Cluster
 package import FrontEndKit
 package import Logging
-package import NIOCore
+import NIOCore
 package import ServerConfig
 import ServiceLifecycle
 
@@ -10,7 +10,7 @@ package struct RESPListener: Sendable {
     private let address: ListenAddress
     private let layer: RequestLayer
     private let status: any NodeStatusService
-    private let group: any EventLoopGroup
+    private let group: SocketLoopGroup
     private let requests: RequestMetrics
     private let diagnostics: Diagnostics
     private let connections: ConnectionGate
@@ -18,7 +18,7 @@ package struct RESPListener: Sendable {
     private let logger: Logger
 
     package init(
-        address: ListenAddress, layer: RequestLayer, status: any NodeStatusService, group: any EventLoopGroup,
+        address: ListenAddress, layer: RequestLayer, status: any NodeStatusService, group: SocketLoopGroup,
         requests: RequestMetrics, diagnostics: Diagnostics, connections: ConnectionGate = ConnectionGate(),
         authenticator: Authenticator, logger: Logger
     ) {

@@ -3,7 +3,6 @@
 import Cluster
 import FrontEndKit
 import NIOCore
-import NIOPosix
 import ServerConfig
 
 /// A running RESP front end.
@@ -33,7 +32,7 @@ final class RESPServer: Sendable {
     /// `gate` applies the shared connection limits and TLS; `diagnostics` receives accept failures.
     /// - Throws: `CommandError` with a sentence that names the address, when it can't be bound.
     static func start(
-        host: String, port: Int, group: any EventLoopGroup, layer: RequestLayer,
+        host: String, port: Int, group: SocketLoopGroup, layer: RequestLayer,
         status: any NodeStatusService, connectionsMax: Int = RESPLimits.connectionsMax,
         requests: RequestMetrics = RequestMetrics(),
         diagnostics: Diagnostics = Diagnostics(), gate: ConnectionGate = ConnectionGate(),
@@ -44,35 +43,28 @@ final class RESPServer: Sendable {
         let information = RESPInformation(
             node: status, metrics: requests, connectionsMax: connectionsMax)
         let scripts = ScriptEngine(cursors: RESPCursors(memory: gate.memory), memory: gate.memory)
-        let bootstrap = ServerBootstrap(group: group)
-            .serverChannelOption(.backlog, value: 1024)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer {
-                AcceptPause.install(on: $0, listener: "RESP", diagnostics: diagnostics)
-            }
-            .childChannelOption(.socketOption(.so_keepalive), value: 1)
-            .childChannelOption(.allowRemoteHalfClosure, value: true)
-            .childChannelOption(
-                .writeBufferWaterMark,
-                value: .init(low: RESPLimits.outputBytesMax / 4, high: RESPLimits.outputBytesMax)
+        let setUp: ListeningChannel.SetUp = { channel in
+            let options = channel.syncOptions
+            try options?.setOption(.socketOption(.so_keepalive), value: 1)
+            try options?.setOption(.allowRemoteHalfClosure, value: true)
+            try options?.setOption(
+                .writeBufferWaterMark, value: .init(low: RESPLimits.outputBytesMax / 4, high: RESPLimits.outputBytesMax)
             )
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    guard connections.admit(channel) else {
-                        try gate.accept(channel, on: .resp)
-                        let refusal = LastWords("-ERR max number of clients reached\r\n")
-                        return try channel.pipeline.syncOperations.addHandler(refusal)
-                    }
-                    try ConnectionMeter.install(on: channel, requests.resp)
-                    try gate.accept(channel, on: .resp)
-                    try channel.pipeline.syncOperations.addHandler(
-                        RESPConnection(
-                            requests: layer.requests(on: channel.eventLoop), information: information, scripts: scripts,
-                            id: connections.nextID(), operations: operations, authenticator: authenticator))
-                }
+            guard connections.admit(channel) else {
+                try gate.accept(channel, on: .resp)
+                let refusal = LastWords("-ERR max number of clients reached\r\n")
+                return try channel.pipeline.syncOperations.addHandler(refusal)
             }
+            try ConnectionMeter.install(on: channel, requests.resp)
+            try gate.accept(channel, on: .resp)
+            try channel.pipeline.syncOperations.addHandler(
+                RESPConnection(
+                    requests: layer.requests(on: channel.eventLoop), information: information, scripts: scripts,
+                    id: connections.nextID(), operations: operations, authenticator: authenticator))
+        }
         do {
-            let listener = try await bootstrap.bind(host: host, port: port).get()
+            let listener = try await ListeningChannel.bind(
+                host: host, port: port, on: group, name: "RESP", diagnostics: diagnostics, setUp: setUp)
             return RESPServer(listener: listener, connections: connections, scripts: scripts)
         } catch {
             throw ListenAddress(host: host, port: port).unusable(by: "RESP", because: error, option: "--resp")

@@ -186,7 +186,8 @@ final class CaseClient {
                 })
         case .kafka:
             try ConnectionMeter.install(on: channel, ConnectionMetrics())
-            try kafkaServer(store, authenticator).serve(accepted, on: channel, executor: EventLoopExecutor(.singleton))
+            try kafkaServer(store, authenticator).serve(
+                accepted, on: channel, executor: EventLoopExecutor(SocketLoopGroup.ofTests))
         }
         return accepted
     }

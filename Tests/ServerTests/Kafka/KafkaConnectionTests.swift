@@ -76,7 +76,7 @@ private final class Socket: ChannelOutboundHandler {
 private func attach(_ server: KafkaServer, to channel: any Channel) throws {
     try ConnectionMeter.install(on: channel, ConnectionMetrics())
     let accepted = try server.authenticator.connections.accept(channel, on: .grpc)
-    try server.serve(accepted, on: channel, executor: EventLoopExecutor(.singleton))
+    try server.serve(accepted, on: channel, executor: EventLoopExecutor(SocketLoopGroup.ofTests))
 }
 
 private func frame(_ request: some KafkaRequest, _ id: Int, version: Int16 = 3) throws -> ByteBuffer {

@@ -113,7 +113,7 @@ import Testing
 
     private func overRESP(_ store: FakeStore, _ authenticator: Authenticator) async throws -> [Verdict] {
         let server = try await RESPServer.start(
-            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, layer: store.layer,
+            host: "127.0.0.1", port: 0, group: .ofTests, layer: store.layer,
             status: FakeNode(), authenticator: authenticator)
         var verdicts: [Verdict] = []
         for each in Self.cases {

@@ -63,7 +63,7 @@ import X509
         let own = try directory(of: members[0], certifiedAs: "a")
         let listener = try await TCPPeerListener(
             host: "127.0.0.1", port: 0, directory: own, inbox: inbox,
-            connections: ConnectionGate(certificates: own.certificates, isSecured: true), group: loop,
+            connections: ConnectionGate(certificates: own.certificates, isSecured: true), group: .ofTests,
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         // A listener whose task is cancelled closes its port.
         defer { Task { try await listener.run() }.cancel() }

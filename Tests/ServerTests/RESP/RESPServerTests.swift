@@ -19,7 +19,7 @@ import Testing
         _ store: FakeStore = FakeStore(), _ body: (Int, FakeStore) async throws -> Void
     ) async throws {
         let server = try await RESPServer.start(
-            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, layer: store.layer,
+            host: "127.0.0.1", port: 0, group: .ofTests, layer: store.layer,
             status: FakeNode(), authenticator: .off)
         do {
             try await body(server.port, store)
@@ -40,7 +40,7 @@ import Testing
 
     /// Returns when every event loop has had turns in which to read and carry out what is in its sockets.
     private static func letTheEventLoopsTurn() async throws {
-        for loop in MultiThreadedEventLoopGroup.singleton.makeIterator() {
+        for loop in SocketLoopGroup.ofTests.makeIterator() {
             for _ in 0..<10 { try await loop.submit {}.get() }
         }
     }
@@ -270,7 +270,7 @@ import Testing
 
     @Test func aConnectionTooManyIsToldSo() async throws {
         let server = try await RESPServer.start(
-            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, layer: FakeStore().layer,
+            host: "127.0.0.1", port: 0, group: .ofTests, layer: FakeStore().layer,
             status: FakeNode(), connectionsMax: 1, authenticator: .off)
         let first = try LoopbackClient(port: server.port)
         try await first.send("PING\r\n")
@@ -405,7 +405,7 @@ import Testing
         let (store, requests) = (FakeStore(), RequestMetrics())
         store.fail("busy", with: .unavailable("try again"))
         let server = try await RESPServer.start(
-            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, layer: store.layer,
+            host: "127.0.0.1", port: 0, group: .ofTests, layer: store.layer,
             status: FakeNode(), requests: requests, authenticator: .off)
         let client = try LoopbackClient(port: server.port)
         let (question, answer) = ("SET k v\r\nGET k\r\nGET\r\nPING\r\nSET busy v\r\n", "+OK\r\n$1\r\nv\r\n-ERR")
@@ -434,7 +434,7 @@ import Testing
     @Test func closingAnswersWhatIsInFlight() async throws {
         let store = FakeStore(writeMilliseconds: 30)
         let server = try await RESPServer.start(
-            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, layer: store.layer,
+            host: "127.0.0.1", port: 0, group: .ofTests, layer: store.layer,
             status: FakeNode(), authenticator: .off)
         let client = try LoopbackClient(port: server.port)
         try await client.send("SET k v\r\n")
@@ -447,7 +447,7 @@ import Testing
         try await withServer { port, store in
             let error = await #expect(throws: CommandError.self) {
                 _ = try await RESPServer.start(
-                    host: "127.0.0.1", port: port, group: MultiThreadedEventLoopGroup.singleton, layer: store.layer,
+                    host: "127.0.0.1", port: port, group: .ofTests, layer: store.layer,
                     status: FakeNode(), authenticator: .off)
             }
             #expect(error?.description.contains("127.0.0.1:\(port)") == true)

@@ -46,7 +46,7 @@ import Testing
     @Test func pipelinedCommandsAreJudgedInOrder() async throws {
         let (users, store) = (try await FakeUsers(), FakeStore())
         let server = try await RESPServer.start(
-            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, layer: store.layer,
+            host: "127.0.0.1", port: 0, group: .ofTests, layer: store.layer,
             status: FakeNode(), authenticator: users.authenticator())
         let steps = [
             ("HELLO 3", "-NOAUTH"), ("AUTH ada guess", "-WRONGPASS"), ("SET a/0 x", "-NOAUTH"),

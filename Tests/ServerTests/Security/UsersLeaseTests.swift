@@ -73,7 +73,7 @@ private final class Majority: Sendable {
         let users = try await FakeUsers()
         store.set("a/0", [1])
         let server = try await RESPServer.start(
-            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, layer: store.layer,
+            host: "127.0.0.1", port: 0, group: .ofTests, layer: store.layer,
             status: FakeNode(), authenticator: users.authenticator(lease: majority.lease()))
         majority.cut()
         let client = try LoopbackClient(port: server.port)

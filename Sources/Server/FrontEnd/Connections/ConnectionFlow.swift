@@ -107,7 +107,7 @@ package final class ConnectionFlow {
     /// The context's channel. It is kept because asking the context for it is slow.
     package private(set) var channel: (any Channel)?
     /// Nil unless the protocol has asked for it, and nothing stands between the protocol and the socket.
-    private var direct: DirectOutput?
+    private var direct: SocketChannel?
     /// Nil while the meter is in the pipeline.
     private var meter: ConnectionMeter?
     /// Nil once closed, which breaks the cycle.
@@ -173,15 +173,14 @@ package final class ConnectionFlow {
         owner?.flowChanged(to: .open)
     }
 
-    /// Lets ``send(_:isAwaited:)`` pass the pipeline by, if there is no TLS. No handler below the protocol may change
-    /// its output.
-    package func sendDirectly() {
-        if gate.certificates == nil, let channel { direct = DirectOutput(channel) }
+    /// Lets input and ``send(_:isAwaited:)`` pass the pipeline by, if there is no TLS.
+    package func bypassPipeline(to reader: any SocketReader) {
+        direct = channel.flatMap { gate.bypassPipeline(of: $0, to: reader) }
     }
 
-    /// Takes the connection's meter out of the pipeline. Call it after ``sendDirectly()``, and before any input.
+    /// Takes the connection's meter out of a pipeline that is not passed by. Call it before any input.
     package func adoptMeter() {
-        guard let pipeline = channel?.pipeline.syncOperations else { return }
+        guard direct == nil, let pipeline = channel?.pipeline.syncOperations else { return }
         meter = try? pipeline.handler(type: ConnectionMeter.self)
         if let meter { pipeline.removeHandler(meter, promise: nil) }
     }
@@ -194,6 +193,7 @@ package final class ConnectionFlow {
         readAhead.take()?.close()
         unsent.change(by: -unsent.count)
         unwritten.change(by: -unwritten.count)
+        direct?.bypassPipeline(to: nil)
         (context, channel, direct) = (nil, nil, nil)
         enter(.closed)
         owner = nil
@@ -297,6 +297,7 @@ extension ConnectionFlow {
     /// Returns false if the protocol has left the pipeline.
     func insertBeforeParser(_ handler: ReadAhead) -> Bool {
         guard let parser = owner?.parsingHandler, let pipeline = channel?.pipeline.syncOperations else { return false }
+        direct?.bypassPipeline(to: nil)
         // The meter must see the input as it arrives.
         if let meter = meter.take() { try? pipeline.addHandler(meter, position: .before(parser)) }
         return (try? pipeline.addHandler(handler, position: .before(parser))) != nil
@@ -305,7 +306,7 @@ extension ConnectionFlow {
     func noteOverflow() { gate.count(.slowReader) }
 
     /// Counts input, and returns whether it is in time to be served.
-    func admit(_ bytes: ByteBuffer) -> Bool {
+    package func admit(_ bytes: ByteBuffer) -> Bool {
         meter?.countReceived(bytes)
         guard stage != .open else { return true }
         discard(bytes: bytes.readableBytes)
@@ -329,7 +330,7 @@ extension ConnectionFlow {
 
     package func noteWritability() {
         isWritable =
-            direct?.mayBeQueued == false || channel?.isWritable == true && !(hasBacklog && gate.output.isHalfSpent)
+            direct?.isDrained == true || channel?.isWritable == true && !(hasBacklog && gate.output.isHalfSpent)
     }
 
     /// From now on, cuts a client that sends one request for too long, or that is idle for too long. A connection
@@ -350,8 +351,9 @@ extension ConnectionFlow {
 
     private func releaseBuffers() {
         owner?.releaseBuffers()
-        // An accepted socket keeps a receive buffer for each read of a turn. An option fails only once it is closed.
-        guard channel?.parent != nil, let options = channel?.syncOptions,
+        // An accepted socket keeps spare receive buffers, unless it reads once in a pass. An option fails only once it
+        // is closed.
+        guard channel is SocketChannel || channel?.parent != nil, let options = channel?.syncOptions,
             let reads = try? options.getOption(.maxMessagesPerRead)
         else { return }
         for count in [1, reads] { try? options.setOption(.maxMessagesPerRead, value: count) }
@@ -370,7 +372,6 @@ extension ConnectionFlow {
     /// - Parameter isAwaited: whether ``end()`` and ``isFlushed`` wait for it. The last write must be.
     package func write(_ data: NIOAny, bytes: Int, isAwaited: Bool = false, promise: EventLoopPromise<Void>? = nil) {
         guard let context else { return promise?.fail(ChannelError.ioOnClosedChannel) ?? () }
-        direct?.noteQueued()
         meter?.countSent(data)
         uncountedBytes += bytes
         guard isAwaited || uncountedBytes >= Self.uncountedBytesMax else {
@@ -387,17 +388,19 @@ extension ConnectionFlow {
     /// Writes and flushes.
     /// - Parameter isAwaited: as for a write, if the socket does not take all bytes at once.
     package func send(_ bytes: ByteBuffer, isAwaited: Bool = false) {
-        guard let channel else { return }
-        let sent = direct?.send(bytes, on: channel) ?? 0
-        guard sent < bytes.readableBytes else { return }
+        let sent = sendAtOnce(bytes) ?? 0
+        guard sent < bytes.readableBytes, stage != .closed else { return }
         var rest = bytes
         rest.moveReaderIndex(forwardBy: sent)
         write(NIOAny(rest), bytes: rest.unsentBytes, isAwaited: isAwaited)
         flush()
     }
 
-    /// Sends what the socket takes now, and keeps nothing. Returns the bytes taken; nil without ``sendDirectly()``.
-    package func sendAtOnce(_ bytes: ByteBuffer) -> Int? { channel.flatMap { direct?.send(bytes, on: $0) } }
+    /// Sends what the socket takes now, and keeps nothing. Returns the bytes taken; nil if the pipeline is needed.
+    package func sendAtOnce(_ bytes: ByteBuffer) -> Int? {
+        // Unmanaged: the call runs no handler, so the flow keeps the socket.
+        direct.map(Unmanaged.passUnretained)?._withUnsafeGuaranteedRef { $0.sendAtOnce(bytes) }
+    }
 
     package func flush() {
         context?.flush()

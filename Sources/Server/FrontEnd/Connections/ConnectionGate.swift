@@ -78,19 +78,30 @@ package final class ConnectionGate: Sendable {
         return connection
     }
 
+    /// Gives the input of a connection without TLS straight to its last handler. Returns the socket if it does so.
+    @discardableResult
+    package func bypassPipeline(of channel: any Channel, to reader: any SocketReader) -> SocketChannel? {
+        guard certificates == nil, let socket = channel as? SocketChannel else { return nil }
+        let pipeline = channel.pipeline.syncOperations
+        // A connection that is refused has a barrier.
+        guard (try? pipeline.context(handlerType: HandshakeBarrier.self)) == nil else { return nil }
+        socket.bypassPipeline(to: reader, meter: try? pipeline.handler(type: ConnectionMeter.self))
+        return socket
+    }
+
     /// What an idle connection holds: its channel and handlers, and for HTTP also Hummingbird's task.
     private func stateBytes(on listener: Advertised.Listener) -> Int {
         (listener == .http ? 16 << 10 : 8 << 10) + (certificates == nil ? 0 : Self.tlsBytes)
     }
 
     /// Bounds what a connection holds outside of the budgets. Linux would grow its socket's buffers to megabytes, and
-    /// control groups of version 2 count them. NIO would read 256 KiB before the budget is asked.
+    /// control groups of version 2 count them. A channel would read 256 KiB before the budget is asked.
     private func shrinkBuffers(of channel: any Channel) {
-        guard let socket = channel as? any SocketOptionProvider, let options = channel.syncOptions else { return }
-        let bytes = CInt(max(ConnectionLimits.socketBytesMin, memory.totalBytes / ConnectionLimits.socketShares))
-        // An option fails only on a channel that is closed already. Unsafe only by name: both take an `int`.
+        guard let options = channel.syncOptions else { return }
+        let bytes = max(ConnectionLimits.socketBytesMin, memory.totalBytes / ConnectionLimits.socketShares)
+        // An option fails only on a channel that is closed already.
         for name in [NIOBSDSocket.Option.so_rcvbuf, .so_sndbuf] {
-            _ = socket.unsafeSetSocketOption(level: .socket, name: name, value: bytes)
+            try? options.setOption(.socketOption(name), value: .init(bytes))
         }
         try? options.setOption(.maxMessagesPerRead, value: 1)
         try? options.setOption(

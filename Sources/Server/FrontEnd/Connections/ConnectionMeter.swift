@@ -38,13 +38,23 @@ package final class ConnectionMeter: ChannelDuplexHandler, RemovableChannelHandl
     func countBuffer(in state: MemoryGrant) { self.state = state }
 
     func countReceived(_ bytes: ByteBuffer) {
-        metrics.receivedBytes.increment(by: UInt64(bytes.readableBytes))
-        if bytes.capacity > bufferBytes, let state {
-            state.resize(to: state.bytes + bytes.capacity - exchange(&bufferBytes, with: bytes.capacity))
+        countReceived(bytes: bytes.readableBytes)
+        noteBuffer(bytes: bytes.capacity)
+    }
+
+    @inline(__always)  // A call would retain the meter.
+    func countReceived(bytes: Int) { metrics.receivedBytes.increment(by: UInt64(bytes)) }
+
+    func noteBuffer(bytes: Int) {
+        if bytes > bufferBytes, let state {
+            state.resize(to: state.bytes + bytes - exchange(&bufferBytes, with: bytes))
         }
     }
 
-    func countSent(_ data: NIOAny) { metrics.sentBytes.increment(by: UInt64(unwrapOutboundIn(data).readableBytes)) }
+    @inline(__always)
+    func countSent(bytes: Int) { metrics.sentBytes.increment(by: UInt64(bytes)) }
+
+    func countSent(_ data: NIOAny) { countSent(bytes: unwrapOutboundIn(data).readableBytes) }
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         countReceived(unwrapInboundIn(data))

@@ -1,9 +1,5 @@
 // The event loops of the port that gRPC and Kafka's protocol share. They answer probes, so they never call the disk.
-import NIOCore
-package import NIOPosix
-
 package enum SharedPortLoops {
     /// As many as `--threads`. They start with their first use.
-    package static let group: MultiThreadedEventLoopGroup = MultiThreadedEventLoopGroup(
-        numberOfThreads: NIOSingletons.groupLoopCountSuggestion)
+    package static let group: SocketLoopGroup = SocketLoopGroup(name: "strata-rpc")
 }

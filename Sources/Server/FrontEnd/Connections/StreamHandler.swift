@@ -2,13 +2,10 @@
 // the connection's ``ConnectionFlow``, so that such a protocol has only to parse, to start requests and to encode.
 package import NIOCore
 
-/// The last handler of a connection.
-package protocol StreamHandler: ChannelDuplexHandler, FlowOwner
+/// The last handler of a connection. It keeps the input that its flow admits for ``FlowOwner/advance()``.
+package protocol StreamHandler: ChannelDuplexHandler, FlowOwner, SocketReader
 where InboundIn == ByteBuffer, OutboundIn == ByteBuffer {
     var flow: ConnectionFlow { get }
-
-    /// Keeps input for ``FlowOwner/advance()``.
-    func receive(_ bytes: ByteBuffer)
 
     /// Starts no request after an ``InputOverflow``, and ends the connection behind the last answer.
     func refuseInput()
@@ -28,17 +25,16 @@ extension StreamHandler {
         context.fireChannelInactive()
     }
 
-    package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        let bytes = Bytes.unwrapInboundIn(data)
-        if flow.admit(bytes) { receive(bytes) }
-    }
-
-    package func channelReadComplete(context: ChannelHandlerContext) {
+    package func completeReads() -> Bool {
         let flow = flow
         flow.proceed()
-        // With a read pending, the channel need not ask for one through the whole pipeline.
-        if flow.readsFreely, takesInput { context.read() }
+        return flow.readsFreely && takesInput
     }
+
+    package func channelRead(context: ChannelHandlerContext, data: NIOAny) { take(Bytes.unwrapInboundIn(data)) }
+
+    /// With a read pending, the channel need not ask for one through the whole pipeline.
+    package func channelReadComplete(context: ChannelHandlerContext) { if completeReads() { context.read() } }
 
     package func channelWritabilityChanged(context: ChannelHandlerContext) {
         flow.noteWritability()

@@ -9,15 +9,14 @@ package final class RequestLayer: Sendable {
     /// The node's store, or why it is not there yet. Once it is there, it stays.
     package typealias Store = @Sendable () -> Result<any KeyValueBatchService, RequestError>
 
-    /// The loops that may write and sync the log themselves. A stalled disk holds them, so they must serve no probes.
-    package let syncingLoops: (any EventLoopGroup)?
     private let dispatchers: LoopLocal<KeyDispatcher>
 
+    /// - Parameter syncingLoops: they may write and sync the log themselves. A stalled disk holds them, so they must
+    ///   serve no probes.
     package init(
         timer: WriteStageMetrics? = nil, output: OutputBudget = OutputBudget(),
         syncingLoops: (any EventLoopGroup)? = nil, store: @escaping Store
     ) {
-        self.syncingLoops = syncingLoops
         let places = AnswerPlaces(in: output.memory)
         dispatchers = LoopLocal { loop in
             let maySync = syncingLoops?.makeIterator().contains { $0 === loop } ?? false

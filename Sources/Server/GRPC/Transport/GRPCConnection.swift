@@ -13,7 +13,7 @@ import NIOCore
 import ServerConfig
 
 /// The last handler of a connection. It lives on the connection's event loop.
-final class GRPCConnection: ChannelInboundHandler {
+final class GRPCConnection: ChannelInboundHandler, SocketReader {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
@@ -72,6 +72,7 @@ final class GRPCConnection: ChannelInboundHandler {
 extension GRPCConnection {
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
+        gate.bypassPipeline(of: context.channel, to: self)
         let (period, bound) = (
             TimeAmount.seconds(Int64(ConnectionControl.tickSeconds)), NIOLoopBound(self, eventLoop: loop)
         )
@@ -93,15 +94,19 @@ extension GRPCConnection {
         assert(intake.connectionBytes == 0 && streamingCalls == 0 && unsent.count == 0, "closed streams hold nothing")
     }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    func take(_ bytes: ByteBuffer) {
         lastRead = loop.now
-        session.receive(unwrapInboundIn(data), for: self)
+        session.receive(bytes, for: self)
     }
 
-    func channelReadComplete(context: ChannelHandlerContext) {
+    func completeReads() -> Bool {
         control.noteRead()
         flush()
+        return true
     }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) { take(unwrapInboundIn(data)) }
+    func channelReadComplete(context: ChannelHandlerContext) { _ = completeReads() }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) { flush() }
 

@@ -9,7 +9,6 @@ import EtcdFrontEnd
 import FrontEndKit
 import GRPCCore
 import NIOCore
-import NIOPosix
 import ServerConfig
 import Synchronization
 
@@ -42,30 +41,25 @@ final class GRPCTransport: ServerTransport {
         metrics: ConnectionMetrics, gate: ConnectionGate, others: [any SharedPortProtocol]
     ) async throws {
         let (open, calls) = (OpenConnections(), AsyncStream<ServiceCall>.makeStream())
-        let bootstrap = ServerBootstrap(group: GRPCServerSettings.executor.group)
-            // With NIO's backlog of 128, a burst makes the kernel drop peers' connections.
-            .serverChannelOption(.backlog, value: 1024)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer { AcceptPause.install(on: $0, listener: "gRPC", diagnostics: diagnostics) }
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try ConnectionMeter.install(on: channel, metrics)
-                    let accepted = try gate.accept(channel, on: .grpc)
-                    let firstByte = FirstByte { byte, pipeline in
-                        if let byte, let other = others.first(where: { $0.claims(firstByte: byte) }) {
-                            return try other.serve(accepted, on: channel, executor: GRPCServerSettings.executor)
-                        }
-                        let connection = GRPCConnection(
-                            accepted, gate: gate, keys: keys, etcd: etcd, produce: produce, on: channel.eventLoop
-                        ) { calls.continuation.yield($0) }
-                        try pipeline.addHandler(connection)
-                    }
-                    try channel.pipeline.syncOperations.addHandler(firstByte)
-                    if !open.admit(channel) { channel.close(promise: nil) }
+        let setUp: ListeningChannel.SetUp = { channel in
+            try ConnectionMeter.install(on: channel, metrics)
+            let accepted = try gate.accept(channel, on: .grpc)
+            let firstByte = FirstByte { byte, pipeline in
+                if let byte, let other = others.first(where: { $0.claims(firstByte: byte) }) {
+                    return try other.serve(accepted, on: channel, executor: GRPCServerSettings.executor)
                 }
+                let connection = GRPCConnection(
+                    accepted, gate: gate, keys: keys, etcd: etcd, produce: produce, on: channel.eventLoop
+                ) { calls.continuation.yield($0) }
+                try pipeline.addHandler(connection)
             }
+            try channel.pipeline.syncOperations.addHandler(firstByte)
+            if !open.admit(channel) { channel.close(promise: nil) }
+        }
         do {
-            listener = try await bootstrap.bind(host: address.host, port: address.port).get()
+            listener = try await ListeningChannel.bind(
+                host: address.host, port: address.port, on: SharedPortLoops.group, name: "gRPC",
+                diagnostics: diagnostics, setUp: setUp)
         } catch {
             throw address.unusable(by: "gRPC", because: error, option: "--address")
         }

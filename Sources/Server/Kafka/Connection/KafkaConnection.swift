@@ -74,7 +74,8 @@ final class KafkaConnection: StreamHandler {
 // MARK: - The flow
 
 extension KafkaConnection {
-    func receive(_ bytes: ByteBuffer) {
+    func take(_ bytes: ByteBuffer) {
+        guard flow.admit(bytes) else { return }
         if input.readableBytes == 0 {
             input = bytes
         } else {
@@ -100,7 +101,7 @@ extension KafkaConnection {
     }
 
     func flowChanged(to stage: ConnectionFlow.Stage) {
-        if stage == .open { return flow.sendDirectly() }
+        if stage == .open { return flow.bypassPipeline(to: self) }
         (isStalled, input, large) = (false, ByteBuffer(), nil)
         endWait()
         rules.stopWatching()

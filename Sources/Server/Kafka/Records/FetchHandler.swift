@@ -5,7 +5,6 @@ import Cluster
 import FrontEndKit
 import KafkaProtocol
 import NIOCore
-import NIOPosix
 
 struct FetchHandler {
     static let partitionsMax: Int = Int(BrokerLimits.partitionsPerClusterMax)
@@ -151,7 +150,7 @@ struct FetchHandler {
         let result = await PendingRequests.shared.run(.read, within: milliseconds, until: context.end) { done in
             wait = fetched.wait(forBytes: bytes) { done(.success(true)) }
             guard milliseconds < Self.coarseWaitMillisecondsMin else { return }
-            let loop = MultiThreadedEventLoopGroup.currentEventLoop ?? SharedPortLoops.group.next()
+            let loop = SharedPortLoops.group.any()
             timer = loop.scheduleTask(in: .milliseconds(milliseconds)) { done(.success(false)) }
         }
         wait?.cancel()

@@ -6,8 +6,7 @@ import Base
 package import Cluster
 package import FrontEndKit
 package import Logging
-package import NIOCore
-import NIOPosix
+import NIOCore
 import Raft
 import ServerConfig
 import ServiceLifecycle
@@ -25,34 +24,27 @@ package struct TCPPeerListener: Service {
     /// Binds on the host of the node's gRPC address.
     package init(
         host: String, port: Int, directory: PeerDirectory, inbox: HostInbox, connections: ConnectionGate,
-        group: any EventLoopGroup, logger: Logger
+        group: SocketLoopGroup, logger: Logger
     ) async throws {
         let snapshots = SnapshotReceivers(inbox: inbox, logger: logger)
         self.snapshots = snapshots
         let refused = RefusedPeers()
         // A connection keeps a few buffers of its last size.
         let readBytesMax = min(max(inbox.memory.shareBytes(of: .peers) / 64, 1 << 16), 1 << 20)
-        let bootstrap = ServerBootstrap(group: group)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer {
-                AcceptPause.install(on: $0, listener: "peer", diagnostics: inbox.diagnostics)
-            }
-            .childChannelOption(
+        let setUp: ListeningChannel.SetUp = { channel in
+            try channel.syncOptions?.setOption(
                 .recvAllocator,
-                value: AdaptiveRecvByteBufferAllocator(minimum: 4096, initial: 4096, maximum: readBytesMax)
-            )
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    PeerNetwork.liveness.apply(to: channel)
-                    let accepted = try connections.accept(channel, on: .peers)
-                    try channel.pipeline.syncOperations.addHandler(
-                        PeerFrameReceiver(
-                            directory: directory, inbox: inbox, snapshots: snapshots, accepted: accepted,
-                            gate: connections, refused: refused, logger: logger))
-                }
-            }
+                value: AdaptiveRecvByteBufferAllocator(minimum: 4096, initial: 4096, maximum: readBytesMax))
+            PeerNetwork.liveness.apply(to: channel)
+            let accepted = try connections.accept(channel, on: .peers)
+            try channel.pipeline.syncOperations.addHandler(
+                PeerFrameReceiver(
+                    directory: directory, inbox: inbox, snapshots: snapshots, accepted: accepted, gate: connections,
+                    refused: refused, logger: logger))
+        }
         do {
-            channel = try await bootstrap.bind(host: host, port: port).get()
+            channel = try await ListeningChannel.bind(
+                host: host, port: port, on: group, name: "peer", diagnostics: inbox.diagnostics, setUp: setUp)
         } catch {
             throw ListenAddress(host: host, port: port).unusable(by: "peer", because: error, option: "--peer-port")
         }
@@ -67,7 +59,7 @@ package struct TCPPeerListener: Service {
 
 /// Posts the frames of one incoming connection to the host. Runs on the connection's event loop. An unencrypted
 /// snapshot lane leaves the event loop after the hello. A bulk lane is not read while the host is backlogged.
-final class PeerFrameReceiver: ChannelDuplexHandler {
+final class PeerFrameReceiver: ChannelDuplexHandler, SocketReader {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = NIOAny
 
@@ -83,6 +75,9 @@ final class PeerFrameReceiver: ChannelDuplexHandler {
     /// Empty; it keeps its capacity between reads.
     private var spareEvents: [HostEvent] = []
     private var connection: IncomingConnection?
+    /// Nil once the handler is removed. The loop is kept because asking the context for it is slow.
+    private var context: ChannelHandlerContext?
+    private var loop: (any EventLoop)?
     private var hasLeft = false
     /// TLS may deliver decrypted bytes after the connection was closed.
     private var isClosed = false
@@ -109,19 +104,26 @@ final class PeerFrameReceiver: ChannelDuplexHandler {
 
     func handlerAdded(context: ChannelHandlerContext) {
         let channel = context.channel
+        (self.context, loop) = (context, context.eventLoop)
+        gate?.bypassPipeline(of: channel, to: self)
         helloDeadline = context.eventLoop.scheduleTask(in: .seconds(PeerLimits.helloSecondsMax)) {
             channel.closeAtOnce()
         }
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
+        (self.context, loop) = (nil, nil)
         helloDeadline?.cancel()
         heldRead?.cancel()
         grant.resize(to: 0)
     }
 
+    private var takesInput: Bool { connection?.lane != .bulk || !inbox.isBacklogged }
+
+    func completeReads() -> Bool { takesInput }
+
     func read(context: ChannelHandlerContext) {
-        guard connection?.lane == .bulk, inbox.isBacklogged else { return context.read() }
+        if takesInput { return context.read() }
         guard heldRead == nil else { return }
         let pause = TimeAmount.milliseconds(PeerLimits.backlogCheckMilliseconds)
         heldRead = context.eventLoop.assumeIsolated().scheduleTask(in: pause) { [self] in
@@ -130,9 +132,11 @@ final class PeerFrameReceiver: ChannelDuplexHandler {
         }
     }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        if isClosed { return }
-        var bytes = unwrapInboundIn(data)
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) { take(unwrapInboundIn(data)) }
+
+    func take(_ received: ByteBuffer) {
+        guard !isClosed, let context else { return }
+        var bytes = received
         var events = exchange(&spareEvents, with: [])
         defer { swap(&spareEvents, &events) }
         do {
@@ -153,9 +157,9 @@ final class PeerFrameReceiver: ChannelDuplexHandler {
                 events.append(.received(from: connection.peer, decoder.decode(frame)))
             }
             grant.resize(to: cutter.heldBytes)
-            deliver(&events, on: context.eventLoop)
+            deliver(&events)
         } catch {
-            deliver(&events, on: context.eventLoop)
+            deliver(&events)
             // Framing errors name different lengths; rate-limit them as one reason.
             let kind = (error as? Refusal)?.description ?? "framing"
             if refused.isWorthALine("\(accepted?.host ?? "?") \(kind)", kind, now: MonotonicClock.now()) {
@@ -171,9 +175,11 @@ final class PeerFrameReceiver: ChannelDuplexHandler {
     /// Nothing behind this handler needs to know.
     func channelReadComplete(context: ChannelHandlerContext) {}
 
-    private func deliver(_ events: inout [HostEvent], on loop: any EventLoop) {
+    private func deliver(_ events: inout [HostEvent]) {
         guard let connection, !events.isEmpty else { return }
-        if events.indices.contains(where: { events[$0].rousesHost }) { inbox.holdTurn(untilEndOfPassOn: loop) }
+        if events.indices.contains(where: { events[$0].rousesHost }), let loop {
+            inbox.holdTurn(untilEndOfPassOn: loop)
+        }
         inbox.deliver(draining: &events, lane: connection.lane)
     }
 
