@@ -1,15 +1,16 @@
 // Counter, gauge and histogram. Each consists of atomics that any thread may update without a lock. Callers get them
 // once from a registry and keep them, so hot paths never look up a name.
-import Synchronization
+public import Synchronization
 
 /// A number that only grows.
 public final class Counter: Sendable {
-    private let count = Atomic<UInt64>(0)
+    @usableFromInline let count = Atomic<UInt64>(0)
 
     /// Creates an unregistered counter at zero.
     public init() {}
 
     /// Adds `amount` atomically, wrapping on overflow.
+    @inlinable  // A call from another module would retain the counter.
     public func increment(by amount: UInt64 = 1) {
         count.wrappingAdd(amount, ordering: .relaxed)
     }
