@@ -285,16 +285,16 @@ extension EtcdCalls: KeyClient {
     /// A Range counts once, with its first page.
     private func submit(_ operation: KeyOperation, of call: EtcdCall, attemptBegun begun: UInt64) {
         call.enter(.submitted(operation))
-        let request = KeyTicket(
+        var request = KeyTicket(
             from: self, tag: call.tag, caller: call.caller,
             counting: call.range == nil ? .request(service.operations.of(operation)) : .paid,
             receivedBytes: call.receivedBytes, begun: begun)
         (request.sender.id, request.sender.trace) = (call.headers.requestID, call.trace)
         // A client may allow a long read more than the default. A later page may have to wait for memory.
         let isLong = call.method == .range && (call.headers.timeout != nil || call.range != nil)
-        let limit = isLong ? EtcdLimits.rangeNanosecondsMax : request.sender.timeout
+        let limit = isLong ? EtcdLimits.rangeNanosecondsMax : request.timeout
         let (timeout, spent) = (call.headers.timeout ?? .max, begun - call.begun)
-        request.sender.timeout = min(timeout - min(timeout, spent), limit + max(call.arrivalNanoseconds, spent) - spent)
+        request.timeout = min(timeout - min(timeout, spent), limit + max(call.arrivalNanoseconds, spent) - spent)
         requests.submit(operation, request)
     }
 

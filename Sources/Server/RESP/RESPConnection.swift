@@ -385,12 +385,15 @@ extension RESPConnection {
     }
 
     private func keyRequest(_ tag: UInt64, _ operation: OperationMetrics, bytes: Int) -> KeyTicket {
-        KeyTicket(from: currentSender(), tag: tag, counting: .request(operation), receivedBytes: bytes, begun: now)
+        var request = KeyTicket(
+            from: currentSender(), tag: tag, counting: .request(operation), receivedBytes: bytes, begun: now)
+        request.timeout = UInt64(RESPLimits.answerMillisecondsMax) * 1_000_000
+        return request
     }
 
     private func currentSender() -> KeySender {
         if let sender, sender.caller === access.caller { return sender }
-        let new = KeySender(self, caller: access.caller, timeout: UInt64(RESPLimits.answerMillisecondsMax) * 1_000_000)
+        let new = KeySender(self, caller: access.caller)
         sender = new
         return new
     }

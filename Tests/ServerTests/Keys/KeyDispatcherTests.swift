@@ -118,9 +118,9 @@ private final class Client: KeyClient {
         }
 
         func submit(_ operation: KeyOperation, _ client: Client, _ tag: Int, timeout: UInt64 = 1 << 50) {
-            let request = KeyTicket(
+            var request = KeyTicket(
                 from: client, tag: UInt64(tag), caller: .unchecked, counting: .paid, receivedBytes: 0)
-            request.sender.timeout = timeout
+            request.timeout = timeout
             requests.submit(operation, request)
         }
 

@@ -104,10 +104,10 @@ private final class Desk {
 
     func next(_ caller: Caller = .unchecked, from other: Asker? = nil, counted: Bool = false) -> KeyTicket {
         defer { tag += 1 }
-        let request = KeyTicket(
+        var request = KeyTicket(
             from: other ?? client, tag: tag, caller: caller,
             counting: counted ? .request(RequestMetrics().operation("Test", of: .resp)) : .paid, receivedBytes: 0)
-        request.sender.timeout = 1 << 50
+        request.timeout = 1 << 50
         return request
     }
 
@@ -337,8 +337,8 @@ extension FakeUsers {
 
     @Test func aReadIsAbandonedAtItsDeadline() {
         let desk = Desk()
-        let late = desk.next()
-        late.sender.timeout = 0
+        var late = desk.next()
+        late.timeout = 0
         desk.requests.submit(.keyspace(steps(read(.all)), session: nil, consistency: .linearizable), late)
         desk.submit(steps(read(.all)))
         #expect(desk.store.seen.abandonments.map { $0() } == [true, false])

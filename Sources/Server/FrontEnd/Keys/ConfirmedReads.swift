@@ -83,7 +83,7 @@ final class ConfirmedReads {
         open.setAside(-reads.count)
         let now = MonotonicClock.now()
         for (var read, key) in reads {
-            read.deadline = now + read.request.sender.timeout
+            read.deadline = now + read.request.timeout
             serve(read, key: key)
         }
     }

@@ -66,18 +66,12 @@ package final class KeySender {
     let client: any KeyClient
     let clientID: ObjectIdentifier
     package let caller: Caller
-    /// Nanoseconds after which a request is given up.
-    package var timeout: UInt64
     /// The client's own ID for the request; see ``FailedRequests``.
     package var id: String?
     /// The span that the request belongs to.
     package var trace: InstrumentationContext?
 
-    package init(
-        _ client: any KeyClient, caller: Caller,
-        timeout: UInt64 = UInt64(PendingRequests.defaultMilliseconds) * 1_000_000
-    ) {
-        self.timeout = timeout
+    package init(_ client: any KeyClient, caller: Caller) {
         self.client = client
         clientID = ObjectIdentifier(client)
         self.caller = caller
@@ -99,6 +93,8 @@ package struct KeyTicket {
     let counting: Counting
     let receivedBytes: Int
     let begun: UInt64
+    /// Nanoseconds after which the request is given up.
+    package var timeout: UInt64 = UInt64(PendingRequests.defaultMilliseconds) * 1_000_000
 
     /// - Parameters:
     ///   - tag: tells the client which request an answer belongs to.

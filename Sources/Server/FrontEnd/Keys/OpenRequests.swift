@@ -143,7 +143,7 @@ final class OpenRequests {
     @inline(__always)  // A call would copy the request.
     func begin(_ request: consuming KeyTicket, isWrite: Bool) -> OpenRequest? {
         let spans = TraceFile.isInUse ? OpenRequest.Spans(copy request, isWrite: isWrite) : nil
-        let deadline = request.begun + request.sender.timeout
+        let deadline = request.begun + request.timeout
         let open = OpenRequest(request: request, isWrite: isWrite, spans: spans, deadline: deadline)
         count += 1
         guard count > Self.requestsMax else { return open }

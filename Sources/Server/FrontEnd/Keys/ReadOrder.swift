@@ -39,7 +39,7 @@ package final class ReadOrder {
         // An idle connection keeps no table.
         if waiting.isEmpty { waiting = [:] }
         if exchange(&isClientFull, with: false) { lastFull = now }
-        waiter.read.deadline = max(waiter.read.deadline, lastFull + waiter.read.request.sender.timeout)
+        waiter.read.deadline = max(waiter.read.deadline, lastFull + waiter.read.request.timeout)
         return waiter
     }
 

@@ -84,7 +84,7 @@ package final class WriteOrder {
         }
         if exchange(&hasProgressed, with: false) { lastProgress = now() }
         resumedBytes += waiter.write.byteCount + Self.commandBytes
-        waiter.open.deadline = max(waiter.open.deadline, lastProgress + waiter.open.request.sender.timeout)
+        waiter.open.deadline = max(waiter.open.deadline, lastProgress + waiter.open.request.timeout)
         return waiter
     }
 }

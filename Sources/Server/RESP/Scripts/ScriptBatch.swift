@@ -174,10 +174,10 @@ final class ScriptBatch {
 
     private func ask(_ transaction: KeyTransaction, then body: @escaping (KeyAnswer) -> Void) {
         asked = body
-        let sender = KeySender(self, caller: groups[0].caller, timeout: Self.timeout)
+        var request = KeyTicket(from: self, tag: 0, caller: groups[0].caller, counting: .paid, receivedBytes: 0)
+        request.timeout = Self.timeout
         scheduler.requests.submit(
-            .keyspace(.transaction(transaction), session: nil, consistency: .linearizable),
-            KeyTicket(from: sender, tag: 0, counting: .paid, receivedBytes: 0, begun: MonotonicClock.now()))
+            .keyspace(.transaction(transaction), session: nil, consistency: .linearizable), request)
         sendAnswers()
     }
 
