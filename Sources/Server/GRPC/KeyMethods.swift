@@ -70,9 +70,7 @@ enum KeyMethod: CaseIterable {
         if bytes.count > RequestShape.uncheckedBytesMax { try RequestShape.check(bytes, to: path) }
         switch self {
         case .get: return .one(try KeyOperation(Self.decoded(bytes) as Methods.Get.Input))
-        case .put:
-            if let put = Self.plainPut(bytes) { return .one(put) }
-            return .one(KeyOperation(try Self.decoded(bytes) as Methods.Put.Input))
+        case .put: return .one(KeyOperation(try Self.decoded(bytes) as Methods.Put.Input))
         case .delete: return .one(KeyOperation(try Self.decoded(bytes) as Methods.Delete.Input))
         case .increment: return .one(KeyOperation(try Self.decoded(bytes) as Methods.Increment.Input))
         case .openSession:
@@ -111,17 +109,18 @@ enum KeyMethod: CaseIterable {
         }
     }
 
-    /// Reads a `PutRequest` that has only a key and a value, which the generated code would copy twice.
-    private static func plainPut(_ bytes: [UInt8]) -> KeyOperation? {
-        // Unsafe: both fields are copied before the closure ends.
+    /// Lends a `PutRequest` that has only a key and a value, which the generated code would copy twice.
+    /// - Returns: false for any other message. Unsafe: the put is valid only during `body`.
+    static func withPlainPut(_ bytes: [UInt8], _ body: (BorrowedPut) -> Void) -> Bool {
         bytes.withUnsafeBytes { message in
             var reader = ProtobufReader(message)
-            guard reader.nextField() == 1, reader.type == .delimited else { return nil }
+            guard reader.nextField() == 1, reader.type == .delimited else { return false }
             let key = reader.content
             guard reader.nextField() == 2, reader.type == .delimited, reader.position == message.count else {
-                return nil
+                return false
             }
-            return .write(.put(key: Array(key), value: Array(reader.content)), session: nil)
+            body(BorrowedPut(key: key, value: reader.content))
+            return true
         }
     }
 

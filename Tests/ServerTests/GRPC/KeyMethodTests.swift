@@ -19,7 +19,11 @@ import Testing
     ]
 
     @Test(arguments: puts) func aPutIsReadAsTheGeneratedCodeReadsIt(bytes: [UInt8]) throws {
+        var plain: [[UInt8]]?
+        let isPlain = KeyMethod.withPlainPut(bytes) { plain = [Array($0.key), Array($0.value)] }
+        #expect(isPlain == (plain != nil))
         guard let expected = try? Strata_V1_PutRequest(serializedBytes: bytes) else {
+            #expect(!isPlain)
             #expect(throws: RPCError.self) { try KeyMethod.put.request(bytes) }
             return
         }
@@ -29,6 +33,7 @@ import Testing
         }
         #expect(key == Array(expected.key) && value == Array(expected.value))
         #expect((session != nil) == expected.hasSession)
+        if isPlain { #expect(plain == [key, value] && session == nil) }
     }
 
     @Test(arguments: [0, 1, 127, 128, 1 << 40, UInt64.max]) func numbersAreWrittenAsItWritesThem(number: UInt64) throws

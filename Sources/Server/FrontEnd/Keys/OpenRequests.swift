@@ -196,12 +196,12 @@ final class OpenRequests {
             spans.part?.end()
             spans.whole?.end(outcome)
         }
-        guard let operation = open.request.metrics else { return }
+        guard case .request(let operation) = open.request.counting else { return }
         guard isTallying, outcome == .ok else {
             operation.record(since: open.request.begun, outcome)
             return operation.count(received: open.request.receivedBytes, sent: sent)
         }
-        if tally.operation !== operation {
+        if tally.operation.map(ObjectIdentifier.init) != ObjectIdentifier(operation) {
             recordTally()
             tally.operation = operation
         } else if tally.begun != open.request.begun, tally.count > 0 {

@@ -24,24 +24,30 @@ enum CallRoute {
         }
     }
 
-    private typealias Entry = (path: [UInt8], route: CallRoute)
-
-    /// The paths that are served on the event loop, by their length.
-    private static let byLength: [[Entry]] = {
-        let entries: [Entry] =
-            KeyMethod.byPath.map { (Array($0.key.utf8), CallRoute.key($0.value)) }
-            + EtcdMethod.byPath.map { (Array($0.key.utf8), CallRoute.etcd($0.value)) }
-            + ProduceMethod.allCases.map { (Array($0.path.utf8), CallRoute.produce($0)) }
-        let longest: Int = entries.map { $0.path.count }.max() ?? 0
-        return (0...longest).map { length in entries.filter { $0.path.count == length } }
+    /// The paths that are served on the event loop, each as its place in `bytes`.
+    private static let table: (bytes: [UInt8], entries: [(start: Int, count: Int, route: CallRoute)]) = {
+        let routes: [(String, CallRoute)] =
+            KeyMethod.byPath.map { ($0.key, .key($0.value)) } + ProduceMethod.allCases.map { ($0.path, .produce($0)) }
+            + EtcdMethod.byPath.map { ($0.key, .etcd($0.value)) }
+        return routes.reduce(into: ([], [])) { table, entry in
+            table.entries.append((table.bytes.count, entry.0.utf8.count, entry.1))
+            table.bytes += entry.0.utf8
+        }
     }()
 
     init(path: FieldBytes) {
         let count = path.bytes.count
         self = .service
-        guard count < Self.byLength.count, let start = path.bytes.baseAddress else { return }
-        // Both have `count` bytes.
-        for entry in Self.byLength[count] where memcmp(entry.path, start, count) == 0 { self = entry.route }
+        guard let start = path.bytes.baseAddress else { return }
+        for entry in Self.table.entries where entry.count == count {
+            // Both have `count` bytes.
+            let isSame = Self.table.bytes.withUnsafeBytes { all in
+                all.baseAddress.map { memcmp($0 + entry.start, start, count) } == 0
+            }
+            guard isSame else { continue }
+            self = entry.route
+            return
+        }
     }
 }
 

@@ -88,7 +88,7 @@ extension GRPCConnection {
         context = nil
         timer.take()?.cancel()
         for stream in session.close() { streamClosed(stream) }
-        keys = nil
+        keys.take()?.close()
         etcd.take()?.close()
         footprint.close()
         assert(intake.connectionBytes == 0 && streamingCalls == 0 && unsent.count == 0, "closed streams hold nothing")

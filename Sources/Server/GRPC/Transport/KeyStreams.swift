@@ -29,6 +29,8 @@ final class KeyStreams {
     private let session: HTTP2Session
     private let keys: KeyMethods
     private let requests: KeyDispatcher
+    /// Shared by the last caller's calls that have neither an ID nor a trace. ``close()`` breaks the cycle.
+    private var usualSender: KeySender?
 
     /// The queued answers, and the pipelines' results that are still to be encoded.
     private var unsentBytes: Int = 0
@@ -58,6 +60,12 @@ final class KeyStreams {
         release(0)
         let (id, message) = (stream.id, stream.call.nextMessage() ?? [])
         try stream.call.endInput()
+        let isPlainPut =
+            call.method == .put
+            && KeyMethod.withPlainPut(message) {
+                requests.submit($0, ticket(keys.operations.put, bytes: $0.byteCount, of: call, from: caller, Tag(id)))
+            }
+        if isPlainPut { return stream.keepIfSmall(consume message) }
         let request = try call.method.request(message)
         stream.keepIfSmall(consume message)
         switch consume request {
@@ -77,14 +85,34 @@ final class KeyStreams {
     }
 
     private func submit(_ operation: KeyOperation, of call: KeyCall, from caller: Caller, _ tag: Tag) {
-        let request = KeyTicket(
-            from: self, tag: tag.number, caller: caller, counting: .request(keys.operations.of(operation)),
-            receivedBytes: operation.byteCount, begun: call.begun)
-        (request.sender.id, request.sender.trace) = (call.requestID, call.trace)
-        // The server's own limit counts from here, because the request may have been long on its way.
-        request.sender.timeout = min(call.timeout ?? .max, MonotonicClock.now() - call.begun + request.sender.timeout)
-        requests.submit(operation, request)
+        let metrics = keys.operations.of(operation)
+        requests.submit(operation, ticket(metrics, bytes: operation.byteCount, of: call, from: caller, tag))
     }
+
+    @inline(__always)  // A call would copy the call.
+    private func ticket(_ metrics: OperationMetrics, bytes: Int, of call: KeyCall, from caller: Caller, _ tag: Tag)
+        -> KeyTicket
+    {
+        var request = KeyTicket(
+            from: sender(of: call, from: caller), tag: tag.number, counting: .request(metrics), receivedBytes: bytes,
+            begun: call.begun)
+        // The server's own limit counts from here, because the request may have been long on its way.
+        request.timeout = min(call.timeout ?? .max, MonotonicClock.now() - call.begun + request.timeout)
+        return request
+    }
+
+    @inline(__always)
+    private func sender(of call: KeyCall, from caller: Caller) -> KeySender {
+        let isUsual = call.requestID == nil && call.trace == nil
+        if isUsual, let usualSender, usualSender.caller === caller { return usualSender }
+        let sender = KeySender(self, caller: caller)
+        (sender.id, sender.trace) = (call.requestID, call.trace)
+        if isUsual { usualSender = sender }
+        return sender
+    }
+
+    /// The connection has ended.
+    func close() { usualSender = nil }
 
     func endPipeline(on stream: HTTP2Stream) {
         guard let pipeline = pipelines.removeValue(forKey: stream.id) else { return }
