@@ -72,7 +72,8 @@ package final class KeyDispatcher {
     /// Runs `body`, which submits a connection's requests. Those that end inside it update the metrics only once, and
     /// its reads that need the disk share a task.
     package func together(_ body: () -> Void) {
-        open.tallying { if let reads { reads.together(body) } else { body() } }
+        // Unmanaged: once it is set, `reads` stays.
+        open.tallying { reads.map(Unmanaged.passUnretained)?._withUnsafeGuaranteedRef { $0.together(body) } ?? body() }
     }
 
     /// Submits any operation.

@@ -225,7 +225,10 @@ extension HTTP2Session {
         stream.progress = .headers
         var provider = nghttp2_data_provider()
         provider.read_callback = { _, id, _, length, flags, _, this in
-            HTTP2Session.withOwner(this) { $0.measureData(of: id, atMost: length, flags: flags) }
+            HTTP2Session.withOwner(this) { session in
+                session.withStream(id) { session.measureData(of: $0, atMost: length, flags: flags) }
+                    ?? Int(NGHTTP2_ERR_DEFERRED.rawValue)
+            }
         }
         if let fields {
             fields.withPairs { check(nghttp2_submit_response(session, stream.id, $0, $1, &provider)) }
@@ -354,9 +357,7 @@ extension HTTP2Session {
             }
         }
         nghttp2_session_callbacks_set_on_data_chunk_recv_callback(table) { _, _, id, bytes, count, this in
-            HTTP2Session.handleEvent(this) {
-                $0.receiveData(UnsafeRawBufferPointer(start: bytes, count: count), on: id)
-            }
+            HTTP2Session.handleEvent(this) { $0.receiveData(.init(start: bytes, count: count), on: id) }
         }
         nghttp2_session_callbacks_set_on_frame_recv_callback(table) { _, frame, this in
             HTTP2Session.handleEvent(this) { if let frame { $0.endFrame(frame) } }
@@ -438,10 +439,16 @@ extension HTTP2Session {
         return frameBufferBytes
     }
 
+    /// Lends an open stream. Unmanaged: `body` must not call the delegate, so that the table keeps the stream.
+    @inline(__always)
+    private func withStream<Value>(_ id: Int32, _ body: (HTTP2Stream) -> Value) -> Value? {
+        streams[id].map(Unmanaged.passUnretained)?._withUnsafeGuaranteedRef(body)
+    }
+
     /// Says how long the stream's next DATA frame is. ``writeData(_:of:after:)`` follows at once.
-    private func measureData(of id: Int32, atMost length: Int, flags: UnsafeMutablePointer<UInt32>?) -> Int {
-        guard let stream = streams[id], stream.outbox.byteCount > 0 else {
-            streams[id]?.isDeferred = true
+    private func measureData(of stream: HTTP2Stream, atMost length: Int, flags: UnsafeMutablePointer<UInt32>?) -> Int {
+        guard stream.outbox.byteCount > 0 else {
+            stream.isDeferred = true
             return Int(NGHTTP2_ERR_DEFERRED.rawValue)
         }
         flags?.pointee |= NGHTTP2_DATA_FLAG_NO_COPY.rawValue
@@ -466,11 +473,11 @@ extension HTTP2Session {
 
     private func noteSent(_ head: nghttp2_frame_hd) {
         if UInt32(head.type) == NGHTTP2_GOAWAY.rawValue, let data = pingAfterGoAway.take() { ping(data) }
-        guard UInt32(head.type) == NGHTTP2_HEADERS.rawValue, head.endsStream,
-            let stream: HTTP2Stream = streams[head.stream_id]
-        else { return }
-        stream.progress = .ended
-        if stream.stopsInputAtEnd, stream.isInputOpen { reset(stream, .noError) }
+        guard UInt32(head.type) == NGHTTP2_HEADERS.rawValue, head.endsStream else { return }
+        withStream(head.stream_id) { stream in
+            stream.progress = .ended
+            if stream.stopsInputAtEnd, stream.isInputOpen { reset(stream, .noError) }
+        }
     }
 
     /// The library drops header fields of more than 64 KiB. The client would wait for them for ever.

@@ -8,28 +8,33 @@ final class HeaderBlock {
     /// SETTINGS_MAX_HEADER_LIST_SIZE, for which each field counts 32 bytes more (RFC 9113 §6.5.2).
     static let bytesMax: Int = 16 * 1024
 
+    /// The lengths of a field's name and value. They stand before it.
+    private typealias Lengths = (name: UInt16, value: UInt16)
+
     private var bytes: [UInt8] = []
-    private var lengths: [(name: Int, value: Int)] = []
+    /// What the fields count against the limit.
+    private var listBytes: Int = 0
     /// Whether a field has a character that RFC 9113 §8.2.1 forbids.
     private(set) var isMalformed: Bool = false
 
     func clear() {
         bytes.removeAll(keepingCapacity: true)
-        lengths.removeAll(keepingCapacity: true)
-        isMalformed = false
+        (listBytes, isMalformed) = (0, false)
     }
 
     /// Copies a field; false if the block would be too large.
     func append(name: UnsafeBufferPointer<UInt8>, value: UnsafeBufferPointer<UInt8>) -> Bool {
-        guard bytes.count + name.count + value.count + 32 * (lengths.count + 1) <= Self.bytesMax else { return false }
+        guard listBytes + name.count + value.count + 32 <= Self.bytesMax else { return false }
+        listBytes += name.count + value.count + 32
         if nghttp2_check_header_name(name.baseAddress, name.count) == 0
             || nghttp2_check_header_value(value.baseAddress, value.count) == 0
         {
             isMalformed = true
         }
+        let lengths: Lengths = (UInt16(name.count), UInt16(value.count))
+        withUnsafeBytes(of: lengths) { bytes.append(contentsOf: $0) }
         bytes.append(contentsOf: name)
         bytes.append(contentsOf: value)
-        lengths.append((name.count, value.count))
         return true
     }
 
@@ -37,8 +42,11 @@ final class HeaderBlock {
     func forEach(_ body: (_ name: FieldBytes, _ value: FieldBytes) -> Void) {
         bytes.withUnsafeBufferPointer { all in
             var start = 0
-            for length in lengths {
-                let (middle, end): (Int, Int) = (start + length.name, start + length.name + length.value)
+            while start < all.count {
+                let lengths = UnsafeRawBufferPointer(all).loadUnaligned(fromByteOffset: start, as: Lengths.self)
+                start += MemoryLayout<Lengths>.size
+                let middle = start + Int(lengths.name)
+                let end = middle + Int(lengths.value)
                 body(
                     FieldBytes(bytes: UnsafeBufferPointer(rebasing: all[start..<middle])),
                     FieldBytes(bytes: UnsafeBufferPointer(rebasing: all[middle..<end])))
@@ -56,6 +64,13 @@ struct FieldBytes {
 
     @inline(__always)  // the literal's length is then a constant
     func equals(_ literal: StaticString) -> Bool { bytes.count == literal.utf8CodeUnitCount && starts(with: literal) }
+
+    func equals(_ other: UnsafeBufferPointer<UInt8>) -> Bool {
+        guard bytes.count == other.count, let start = bytes.baseAddress, let otherStart = other.baseAddress else {
+            return false
+        }
+        return memcmp(start, otherStart, other.count) == 0
+    }
 
     @inline(__always)
     func starts(with literal: StaticString) -> Bool {

@@ -2,7 +2,6 @@
 // the usual fields of a call on keys make no string.
 import EtcdFrontEnd
 import GRPCCore
-import Glibc
 
 /// Who serves a call.
 enum CallRoute {
@@ -24,31 +23,23 @@ enum CallRoute {
         }
     }
 
-    /// The paths that are served on the event loop, each as its place in `bytes`.
-    private static let table: (bytes: [UInt8], entries: [(start: Int, count: Int, route: CallRoute)]) = {
+    private typealias Entry = (path: UnsafeBufferPointer<UInt8>, route: CallRoute)
+
+    /// The paths that are served on the event loop. Unsafe: the memory is never changed or freed, so that a search
+    /// retains nothing.
+    nonisolated(unsafe) private static let table: UnsafeBufferPointer<Entry> = {
+        func kept<Element>(_ elements: [Element]) -> UnsafeBufferPointer<Element> {
+            let memory = UnsafeMutableBufferPointer<Element>.allocate(capacity: elements.count)
+            _ = memory.initialize(fromContentsOf: elements)
+            return UnsafeBufferPointer(memory)
+        }
         let routes: [(String, CallRoute)] =
             KeyMethod.byPath.map { ($0.key, .key($0.value)) } + ProduceMethod.allCases.map { ($0.path, .produce($0)) }
             + EtcdMethod.byPath.map { ($0.key, .etcd($0.value)) }
-        return routes.reduce(into: ([], [])) { table, entry in
-            table.entries.append((table.bytes.count, entry.0.utf8.count, entry.1))
-            table.bytes += entry.0.utf8
-        }
+        return kept(routes.map { (kept(Array($0.utf8)), $1) })
     }()
 
-    init(path: FieldBytes) {
-        let count = path.bytes.count
-        self = .service
-        guard let start = path.bytes.baseAddress else { return }
-        for entry in Self.table.entries where entry.count == count {
-            // Both have `count` bytes.
-            let isSame = Self.table.bytes.withUnsafeBytes { all in
-                all.baseAddress.map { memcmp($0 + entry.start, start, count) } == 0
-            }
-            guard isSame else { continue }
-            self = entry.route
-            return
-        }
-    }
+    init(path: FieldBytes) { self = Self.table.first { path.equals($0.path) }?.route ?? .service }
 }
 
 /// What the transport itself needs from a call's headers.
