@@ -63,7 +63,7 @@ final class ConfirmedReads {
 
     /// - Parameter key: empty for a request about keys with revisions.
     func serve(_ read: OpenRequest, key: UnsafeRawBufferPointer) {
-        if let request = read.keyspace?.request { return serve(read, request) }
+        if let request = read.keyspace { return serve(read, request) }
         guard findsCapacity(read, key: key), !store.withValueInMemory(of: key, { release($0, to: read, key: key) })
         else {
             return

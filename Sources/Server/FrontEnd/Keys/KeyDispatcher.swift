@@ -125,7 +125,7 @@ package final class KeyDispatcher {
             let reads = started(for: write)
         else { return }
         if put.isConditional, request.caller.isUser, case .keyspace(let reading, _, _) = put.withoutValues.owned {
-            write.keyspace = OpenRequest.Keyspace(reading)
+            write.keyspace = reading
         }
         let placement = chains.place(put.isConditional ? .keyspace : .plain, in: order, reads.store)
         do throws(RequestError) {
@@ -187,7 +187,7 @@ package final class KeyDispatcher {
         if case .keyspace(let request, let session, let consistency) = operation {
             if let refusal = reads.store.refusal(of: request) { return open.answer(opened, with: .keyspace(refusal)) }
             if !opened.isWrite || caller.isUser || request.isAdministrative {
-                opened.keyspace = OpenRequest.Keyspace(request)
+                opened.keyspace = request
             }
             guard opened.isWrite else {
                 opened.isCheckedAgain = caller.needsConfirmation(for: consistency)
@@ -429,7 +429,7 @@ extension OpenRequest {
         switch applied.keyspaceAnswer {
         case .failure(let error): return .failed(error)
         case .success(let answer):
-            guard request.caller.isUser, let written = keyspace?.request,
+            guard request.caller.isUser, let written = keyspace,
                 !request.caller.mayStillRead(written)
             else { return .keyspace(answer) }
             // A refusal would say that nothing was stored.

@@ -22,24 +22,48 @@ struct OpenRequest {
         }
     }
 
-    /// A request about keys with revisions. It is a class so that plain requests stay small.
-    final class Keyspace {
-        let request: KeyspaceRequest
+    /// What a plain request lacks. It is a class so that such a request is small, and cheap to copy.
+    private final class Extras {
+        let spans: Spans?
+        let grant: MemoryGrant?
+        let keyspace: KeyspaceRequest?
 
-        init(_ request: KeyspaceRequest) { self.request = request }
+        init?(spans: Spans?, grant: MemoryGrant?, keyspace: KeyspaceRequest?) {
+            if spans == nil, grant == nil, case .none = keyspace { return nil }
+            (self.spans, self.grant, self.keyspace) = (spans, grant, keyspace)
+        }
     }
 
     let request: KeyTicket
     let isWrite: Bool
-    let spans: Spans?
     /// On the monotonic clock.
     var deadline: UInt64
     /// The caller's permission is checked once more after the value is read.
     var isCheckedAgain = false
+    private var extras: Extras?
+
+    @inline(__always)  // A call would copy the ticket.
+    init(_ request: consuming KeyTicket, isWrite: Bool) {
+        if TraceFile.isInUse {
+            extras = Extras(spans: Spans(copy request, isWrite: isWrite), grant: nil, keyspace: nil)
+        }
+        deadline = request.begun + request.timeout
+        (self.request, self.isWrite) = (request, isWrite)
+    }
+
+    var spans: Spans? { extras?.spans }
+
     /// The memory for the answer of a read that has waited among the ``LargeReads``.
-    var grant: MemoryGrant?
-    /// Set for every such read, and for a write whose answer is checked or audited.
-    var keyspace: Keyspace?
+    var grant: MemoryGrant? {
+        get { extras?.grant }
+        set { extras = Extras(spans: spans, grant: newValue, keyspace: keyspace) }
+    }
+
+    /// Set for every read of keys with revisions, and for such a write if its answer is checked or audited.
+    var keyspace: KeyspaceRequest? {
+        get { extras?.keyspace }
+        set { extras = Extras(spans: spans, grant: grant, keyspace: newValue) }
+    }
 }
 
 /// Requests that wait for the same event. Each is taken out once: by that event, or by its deadline.
@@ -142,9 +166,7 @@ final class OpenRequests {
     /// Nil if there are too many requests; the request is answered then.
     @inline(__always)  // A call would copy the request.
     func begin(_ request: consuming KeyTicket, isWrite: Bool) -> OpenRequest? {
-        let spans = TraceFile.isInUse ? OpenRequest.Spans(copy request, isWrite: isWrite) : nil
-        let deadline = request.begun + request.timeout
-        let open = OpenRequest(request: request, isWrite: isWrite, spans: spans, deadline: deadline)
+        let open = OpenRequest(request, isWrite: isWrite)
         count += 1
         guard count > Self.requestsMax else { return open }
         answer(open, with: .failed(.unavailable("\(Self.requestsMax) requests are in flight already; try again")))
@@ -166,7 +188,7 @@ final class OpenRequests {
             let id = request.metrics?.nameFailure(outcome, why: refusal.message, given: request.sender.id)
             answer = .refused(refusal, id: id)
         }
-        if open.isWrite, let change = open.keyspace?.request { request.caller.record(change, answer) }
+        if open.isWrite, let change = open.keyspace { request.caller.record(change, answer) }
         let sent = request.client.accept(answer, to: request.tag)
         if isDelivering {
             if sent > LargeReads.smallBytesMax {
