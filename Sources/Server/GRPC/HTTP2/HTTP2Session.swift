@@ -240,7 +240,8 @@ extension HTTP2Session {
 
     /// Queues one message or a part of one, which is `head` followed by `body`.
     /// - Returns: the bytes that were queued.
-    func send(_ head: [UInt8], _ body: [UInt8], as part: Outbox.Part = .whole, on stream: HTTP2Stream) -> Int {
+    func send(_ head: consuming [UInt8], _ body: [UInt8], as part: Outbox.Part = .whole, on stream: HTTP2Stream) -> Int
+    {
         assert(stream.trailers == nil, "no message follows the status")
         respond(on: stream)
         let bytes = stream.outbox.append(head, body, as: part)

@@ -30,7 +30,7 @@ struct Outbox {
     private(set) var byteCount: Int = 0
 
     /// - Returns: the bytes that were added.
-    mutating func append(_ head: [UInt8], _ body: [UInt8], as part: Part = .whole) -> Int {
+    mutating func append(_ head: consuming [UInt8], _ body: [UInt8], as part: Part = .whole) -> Int {
         let announcedBytes: UInt32? =
             switch part {
             case .whole: UInt32(head.count + body.count)
@@ -38,9 +38,10 @@ struct Outbox {
             case .further: nil
             }
         let message = Message(head: head, body: body, announcedBytes: announcedBytes)
+        let bytes = message.byteCount
         if first == nil { first = message } else { newer.append(message) }
-        byteCount += message.byteCount
-        return message.byteCount
+        byteCount += bytes
+        return bytes
     }
 
     /// Holds bytes that are no message, and so have no prefix.

@@ -355,7 +355,9 @@ extension GRPCConnection {
 extension GRPCConnection {
     /// Queues one message or a part of one, which is `head` followed by `body`, and returns the bytes that it takes.
     @discardableResult
-    func send(_ head: [UInt8], _ body: [UInt8] = [], as part: Outbox.Part = .whole, on stream: HTTP2Stream) -> Int {
+    func send(_ head: consuming [UInt8], _ body: [UInt8] = [], as part: Outbox.Part = .whole, on stream: HTTP2Stream)
+        -> Int
+    {
         assert(stream.call.stage != .ended, "an ended call sends nothing")
         let bytes = session.send(head, body, as: part, on: stream)
         if !stream.call.route.isPeer { unsent.change(by: bytes) }
@@ -379,7 +381,11 @@ extension GRPCConnection {
     func release(_ bytes: Int, of stream: HTTP2Stream) {
         if !stream.call.route.isPeer { unsent.change(by: -bytes) }
         switch stream.call.route {
-        case .key(let method): keys?.release(bytes, isOfPipeline: method == .pipeline)
+        case .key(let method):
+            // Unmanaged: the call only counts, and leaves all else to a later task.
+            keys.map(Unmanaged.passUnretained)?._withUnsafeGuaranteedRef {
+                $0.release(bytes, isOfPipeline: method == .pipeline)
+            }
         case .etcd: etcd?.release(bytes, of: stream)
         case .produce: stream.call.produce?.noteSent()
         case .service, .peer: stream.call.service?.noteSent(bytes: bytes)

@@ -105,6 +105,11 @@ final class KeyStreams {
     private func sender(of call: KeyCall, from caller: Caller) -> KeySender {
         let isUsual = call.requestID == nil && call.trace == nil
         if isUsual, let usualSender, usualSender.caller === caller { return usualSender }
+        return makeSender(of: call, from: caller, isUsual: isUsual)
+    }
+
+    @inline(never)  // Else each call would retain what a new sender needs.
+    private func makeSender(of call: KeyCall, from caller: Caller, isUsual: Bool) -> KeySender {
         let sender = KeySender(self, caller: caller)
         (sender.id, sender.trace) = (call.requestID, call.trace)
         if isUsual { usualSender = sender }
