@@ -40,7 +40,7 @@ final class GRPCConnection: ChannelInboundHandler, SocketReader {
 
     private var context: ChannelHandlerContext?
     /// Each is made for its first call. They refer to this object until the channel is closed.
-    private var keys: KeyStreams?
+    private(set) var keys: KeyStreams?
     private(set) var etcd: EtcdStreams?
     private var turns: ReadTurns?
     /// Shared by the calls of `Produce`. Each `ProduceStream` has its own, so that it waits for no other.
@@ -308,45 +308,6 @@ extension GRPCConnection: HTTP2SessionDelegate {
     private func requestBytesMax(isBulk: Bool) -> Int {
         isBulk || !gate.limitsMessages(of: accepted)
             ? GRPCServerSettings.requestBytesMax : GRPCServerSettings.controlBytesMax
-    }
-}
-
-// MARK: - Its request
-
-extension GRPCConnection {
-    func streamReceived(_ bytes: UnsafeRawBufferPointer, on stream: HTTP2Stream) {
-        stream.call.input.noteReceived(bytes.count)
-        guard stream.call.stage != .ended else { return }
-        do throws(RPCError) {
-            switch stream.call.route {
-            case .key, .produce: try stream.call.receive(bytes)
-            case .etcd(let method): try etcd?.receive(bytes, of: method, on: stream)
-            case .service, .peer: try stream.call.service?.receive(bytes)
-            }
-        } catch {
-            fail(stream, error)
-        }
-    }
-
-    func frameEnded(on stream: HTTP2Stream) { advance(stream) }
-
-    /// Lets a call take the messages that have arrived, and then the end of its request.
-    func advance(_ stream: HTTP2Stream) {
-        defer { if !stream.isSettled { intake.settle(stream) } }
-        guard stream.call.stage != .ended else { return }
-        do throws(RPCError) {
-            switch stream.call.route {
-            case .key: try keys?.advance(stream)
-            case .etcd: try etcd?.advance(stream)
-            case .produce: stream.call.produce?.advance()
-            case .service, .peer:
-                guard !stream.isInputOpen else { return }
-                try stream.call.service?.endInput()
-                stream.call.stopReading()
-            }
-        } catch {
-            fail(stream, error)
-        }
     }
 }
 
