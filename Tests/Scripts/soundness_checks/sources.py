@@ -45,7 +45,7 @@ def public_declarations(repository):
         for number, line in repository.lines(file) if re.fullmatch(r"Sources/.*\.swift", file) else ():
             if ("public " in line or "open " in line) and (match := PUBLIC.match(line)):
                 yield file, number, match[1] or match[2], is_documented
-            if not re.fullmatch(r" *(// .*|@available\(.*\)|(@\w+(\([^)]*\))? ?)+)", line):
+            if not re.fullmatch(r" *(// .*|@available\(.*\)|(@\w+(\([^)]*\))? ?)+( // .*)?)", line):
                 is_documented = line.lstrip().startswith("///")
 
 
