@@ -58,6 +58,43 @@ extension ProcessTests {
             withExtendedLifetime(cluster) {}
         }
 
+        /// The clients only write, so their loop syncs the log if it may. The second cut comes during a stall.
+        @Test(arguments: ["on", "off"], ["posix", "auto"])
+        func aPowerCutLosesNoAcknowledgedWrite(loopSync: String, io: String) throws {
+            let cluster = try TestCluster(size: 1)
+            let node = cluster.nodes[0]
+            node.extraArguments = ["--fault", "power-loss,disk-control", "--loop-sync", loopSync, "--io", io]
+            try cluster.start()
+            let stall = """
+                printf stall >\(node.name)/disk-control
+                until curl -s localhost:\(node.http)/metrics | grep -q '^strata_storage_stalls_total [1-9]'; do
+                    sleep 0.05
+                done
+                """
+            for beforeCut in ["", stall] {
+                let script = """
+                    for key in a b c d e f; do
+                        : >$key.acknowledged
+                        stdbuf -oL redis-cli -p \(node.resp) -r -1 INCR $key >$key.acknowledged 2>/dev/null &
+                    done
+                    for file in *.acknowledged; do until [ "$(wc -l <$file)" -gt 200 ]; do sleep 0.05; done; done
+                    \(beforeCut)
+                    kill -9 \(try #require(node.program?.identifier))
+                    wait
+                    rm -f \(node.name)/disk-control
+                    for file in *.acknowledged; do grep -xE '[0-9]+' $file | tail -n 1; done
+                    """
+                let acknowledged = try Program.shell(script, folder: node.folder).output.split(separator: "\n")
+                try node.kill()
+                try cluster.start()
+                try #require(acknowledged.count == 6)
+                for (key, last) in zip("abcdef", acknowledged) {
+                    let (kept, last) = (try #require(Int(try node.get("\(key)") ?? "")), try #require(Int(last)))
+                    #expect((last...last + 1).contains(kept), "\(key)")
+                }
+            }
+        }
+
         @Test func aNodeStopsAlthoughItsLoopWaitsForTheDisk() throws {
             let cluster = try start("--loop-sync", "on")
             let node = cluster.nodes[0]
