@@ -7,19 +7,19 @@ import Testing
 extension ProcessTests {
     @Suite(.exclusive) struct StalledDiskTests {
         /// Runs `commands` while many writers wait for the disk. The stall lasts until the commands end it, so a loop
-        /// that is held fails by the shell's deadline.
+        /// that is held fails by the shell's deadline. The shell may inherit a mask that blocks SIGTERM.
         private func duringStall(of node: TestNode, _ commands: String) throws -> String {
             let script = """
                 hash redis-benchmark redis-cli || { echo "run Scripts/setup --tests"; exit 1; }
                 redis-benchmark -p \(node.resp) -t set -c 32 -r 10 -n 100000000 >/dev/null 2>&1 &
-                trap "kill $!" EXIT
+                trap "kill -9 $!" EXIT
                 until [ "$(redis-cli -p \(node.resp) EXISTS key:000000000001)" = 1 ]; do sleep 0.05; done
                 sleep 0.3
                 printf stall >\(node.name)/disk-control
                 until curl -s localhost:\(node.http)/metrics | grep -q '^strata_storage_stalls_total [1-9]'; do
                     sleep 0.05
                 done
-                while timeout 0.3 redis-cli -p \(node.resp) SET waits long >/dev/null; do sleep 0.05; done
+                while timeout -s KILL 0.3 redis-cli -p \(node.resp) SET waits long >/dev/null; do sleep 0.05; done
                 \(commands)
                 """
             return try Program.shell(script, folder: node.folder).output
