@@ -339,6 +339,11 @@ extension ProcessTests {
             let cluster = try TestCluster()
             try cluster.start()
             let (n1, n3) = (cluster.nodes[0], cluster.nodes[2])
+            // During the first elections, the copy could get an entry without the vote before it, and would not start.
+            try n1.put("before", "the copy")
+            try eventually("node2 has entries of both groups") {
+                try cluster.nodes[1].get("before") != nil && cluster.nodes[1].status()["featureLevel"] as? Int ?? 0 > 0
+            }
             _ = try Program.shell("mkdir beside; cp -r node2 beside", folder: cluster.folder.path)
             let copy = try TestNode(name: "node2", folder: cluster.folder.path + "/beside")
             copy.peers = [n1.grpc, n3.grpc]
