@@ -8,7 +8,7 @@ import GRPCCore
 import GRPCNIOTransportHTTP2
 import Glibc
 package import Logging
-package import NIOCore
+import NIOCore
 import NIOPosix
 package import Raft
 package import ServerConfig
@@ -51,7 +51,6 @@ package final class PeerNetwork: PeerTransport {
     }
 
     private let kind: PeerTransportKind
-    private let group: any EventLoopGroup
     private let directory: PeerDirectory
     private let handshake: PeerHandshake
     private let inbox: HostInbox
@@ -71,11 +70,10 @@ package final class PeerNetwork: PeerTransport {
     private let refused: @Sendable (String) -> Void
 
     package init(
-        kind: PeerTransportKind, directory: PeerDirectory, inbox: HostInbox, group: any EventLoopGroup, logger: Logger,
+        kind: PeerTransportKind, directory: PeerDirectory, inbox: HostInbox, logger: Logger,
         refused: @escaping @Sendable (String) -> Void
     ) {
         self.kind = kind
-        self.group = group
         self.directory = directory
         handshake = PeerHandshake(directory: directory, liveness: Self.liveness)
         self.inbox = inbox
@@ -282,7 +280,7 @@ package final class PeerNetwork: PeerTransport {
                 let host = ["", route.given.host].contains(greeted.tcpHost) ? address.host : greeted.tcpHost
                 let lanes = try await handshake.locate(ListenAddress(host: host, port: greeted.tcpPort))
                 let channel = try await TCPPeerChannel(
-                    host: lanes.host, port: lanes.port, identity: identity, dial: dial, group: group,
+                    host: lanes.host, port: lanes.port, identity: identity, dial: dial, group: PeerLoops.group,
                     liveness: Self.liveness, backlog: backlog)
                 return try await serve(channel, to: greeted.member, by: route, as: link)
             }

@@ -56,7 +56,7 @@ struct NodeStack {
         }
         let transport = PeerNetwork(
             kind: runtimeOptions.transport, directory: directory, inbox: runtime.inbox,
-            group: hasPeers ? PeerLoops.group : MultiThreadedEventLoopGroup.singleton, logger: logger
+            logger: logger
         ) { fatal.fail(.refused($0)) }
         let resp = configuration.resp.map { address in
             let listener = RESPListener(
