@@ -54,7 +54,7 @@ package final class SocketChannel: PolledChannel, @unchecked Sendable {
     }
 
     override func didActivate() {
-        watch(.inputEnded, true)
+        watch(isReadWanted ? [.inputEnded, .readable] : .inputEnded, true)
         send()
         askForRead()
     }
