@@ -11,16 +11,17 @@ final class HeaderBlock {
     /// The lengths of a field's name and value. They stand before it.
     private typealias Lengths = (name: UInt16, value: UInt16)
 
-    private var bytes: [UInt8] = []
+    /// Unsafe: the block owns it, and only the first `usedBytes` are written. An array would be retained for each call.
+    private var memory: UnsafeMutableRawBufferPointer = .allocate(byteCount: 256, alignment: 1)
+    private var usedBytes: Int = 0
     /// What the fields count against the limit.
     private var listBytes: Int = 0
     /// Whether a field has a character that RFC 9113 §8.2.1 forbids.
     private(set) var isMalformed: Bool = false
 
-    func clear() {
-        bytes.removeAll(keepingCapacity: true)
-        (listBytes, isMalformed) = (0, false)
-    }
+    deinit { memory.deallocate() }
+
+    func clear() { (usedBytes, listBytes, isMalformed) = (0, 0, false) }
 
     /// Copies a field; false if the block would be too large.
     func append(name: UnsafeBufferPointer<UInt8>, value: UnsafeBufferPointer<UInt8>) -> Bool {
@@ -32,26 +33,37 @@ final class HeaderBlock {
             isMalformed = true
         }
         let lengths: Lengths = (UInt16(name.count), UInt16(value.count))
-        withUnsafeBytes(of: lengths) { bytes.append(contentsOf: $0) }
-        bytes.append(contentsOf: name)
-        bytes.append(contentsOf: value)
+        withUnsafeBytes(of: lengths) { write($0) }
+        write(UnsafeRawBufferPointer(name))
+        write(UnsafeRawBufferPointer(value))
         return true
     }
 
-    /// The bytes are valid only during `body`.
+    private func write(_ bytes: UnsafeRawBufferPointer) {
+        let end = usedBytes + bytes.count
+        if end > memory.count {
+            let old = exchange(&memory, with: .allocate(byteCount: min(2 * end, Self.bytesMax), alignment: 1))
+            memory.copyMemory(from: UnsafeRawBufferPointer(rebasing: old[..<usedBytes]))
+            old.deallocate()
+        }
+        precondition(end <= memory.count, "a field takes less memory than it counts for")
+        UnsafeMutableRawBufferPointer(rebasing: memory[usedBytes..<end]).copyMemory(from: bytes)
+        usedBytes = end
+    }
+
+    /// The bytes are valid only during `body`, which must not change the block.
     func forEach(_ body: (_ name: FieldBytes, _ value: FieldBytes) -> Void) {
-        bytes.withUnsafeBufferPointer { all in
-            var start = 0
-            while start < all.count {
-                let lengths = UnsafeRawBufferPointer(all).loadUnaligned(fromByteOffset: start, as: Lengths.self)
-                start += MemoryLayout<Lengths>.size
-                let middle = start + Int(lengths.name)
-                let end = middle + Int(lengths.value)
-                body(
-                    FieldBytes(bytes: UnsafeBufferPointer(rebasing: all[start..<middle])),
-                    FieldBytes(bytes: UnsafeBufferPointer(rebasing: all[middle..<end])))
-                start = end
-            }
+        func field(_ range: Range<Int>) -> FieldBytes {
+            FieldBytes(bytes: UnsafeRawBufferPointer(rebasing: memory[range]).assumingMemoryBound(to: UInt8.self))
+        }
+        var start = 0
+        while start < usedBytes {
+            let lengths = memory.loadUnaligned(fromByteOffset: start, as: Lengths.self)
+            start += MemoryLayout<Lengths>.size
+            let middle = start + Int(lengths.name)
+            let end = middle + Int(lengths.value)
+            body(field(start..<middle), field(middle..<end))
+            start = end
         }
     }
 }
