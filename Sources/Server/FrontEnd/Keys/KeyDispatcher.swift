@@ -250,6 +250,7 @@ package final class KeyDispatcher {
     package func resume(_ client: any KeyClient) { reads?.resume(client) }
 
     /// Whether a write waits until the node's users are up to date. It must not overtake those that wait already.
+    @inline(__always)  // A call would retain the caller of every write.
     private func mustWaitForUsers(_ caller: Caller) -> Bool { caller.isUser && (!users.isEmpty || !caller.isConfirmed) }
 
     private func addWriter(_ write: consuming OpenRequest) {

@@ -23,7 +23,7 @@ struct OpenRequest {
     }
 
     /// What a plain request lacks. It is a class so that such a request is small, and cheap to copy.
-    private final class Extras {
+    fileprivate final class Extras {
         let spans: Spans?
         let grant: MemoryGrant?
         let keyspace: KeyspaceRequest?
@@ -40,16 +40,7 @@ struct OpenRequest {
     var deadline: UInt64
     /// The caller's permission is checked once more after the value is read.
     var isCheckedAgain = false
-    private var extras: Extras?
-
-    @inline(__always)  // A call would copy the ticket.
-    init(_ request: consuming KeyTicket, isWrite: Bool) {
-        if TraceFile.isInUse {
-            extras = Extras(spans: Spans(copy request, isWrite: isWrite), grant: nil, keyspace: nil)
-        }
-        deadline = request.begun + request.timeout
-        (self.request, self.isWrite) = (request, isWrite)
-    }
+    fileprivate var extras: Extras?
 
     var spans: Spans? { extras?.spans }
 
@@ -166,7 +157,12 @@ final class OpenRequests {
     /// Nil if there are too many requests; the request is answered then.
     @inline(__always)  // A call would copy the request.
     func begin(_ request: consuming KeyTicket, isWrite: Bool) -> OpenRequest? {
-        let open = OpenRequest(request, isWrite: isWrite)
+        let extras =
+            TraceFile.isInUse
+            ? OpenRequest.Extras(spans: OpenRequest.Spans(copy request, isWrite: isWrite), grant: nil, keyspace: nil)
+            : nil
+        let deadline = request.begun + request.timeout
+        let open = OpenRequest(request: request, isWrite: isWrite, deadline: deadline, extras: extras)
         count += 1
         guard count > Self.requestsMax else { return open }
         answer(open, with: .failed(.unavailable("\(Self.requestsMax) requests are in flight already; try again")))
