@@ -3,7 +3,6 @@
 import FileIO
 import PosixIO
 import SegmentedLog
-import SimulatedIO
 import SuiteTraits
 import TestSupport
 import Testing
@@ -187,24 +186,6 @@ import Testing
             #expect(again.recovery.segmentCount > 1)
             try model.check(again)
         }
-    }
-
-    @Test(arguments: [false, true]) func aLongLogFillsFarAheadUnlessItsDiskIsTight(isTight: Bool) throws {
-        let disk = SimulatedFileSystem(seed: 1)
-        disk.capacityBytes = isTight ? 4_600_000 : 64 << 20
-        let log = try SegmentedLog.open(directory: "log", fileSystem: disk, options: SegmentedLog.Options())
-        for (index, count) in [(1, 4 << 20), (2, 100), (3, 100)] as [(UInt64, Int)] {
-            var batch = FrameBatch()
-            batch.append(
-                kind: .command, index: index, term: 1, baseOffset: 0, recordCount: 0,
-                payload: [UInt8](repeating: 1, count: count))
-            try log.append(batch, durability: .power)
-        }
-        let zeros = try disk.open("log/00000000000000000000.log", .read).size() - log.byteCount
-        #expect(isTight ? (59...64).contains(zeros / 1024) : (251...256).contains(zeros / 1024))
-        disk.crash()
-        let again = try SegmentedLog.open(directory: "log", fileSystem: disk, options: SegmentedLog.Options())
-        #expect(again.lastIndex == 3 && again.recovery.tornTail == nil)
     }
 
     @Test(arguments: RealDisk.granted) func controlFramesAreNamedByRecovery(disk: RealDisk) throws {

@@ -12,26 +12,19 @@ extension SegmentedLog {
     ///
     /// Unsafe: the memory is never changed or freed.
     nonisolated(unsafe) static let zeros: UnsafeRawBufferPointer = {
-        let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: longStepBytes + pageBytes, alignment: 16)
+        let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 * 1024, alignment: 16)
         memory.initializeMemory(as: UInt8.self, repeating: 0)
         return UnsafeRawBufferPointer(memory)
     }()
     private static let pageBytes = 4096
-    /// The most zeros ahead of a log while its disk is tight, before rounding.
-    private static let shortStepBytes: Int = 60 * 1024
-    /// The same on a disk with space. Each step changes the file's metadata once, so a longer one saves processor time.
-    private static let longStepBytes: Int = 252 * 1024
 
     /// The number of zeros to write after a durable append of `count` bytes. It is 0 if earlier zeros suffice, or if
     /// appends are so large that writing the space twice costs more than the metadata updates.
     func zerosAhead(_ writer: SegmentTail, _ start: Start, adding count: Int) -> Int {
         let end = Int(start.position) + count
         guard options.fillsAhead, end > Int(writer.filledEnd) else { return 0 }
-        var step = min(end / 16, Self.shortStepBytes)
+        let step = min(end / 16, Self.zeros.count - Self.pageBytes)
         guard count <= max(step, Self.pageBytes) / 4 else { return 0 }
-        // No grant of disk space counts the zeros.
-        let long = min(end / 16, Self.longStepBytes)
-        if long > step, (try? fileSystem.space(at: directory))?.using(UInt64(long)).isTight != true { step = long }
         let page = Self.pageBytes
         // Beyond the reserved space, the disk may be full.
         let limit = options.reservesSegments ? writer.fileEnd : min(options.segmentBytes, segmentBytesMax)

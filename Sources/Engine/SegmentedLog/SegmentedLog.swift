@@ -21,8 +21,7 @@ public final class SegmentedLog: Sendable {
         public var indexIntervalBytes: Int = 16 * 1024
         /// Whether durable appends sometimes write zeros ahead, so that the next appends change no file metadata.
         ///
-        /// The zeros take 1/16 of the segment's size so far, at most 252 KiB, rounded up to a page boundary. On a
-        /// nearly full disk they take at most 60 KiB.
+        /// The zeros take 1/16 of the segment's size so far, at most 60 KiB, rounded up to a page boundary.
         public var fillsAhead = true
         /// Whether a segment's whole space is reserved when the segment is created.
         ///
