@@ -18,11 +18,14 @@ public struct ApplyTask: @unchecked Sendable {
     /// Applies the entries. Blocks; call it on a thread that may.
     public func perform() -> ApplyOutcome {
         var outcome = ApplyOutcome(group: group)
+        // Once the store falls behind, the host decides whether the rest may wait. If it was behind, they may not.
+        let wasBehind = machine.needsBackpressure
         do throws(StateMachineFailure) {
             for entry in entries {
                 let result = try machine.apply(entry)
                 outcome.applied.append(
                     AppliedEntry(entry, result: result, of: machine))
+                if !wasBehind, machine.needsBackpressure { break }
             }
         } catch {
             outcome.failure = error
@@ -37,7 +40,7 @@ public struct ApplyTask: @unchecked Sendable {
 public struct ApplyOutcome: Sendable {
     /// The group that submitted the task.
     public let group: GroupID
-    /// The applied entries in log order. After a failure, the rest of the task's entries are missing.
+    /// The applied entries in log order. The task's last ones are missing if it has failed, or if the store is behind.
     fileprivate(set) var applied: [AppliedEntry] = []
     fileprivate(set) var writeDelay: UInt64 = 0
     fileprivate(set) var failure: StateMachineFailure?
