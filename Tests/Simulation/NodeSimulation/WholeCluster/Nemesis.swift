@@ -25,6 +25,8 @@ final class Nemesis {
     private let site: ClusterSite
     private var active: [Active] = []
     private var nextFault: UInt64 = 0
+    /// Each group's members when a replica last ran. A node that has just started has not opened its partitions.
+    private var members: [GroupID: [Configuration]] = [:]
     /// The nodes whose files may be damaged, and those whose files were.
     private let fragile: [NodeID]
     private(set) var damaged: Set<NodeID> = []
@@ -74,7 +76,8 @@ final class Nemesis {
 
     /// Repairs all nodes but a minority of each group, and breaks those for good. Returns them.
     func repairMajority() throws -> [SimulatedServer] {
-        let (suffering, configurations) = (active.map(\.server), site.configurations.map(\.configuration))
+        noteMembers()
+        let (suffering, configurations) = (active.map(\.server), members.values.joined())
         var broken: [SimulatedServer] = []
         for server in suffering + site.servers.shuffled(using: &world.random) {
             guard site.servers.contains(where: { $0 === server }), !broken.contains(where: { $0 === server }) else {
@@ -97,6 +100,12 @@ final class Nemesis {
         return broken
     }
 
+    private func noteMembers() {
+        members.merge(Dictionary(site.configurations.map { ($0.group, [$0.configuration]) }, uniquingKeysWith: +)) {
+            $1
+        }
+    }
+
     func repairAll() { end { _ in true } }
 
     private func end(where isOver: (Active) -> Bool) {
@@ -110,6 +119,7 @@ final class Nemesis {
 
     private func begin(_ fault: ClusterPlan.Fault, at server: SimulatedServer, for duration: UInt64) throws {
         guard fault != .damage else { return try damage() }
+        noteMembers()
         for victim in fault == .powerCut ? site.servers : [server] where !has([fault], victim) {
             site.story.tell("\(fault) of \(victim.name)")
             site.story.count(fault)
