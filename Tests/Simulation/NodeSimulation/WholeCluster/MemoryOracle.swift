@@ -66,7 +66,9 @@ final class MemoryOracle {
             guard site.cluster.engine == .lsm, site.plan.diskBytes == nil, !site.plan.faults.contains(.fullDisk),
                 let unwritten = node.store?.memory.unwrittenBytes
             else { continue }
-            let bound = 4 * site.plan.memtableBytes + memory.ceilingBytes(of: .log) + overdraft(of: .log, node.host)
+            // A memtable ends only between two entries, and with history it has each of their values twice.
+            let entryBytes = memory.ceilingBytes(of: .log) + overdraft(of: .log, node.host)
+            let bound = 4 * site.plan.memtableBytes + (site.plan.hasHistory ? 2 : 1) * entryBytes
             if unwritten > bound {
                 site.story.fail("a store waits for its flushes", "\(server.name) holds \(unwritten) > \(bound)")
             }
