@@ -72,6 +72,25 @@ import Testing
         #expect(machine.applied == [[7]])
     }
 
+    @Test func aWorkerLeavesTheRestOfItsTaskWhenTheStoreFallsBehind() throws {
+        let (node, machine) = (try LoneHost(size: 3), ScriptedMachine())
+        try node.add(.keyValue, machine)
+        (machine.slow, machine.fillsStore) = ([1, 2, 3], 2)
+        var (frames, writer) = (FrameBatch(), ByteWriter())
+        for index in LogIndex(1)...3 {
+            frames.append(kind: .command, index: index, term: 1, baseOffset: 0, recordCount: 0, payload: [UInt8(index)])
+        }
+        var append = Message(.append, from: node.members[1].id, to: node.members[0].id, term: 1)
+        append.commit = 3
+        PeerCodec.encode(append, group: .keyValue, frames: frames, into: &writer)
+        node.inbox.post(.received(from: append.from, messages: writer.bytes))
+        node.run(turns: 5)
+        #expect(machine.applied == [[1], [2]])
+        machine.needsBackpressure = false
+        node.run(turns: 5)
+        #expect(machine.applied == [[1], [2], [3]])
+    }
+
     @Test func aSmallNodeTakesOneLargeProposalAtATime() throws {
         let node = try LoneHost(memory: MemoryBudget(totalBytes: 80_000))
         try node.add(Self.group, ScriptedMachine())

@@ -21,6 +21,8 @@ final class ScriptedMachine: StateMachine {
     var refused: Set<UInt8> = []
     /// Simulates a store that has fallen behind.
     var needsBackpressure = false
+    /// The store falls behind with the entry whose payload begins with this byte.
+    var fillsStore: UInt8?
     var snapshotStore: (any SnapshotStore)?
 
     func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool {
@@ -30,6 +32,7 @@ final class ScriptedMachine: StateMachine {
     func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
         if let first = entry.payload.first, let failure = failures[first] { throw failure }
         applied.append(Array(entry.payload))
+        if let fillsStore, entry.payload.first == fillsStore { needsBackpressure = true }
         return .success(entry.index)
     }
 }
