@@ -411,7 +411,7 @@ final class Group {
     func publish(_ observer: (GroupID, GroupStatus) -> Void) -> Bool {
         var status = GroupStatus(
             role: core.role, term: core.term, leader: core.leader, commitIndex: applier.committed,
-            appliedIndex: applier.applied, lastIndex: core.lastIndex, firstIndex: log.file.firstIndex,
+            appliedIndex: applier.applied, lastIndex: core.lastIndex, firstIndex: core.snapshot.index + 1,
             tailBytes: log.memoryBytes)
         (status.isBehind, status.isDamaged) = (isBehind, damage != nil)
         guard status != publishedStatus else { return false }

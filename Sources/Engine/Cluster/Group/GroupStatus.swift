@@ -15,7 +15,7 @@ public struct GroupStatus: Hashable, Sendable {
     public var appliedIndex: LogIndex
     /// The newest entry in the log.
     public var lastIndex: LogIndex
-    /// The oldest entry that the log still holds.
+    /// The oldest entry that the log still holds. A follower that needs an earlier one gets a snapshot.
     public var firstIndex: LogIndex
     /// Bytes of entries held in memory.
     public var tailBytes: Int
