@@ -21,8 +21,9 @@ struct SimulatedDisk: Sendable {
     var random: SeededRandom
     var faults = SimulatedFaults()
     var counters = SimulatedCounters()
-    /// Grows with each crash; handles of an older epoch are dead.
+    /// Grows with each crash and each end of the process; handles of an older epoch are dead.
     var epoch = 0
+    var crashCount: UInt64 = 0
     /// Nodes of locked folders.
     var locks: [Int] = []
     private var pending: [NameChange] = []
@@ -130,19 +131,25 @@ struct SimulatedDisk: Sendable {
 
     /// Simulates a power cut.
     mutating func crash() {
-        epoch += 1
-        locks = []
+        crashCount += 1
         faults = SimulatedFaults()
         for change in pending where random.chance(1, in: 2) { makeDurable(change) }
         pending = []
         for node in nodes.indices {
             if nodes[node].isDirectory {
                 nodes[node].revertNames()
-                nodes[node].handles = 0
             } else {
                 nodes[node].crash(&random)
             }
         }
+        closeAll()
+    }
+
+    /// Closes every handle and gives every lock back.
+    mutating func closeAll() {
+        epoch += 1
+        locks = []
+        for node in nodes.indices { nodes[node].handles = 0 }
         collect()
     }
 
@@ -211,8 +218,11 @@ struct SimulatedDisk: Sendable {
 
     /// Bytes of all files, for the capacity.
     /// As on a real disk, a file takes space while it has a name or is open.
-    var usedBytes: Int {
-        var isUsed = nodes.map { $0.handles > 0 }
+    var usedBytes: Int { countBytes(withRemoved: true) }
+
+    /// - Parameter withRemoved: whether to count files that have no name, but are still open.
+    func countBytes(withRemoved: Bool) -> Int {
+        var isUsed = nodes.map { withRemoved && $0.handles > 0 }
         for node in nodes {
             for entry in node.entries { isUsed[entry.node] = true }
         }

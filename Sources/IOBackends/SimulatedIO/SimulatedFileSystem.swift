@@ -47,6 +47,16 @@ public final class SimulatedFileSystem: FileSystem {
         disk.state.withLock { $0.crash() }
     }
 
+    /// Ends the process: all handles and locks become invalid, and unsynced data stays.
+    package func endProcess() {
+        disk.state.withLock { $0.closeAll() }
+    }
+
+    /// The space of removed files that are still open.
+    package var removedOpenBytes: Int {
+        disk.state.withLock { $0.usedBytes - $0.countBytes(withRemoved: false) }
+    }
+
     /// Makes one call fail.
     ///
     /// A failed write stores a part of its bytes. After a failed sync the unsynced data stays readable, but no later
@@ -129,7 +139,7 @@ public final class SimulatedFileSystem: FileSystem {
     // MARK: FileSystem
 
     /// The number of simulated crashes plus 1.
-    public var powerCycle: UInt64 { disk.state.withLock { UInt64($0.epoch) + 1 } }
+    public var powerCycle: UInt64 { disk.state.withLock { $0.crashCount + 1 } }
 
     /// Opens a file. Direct I/O differs from buffered I/O only in that it checks the alignment.
     public func open(_ path: String, _ mode: OpenMode, _ caching: FileCaching) throws(FileIOError) -> any File {

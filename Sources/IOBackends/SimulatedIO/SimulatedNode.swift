@@ -143,7 +143,6 @@ struct SimulatedNode: Sendable {
         content = result
         durable = result
         forgetDirt()
-        handles = 0
     }
 
     private func crashedSize(_ random: inout SeededRandom) -> Int {

@@ -89,7 +89,7 @@ final class SimulatedCluster {
                     member: member, formed: formed, fileSystem: SimulatedFileSystem(seed: world.random.next()),
                     cluster: self))
         }
-        for (node, bytes) in zip(nodes, diskBytes) { node.fileSystem.capacityBytes = bytes }
+        for (node, bytes) in zip(nodes, diskBytes) { node.diskBytes = bytes }
         world.afterEvent = { [unowned self] in
             for node in nodes { node.turnIfWoken() }
         }
@@ -105,7 +105,7 @@ final class SimulatedCluster {
             member: member,
             formed: FormedCluster(id: formed.id, founders: formed.founders, membership: membership),
             fileSystem: SimulatedFileSystem(seed: world.random.next()), cluster: self)
-        node.fileSystem.capacityBytes = diskBytes
+        node.diskBytes = diskBytes
         nodes.append(node)
         try node.start()
         return node

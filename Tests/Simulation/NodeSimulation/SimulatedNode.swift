@@ -67,6 +67,8 @@ final class SimulatedNode: HostEnvironment {
     /// The node's identity. Only the address may change at a restart.
     var member: Member
     let fileSystem: SimulatedFileSystem
+    /// The size of the disk; nil for no limit.
+    var diskBytes: Int? { didSet { fileSystem.capacityBytes = diskBytes } }
     unowned let cluster: SimulatedCluster
     /// The rack that the node reports from its next start on.
     var rack: String?
@@ -237,7 +239,7 @@ final class SimulatedNode: HostEnvironment {
         node = nil
         inbox = nil
         epoch += 1
-        fileSystem.crash()
+        cutPower()
         for other in cluster.nodes where other !== self { other.post(.disconnected(member.id), lane: .control) }
         // The bulk lane disconnects after its messages in flight have arrived.
         let epoch = epoch
@@ -260,7 +262,14 @@ final class SimulatedNode: HostEnvironment {
         self.node = nil
         inbox = nil
         epoch += 1
+        fileSystem.endProcess()
         for other in cluster.nodes where other !== self { other.post(.disconnected(member.id), lane: .control) }
+    }
+
+    /// Ends the disk's planned faults and loses its unsynced sectors. It keeps its size.
+    func cutPower() {
+        fileSystem.crash()
+        fileSystem.capacityBytes = diskBytes
     }
 
     /// Why the whole node failed, or else why its first unavailable replica is out of service.

@@ -1,5 +1,6 @@
 // Holds each node to its memory budget after every event of the world. The counts could lie, so it also compares them
 // with what the groups hold, and demands that an idle node has given everything back.
+import SimulatedIO
 import Storage
 import StrataNode
 
@@ -82,6 +83,8 @@ final class MemoryOracle {
             for use in Self.passing where memory.usedBytes(of: use) > 0 || memory.waitingCount(for: use) > 0 {
                 return "\(server.name) holds \(memory.usedBytes(of: use)) bytes for \(use)"
             }
+            let removedBytes = server.node.fileSystem.removedOpenBytes
+            if removedBytes > 0 { return "\(server.name) keeps \(removedBytes) bytes of removed files open" }
         }
         return nil
     }

@@ -137,7 +137,7 @@ final class Nemesis {
             return {}
         case .crashInWrite:
             node.fileSystem.cutPower(afterChanges: 1 + world.random.below(30))
-            return { if node.isUp { node.crash() } else { node.fileSystem.crash() } }
+            return { if node.isUp { node.crash() } else { node.cutPower() } }
         case .pause:
             node.pausedUntil = .max
             return { node.pausedUntil = 0 }

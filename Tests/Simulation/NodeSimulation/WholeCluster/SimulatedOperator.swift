@@ -67,7 +67,7 @@ final class SimulatedOperator {
         } catch let error as NodeError {
             story.tell("\(server.name) does not start: \(error)")
             // The end of the process gives its locks back.
-            node.fileSystem.crash()
+            node.cutPower()
             guard !nemesis.explains(error.description) else { return }
             if try !obey(error.description, at: server) { story.fail("a refusal names its remedy", "\(error)") }
         }
