@@ -118,7 +118,7 @@ package final class SocketChannel: PolledChannel, @unchecked Sendable {
         if input.capacity >= size, !Self.reuse(&input) { swap(&input, &spareInput) }
         if input.capacity < size || !Self.reuse(&input) {
             input = allocator.buffer(capacity: size)
-            meter?.noteBuffer(bytes: size)
+            meter?.noteBuffer(bytes: size + spareInput.capacity)
         }
         var count = 0
         // The call writes no more than the buffer's free bytes.
