@@ -65,6 +65,96 @@ private final class Bench {
     }
 }
 
+extension Bench {
+    static let week: UInt64 = TransactionLimits.idRetentionMs
+
+    func encoded(_ command: TransactionCommand) -> [UInt8] {
+        var settings = CoordinatorSettings()
+        settings.archivesIDs = true
+        return settings.encoded(before: command.encoded)
+    }
+
+    /// The reason of a refusal; nil after a success.
+    @discardableResult
+    func refusal(of command: TransactionCommand) throws -> TransactionRefusal.Reason? {
+        guard case .failure(let error) = try apply(encoded(command)) else { return nil }
+        return try #require(error.transactionRefusal)
+    }
+
+    func taking(_ id: String, as producerID: Int64, time: UInt64) -> TransactionCommand {
+        .initProducer(
+            caller: TransactionalProducer(id: id, producerID: -1, epoch: -1), timeoutMs: 60_000, spareID: producerID,
+            time: time)
+    }
+
+    /// Commits a transaction of the id "job" at time 20, and takes so many other ids that it leaves memory.
+    /// - Parameter last: a command for the end of the entry that evicts it.
+    func commitAndEvict(before last: TransactionCommand? = nil) throws -> TransactionalProducer {
+        let producer = TransactionalProducer(id: "job", producerID: 3, epoch: 0)
+        try refusal(of: taking("job", as: 3, time: 1))
+        try refusal(of: .add([TopicPartition(topic: 7, partition: 0)], to: producer, marked: 0, time: 10))
+        try refusal(of: .end(producer, number: 1, commits: true, time: 20))
+        try refusal(of: .tick(time: 21, marked: [TransactionNumber(producerID: 3, number: 1)], expiresIDs: false))
+        let others = (1...TransactionLimits.idsMax).map { taking("\($0)", as: Int64(16 * $0 + 3), time: 100) }
+        try apply(JoinedCommands.join((others + [last].compactMap(\.self)).map(encoded)))
+        try #require(coordinator.desk.withLock { $0.transactions["job"] == nil } == (last == nil))
+        return producer
+    }
+
+    var archivedRecords: Int {
+        get throws { try store.scan(from: IDArchive.keys.from, to: IDArchive.keys.to, limit: .max).count }
+    }
+}
+
+@Suite(.shared) struct ArchivedIDTests {
+    @Test(arguments: StorageEngineKind.allCases)
+    func anOutcomeIsKnownAfterItsIDHasLeftMemory(kind: StorageEngineKind) throws {
+        let bench = try Bench(kind: kind)
+        let producer = try bench.commitAndEvict()
+        bench.coordinator.outdate()
+        #expect(try bench.coordinator.transactionalID("job")?.state(isMarked: true) == .committed)
+        #expect(bench.coordinator.desk.withLock { $0.transactions.idCount } <= TransactionLimits.idsMax)
+        #expect(try bench.refusal(of: .end(producer, number: 0, commits: true, time: Bench.week + 19)) == nil)
+        #expect(try bench.refusal(of: .end(producer, number: 0, commits: false, time: 0)) == .invalidState)
+        #expect(try bench.archivedRecords == 2 * (TransactionLimits.evictedIDs - 1))
+    }
+
+    @Test func aNewInstanceFencesTheArchivedOne() throws {
+        let bench = try Bench()
+        let producer = try bench.commitAndEvict()
+        #expect(try bench.apply(bench.encoded(bench.taking("job", as: 1 << 30, time: 200))) == .success(1))
+        #expect(try bench.refusal(of: .add([], to: producer, marked: 0, time: 201)) == .fenced)
+    }
+
+    @Test func theEntryThatEvictsAnIDCanAskForIt() throws {
+        let bench = try Bench()
+        let producer = TransactionalProducer(id: "job", producerID: 3, epoch: 0)
+        _ = try bench.commitAndEvict(before: .end(producer, number: 0, commits: true, time: 100))
+        #expect(bench.machine.answers.last == .success(1))
+    }
+
+    @Test func archivedIDsExpireAndLeaveTheDisk() throws {
+        let bench = try Bench()
+        let producer = try bench.commitAndEvict()
+        bench.coordinator.outdate()
+        #expect(
+            try bench.refusal(of: .end(producer, number: 0, commits: true, time: Bench.week + 20)) == .unknownProducer)
+        #expect(try bench.archivedRecords == 2 * (TransactionLimits.evictedIDs - 1))
+        try bench.refusal(of: .tick(time: Bench.week + 100, marked: [], expiresIDs: false))
+        #expect(try bench.archivedRecords == 0)
+        #expect(bench.coordinator.desk.withLock { !$0.transactions.archive.needsSweep(at: .max) })
+    }
+
+    @Test func aRestoreMakesArchivedIDsVoid() throws {
+        let bench = try Bench()
+        let producer = try bench.commitAndEvict()
+        let position = LogPosition(index: bench.index + 1, term: 1)
+        #expect(try bench.coordinator.reconcile(ends: { _ in nil }, epoch: 1000, at: position))
+        let loaded = try Coordinator(number: 3, group: GroupID(rawValue: 20), store: bench.store) { 0 }
+        #expect(try loaded.transactionalID(producer.id) == nil)
+    }
+}
+
 extension Coordinator {
     fileprivate var description: [GroupDescription] { get throws { try read { $0.allGroups } } }
 }

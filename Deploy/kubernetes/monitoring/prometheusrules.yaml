@@ -177,6 +177,12 @@ spec:
           annotations:
             summary: "{{ $labels.instance }} has a transaction that is open for {{ $value | humanizeDuration }}"
             runbook_url: Docs/Alerts.md#stratatransactionstaysopen
+        - alert: StrataStateEvicted
+          expr: increase(strata_evictions_total{kind=~"consumer_group|transactional_id|producer|session"}[10m]) > 0
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.instance }} has evicted idle state of the kind {{ $labels.kind }}"
+            runbook_url: Docs/Alerts.md#stratastateevicted
 
     - name: strata-security
       rules:

@@ -39,6 +39,7 @@ tests:
       - {series: 'strata_request_seconds_bucket{job="strata",instance="node2",api="Put",le="+Inf"}', values: '0+100x90'}
       - {series: 'strata_consumer_group_lag_records{job="strata",instance="node2",group="g"}', values: '20000+100x90'}
       - {series: 'strata_transaction_oldest_open_seconds{job="strata",instance="node2"}', values: '0+60x90'}
+      - {series: 'strata_evictions_total{job="strata",instance="node2",kind="consumer_group"}', values: '0+100x90'}
       - {series: 'strata_tls_certificate_expiry_seconds{job="strata",instance="node2"}', values: '866400x90'}
       - {series: 'strata_tls_reload_failed{job="strata",instance="node2"}', values: '1x90'}
       - {series: 'strata_insecure_listen{job="strata",instance="node2"}', values: '1x90'}
@@ -70,6 +71,7 @@ tests:
           - {labels: '{alertname="StrataRequestsSlow"}', value: 1}
           - {labels: '{alertname="StrataConsumersFallBehind"}', value: 1}
           - {labels: '{alertname="StrataTransactionStaysOpen"}', value: 1}
+          - {labels: '{alertname="StrataStateEvicted"}', value: 1}
           - {labels: '{alertname="StrataCertificateExpires"}', value: 1}
           - {labels: '{alertname="StrataCertificateUnusable"}', value: 1}
           - {labels: '{alertname="StrataNotSecured"}', value: 1}

@@ -6,27 +6,32 @@ import Base
 /// One node's settings for groups and transactions.
 package struct CoordinatorSettings: Hashable, Sendable {
     private static let tag: UInt8 = 12
+    private static let archivingTag: UInt8 = 14
 
     package var sessionTimeoutMsMax: UInt32 = 1_800_000
     package var transactionTimeoutMsMax: Int32 = TransactionLimits.timeoutMsMax
     /// How long a group without members keeps its offsets.
     package var retentionMs: UInt64 = GroupLimits().retentionMs
+    /// Whether evicted transactional ids go to the ``IDArchive``. It needs feature level 9.
+    package var archivesIDs: Bool = false
 
     package init() {}
 
     /// The bytes of a command that is to be judged by these settings.
     package func encoded(before command: [UInt8]) -> [UInt8] {
         var writer = ByteWriter()
-        writer.put(Self.tag, sessionTimeoutMsMax, transactionTimeoutMsMax, retentionMs)
+        writer.put(
+            archivesIDs ? Self.archivingTag : Self.tag, sessionTimeoutMsMax, transactionTimeoutMsMax, retentionMs)
         return writer.bytes + command
     }
 
     /// Takes the settings from the front of a command's bytes; nil if there are none.
     package init?(removingFrom bytes: inout ArraySlice<UInt8>) {
         var reader = ByteReader(bytes)
-        guard reader.read(UInt8.self) == Self.tag, let fields = reader.take(UInt32.self, Int32.self, UInt64.self) else {
-            return nil
-        }
+        guard let tag = reader.read(UInt8.self), tag == Self.tag || tag == Self.archivingTag,
+            let fields = reader.take(UInt32.self, Int32.self, UInt64.self)
+        else { return nil }
+        archivesIDs = tag == Self.archivingTag
         (sessionTimeoutMsMax, transactionTimeoutMsMax, retentionMs) = fields
         bytes = reader.rest
     }

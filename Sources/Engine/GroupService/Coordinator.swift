@@ -88,6 +88,11 @@ public final class Coordinator: Sendable {
             var results: [Result<UInt64, RequestError>?] = []
             var answers: [@Sendable () -> Void] = []
             for command in commands {
+                if case .transactions(let command) = command?.body, let name = command.transactionalID,
+                    let id = try archived(name)
+                {
+                    desk.withLock { [time = max(state.time, command.time ?? 0)] in $0.recall(id, at: time) }
+                }
                 results.append(command.map { apply($0, to: &state.groups, index: position.index) })
                 if !state.waiters.isEmpty, case .groups(let command) = command?.body,
                     let group = command.answersClassicMembers
@@ -101,6 +106,7 @@ public final class Coordinator: Sendable {
                 state.time = time
                 state.clock.saw(time)
             }
+            try sweepArchive(at: state.time)
             let further = desk.withLock { $0.drainChanges(time: time) }
             let changes = try GroupStore.batch(state.groups.drainChanges() + further, time: isNewTime ? time : nil)
             _ = try store.apply(changes, at: position)
@@ -125,6 +131,34 @@ public final class Coordinator: Sendable {
         case .transactions(let command): return desk.withLock { $0.apply(command, under: settings) }.result
         }
     }
+
+    // MARK: transactional ids that have left memory
+
+    /// Call it with the state's lock. Nil also for an id that is in memory.
+    private func archived(_ name: String) throws(StorageError) -> TransactionalID? {
+        guard desk.withLock({ $0.transactions[name] == nil }), name.utf8.count <= TransactionLimits.idBytesMax else {
+            return nil
+        }
+        let unwritten = desk.withLock { $0.transactions.unwrittenChange(of: IDArchive.key(of: name)) }
+        return try GroupStore.archived(name, in: store, unwritten: unwritten)
+    }
+
+    private func sweepArchive(at time: UInt64) throws(StorageError) {
+        guard desk.withLock({ $0.transactions.archive.needsSweep(at: time) }) else { return }
+        let oldest = try store.scan(
+            from: IDArchive.firstAgeKey, to: IDArchive.keys.to, limit: IDArchive.sweptIDsMax + 1)
+        desk.withLock { $0.sweepArchive(oldest.map(\.key), at: time) }
+    }
+
+    /// Finds a transactional id in memory or in the archive.
+    func transactionalID(_ name: String) throws(StorageError) -> TransactionalID? {
+        try locked { (state) throws(StorageError) in
+            guard let id = try archived(name) else { return desk.withLock { $0.transactions[name] } }
+            return desk.withLock { [time = state.time] in $0.transactions.archive.holds(id, at: time) } ? id : nil
+        }
+    }
+
+    // MARK: repairs and snapshots
 
     /// Moves offsets back to the ends of their partitions and raises the groups' epochs, as the entry at `position`.
     /// With an epoch above 0 it also forgets the transactional ids. The node must not be running.

@@ -1,5 +1,5 @@
 // Each coordinator has a small store of its own; Docs/Formats/consumer-groups.md describes the records. Loading reads
-// all records from disk into memory. The store serves restarts and snapshots for new replicas.
+// all records into memory, but for the archive of transactional ids. The store also serves snapshots for new replicas.
 import Base
 import ConsumerGroups
 import Storage
@@ -15,22 +15,14 @@ enum GroupStore {
     static func load(
         _ store: any KeyValueStore, limits: GroupLimits
     ) throws(StorageError) -> (groups: GroupCoordinator, transactions: TransactionCoordinator, time: UInt64) {
-        var records: [(key: [UInt8], value: [UInt8])] = []
+        var records = try store.scan(from: IDArchive.firstAgeKey, to: IDArchive.keys.to, limit: 1)
+        try read(store, from: [], to: IDArchive.keys.from, into: &records)
+        try read(store, from: IDArchive.keys.to, to: nil, into: &records)
         var time: UInt64 = 0
-        var from: [UInt8] = []
-        while true {
-            let page = try store.scan(from: from, to: nil, limit: pageCount)
-            for record in page {
-                guard record.key == timeKey else {
-                    records.append(record)
-                    continue
-                }
-                var reader = ByteReader(record.value[...])
-                guard let stored = reader.read(UInt64.self), reader.isAtEnd else { throw damage("its time") }
-                time = stored
-            }
-            guard page.count == pageCount, let last = page.last else { break }
-            from = last.key + [0]
+        if let place = records.firstIndex(where: { $0.key == timeKey }) {
+            var reader = ByteReader(records.remove(at: place).value[...])
+            guard let stored = reader.read(UInt64.self), reader.isAtEnd else { throw damage("its time") }
+            time = stored
         }
         do throws(GroupError) {
             var transactions = TransactionCoordinator()
@@ -42,6 +34,29 @@ enum GroupStore {
         } catch {
             throw damage("\(error)")
         }
+    }
+
+    private static func read(
+        _ store: any KeyValueStore, from first: [UInt8], to end: [UInt8]?, into records: inout [KeyValue]
+    ) throws(StorageError) {
+        var from = first
+        while true {
+            let page = try store.scan(from: from, to: end, limit: pageCount)
+            records += page
+            guard page.count == pageCount, let last = page.last else { return }
+            from = last.key + [0]
+        }
+    }
+
+    /// Reads a transactional id from the archive, even if it has expired.
+    /// - Parameter unwritten: a change of its record that the store does not have yet.
+    static func archived(
+        _ name: String, in store: any KeyValueStore, unwritten: GroupChange?
+    ) throws(StorageError) -> TransactionalID? {
+        let record = unwritten != nil ? unwritten?.value : try store.get(IDArchive.key(of: name))
+        guard let record else { return nil }
+        guard let id = TransactionalID(record: record, name: name.utf8) else { throw damage("an archived id") }
+        return id
     }
 
     /// Turns an entry's changes into one write batch.

@@ -86,7 +86,12 @@ public final class ReplicatedGroups: ConsumerGroupService {
     }
 
     /// What this node gives its commands; nil while some member could not read that.
-    var settings: CoordinatorSettings? { inbox.allows(FeatureLevel.coordinatorSettings) ? ownSettings : nil }
+    var settings: CoordinatorSettings? {
+        guard inbox.allows(FeatureLevel.coordinatorSettings) else { return nil }
+        var settings = ownSettings
+        settings.archivesIDs = inbox.allows(FeatureLevel.archivedIDs)
+        return settings
+    }
 
     func payload(of command: [UInt8]) -> [UInt8] { settings?.encoded(before: command) ?? command }
 

@@ -1,5 +1,7 @@
-// Periodically logs one line that counts the requests that the node could not serve, over all protocols. It uses
-// existing counters, so it adds no cost to requests. The reasons are in nearby log lines and in the clients' answers.
+// Periodically logs what the node has turned away: the requests that it could not serve, over all protocols, and what it
+// has evicted. It uses existing counters, so it adds no cost to requests. The reasons for refusals are in nearby log
+// lines and in the clients' answers.
+import Base
 package import FrontEndKit
 package import Logging
 import ServiceLifecycle
@@ -17,14 +19,18 @@ package struct RefusalReport: Service {
 
     package func run() async throws {
         try? await cancelWhenGracefulShutdown {
-            var before = requests.unserved
+            var (before, evictedBefore) = (requests.unserved, [String: UInt64]())
             while true {
                 try await Task.sleep(for: Self.interval)
                 let now = requests.unserved
                 if let message = Self.message(before, now) {
                     logger.warning("requests could not be served", metadata: ["requests": "\(message)"])
                 }
-                before = now
+                let evicted = Dictionary(uniqueKeysWithValues: Eviction.allCases.map { ($0.rawValue, $0.total) })
+                if let message = Self.message(evictedBefore, evicted) {
+                    logger.notice("idle things were evicted at their bounds", metadata: ["evicted": "\(message)"])
+                }
+                (before, evictedBefore) = (now, evicted)
             }
         }
     }

@@ -7,7 +7,7 @@ import Base
 /// The feature levels that newer kinds of commands require.
 public enum FeatureLevel {
     /// The highest level that this version supports.
-    public static let supported: UInt32 = 8
+    public static let supported: UInt32 = 9
     /// Deletions that answer how many of their keys existed (kind 4 of the key-value group).
     public static let countingDelete: UInt32 = 1
     /// Changes of a member's address (tag 5 of the controller's commands).
@@ -57,6 +57,16 @@ public enum FeatureLevel {
 
     /// Commands of coordinators with their leader's settings in front (tag 12). These evict idle groups and ids.
     package static let coordinatorSettings: UInt32 = 8
+
+    /// Evicted transactional ids that stay in their coordinator's store (tag 14 of the coordinators' commands).
+    package static let archivedIDs: UInt32 = 9
+
+    /// Members of Kafka's consumer protocol (tag 13 of the coordinators' commands, and version 2 of a group's record).
+    package static let kafkaMembers: UInt32 = 9
+
+    /// Given replicas (tags 17 to 19 of the controller's commands), and moves that are known until they are complete
+    /// (version 4 of its state).
+    package static let assignments: UInt32 = 9
 
     /// Proposals that a third node passes on to their leader (tag 12 of the peers' messages).
     static let relays: UInt32 = 8

@@ -19,6 +19,7 @@ package enum TransactionCommand: Hashable, Sendable {
     case initProducer(caller: TransactionalProducer, timeoutMs: Int32, spareID: Int64, time: UInt64)
     /// - `marked`: the number of the last transaction if all its markers are written, else 0.
     case add([TopicPartition], to: TransactionalProducer, marked: UInt64, time: UInt64)
+    /// - `number`: 0 if the leader does not have the id in memory.
     case end(TransactionalProducer, number: UInt64, commits: Bool, time: UInt64)
     /// Aborts what has timed out, and finishes the transactions whose markers are all written.
     case tick(time: UInt64, marked: [TransactionNumber], expiresIDs: Bool)
@@ -37,6 +38,14 @@ package enum TransactionCommand: Hashable, Sendable {
             time
         case .holdOffsets(let commit, _, _): commit.time
         case .cut, .mark: nil
+        }
+    }
+
+    /// The id that the command is about, if it is about one.
+    package var transactionalID: String? {
+        switch self {
+        case .initProducer(let producer, _, _, _), .add(_, let producer, _, _), .end(let producer, _, _, _): producer.id
+        case .tick, .cut, .holdOffsets, .mark: nil
         }
     }
 

@@ -23,6 +23,7 @@ package struct TransactionCoordinator: Sendable {
     /// In the order of their numbers.
     package private(set) var cuts: [Cut] = []
     private var newestCut: UInt64 = 0
+    package private(set) var archive: IDArchive = IDArchive()
     private var changes: [GroupChange] = []
     /// The transactions that commands have aborted for their age.
     package private(set) var timeoutCount: UInt64 = 0
@@ -30,16 +31,22 @@ package struct TransactionCoordinator: Sendable {
     package init() {}
 
     /// Whether a stored record belongs here, and not to the groups.
-    package static func owns(key: [UInt8]) -> Bool { key.first == idPrefix || key == cutsKey }
+    package static func owns(key: [UInt8]) -> Bool {
+        key.first == idPrefix || key == cutsKey || isOfArchive(key)
+    }
 
-    /// Adds a stored record.
+    private static func isOfArchive(_ key: [UInt8]) -> Bool {
+        key == IDArchive.floorKey || key.starts(with: IDArchive.firstAgeKey)
+    }
+
+    /// Adds a stored record. Of ``IDArchive/keys`` it takes only the first one in the order of last use.
     package mutating func load(key: [UInt8], value: [UInt8]) throws(GroupError) {
         var reader = ByteReader(value[...])
         if key == Self.cutsKey, let stored = reader.take(UInt64.self, [Cut].self), reader.isAtEnd {
             (newestCut, cuts) = stored
-        } else if let id = TransactionalID(from: &reader), reader.isAtEnd,
-            key.dropFirst().elementsEqual(id.producer.id.utf8)
-        {
+        } else if Self.isOfArchive(key) {
+            guard archive.load(key: key, value: value) else { throw .corruptRecord("the archive of ids") }
+        } else if let id = TransactionalID(record: value, name: key.dropFirst()) {
             index(id, as: Array(key.dropFirst()))
         } else {
             throw .corruptRecord("a transactional id")
@@ -68,7 +75,9 @@ package struct TransactionCoordinator: Sendable {
 
     /// Whether a tick would forget an id.
     /// - Complexity: O(ids).
-    package func hasUnusedID(at time: UInt64) -> Bool { ids.values.contains { Self.isUnused($0, at: time) } }
+    package func hasUnusedID(at time: UInt64) -> Bool {
+        archive.needsSweep(at: time) || ids.values.contains { Self.isUnused($0, at: time) }
+    }
 
     private static func isUnused(_ id: TransactionalID, at time: UInt64) -> Bool {
         !id.isUnfinished && id.usedAt.after(TransactionLimits.idRetentionMs) <= time
@@ -128,15 +137,20 @@ package struct TransactionCoordinator: Sendable {
             if let refusal = Self.refusal(ofID: caller.id, timeoutMs: timeoutMs, under: settings) {
                 return .refused(refusal)
             }
-            return initialize(caller, timeoutMs: timeoutMs, spareID: spareID, evicts: settings != nil, time: time)
+            return initialize(caller, timeoutMs: timeoutMs, spareID: spareID, under: settings, time: time)
         case .add(let participants, let producer, let marked, let time):
             let full = refusalOfTransaction
             return change(producer) { id in
                 (id.isUnfinished ? nil : full) ?? Self.add(participants, to: &id, marked: marked, time: time)
             }
-        case .end(let producer, let number, let commits, _):
+        case .end(let producer, var number, let commits, let time):
             let cuts = cuts
-            return change(producer) { Self.end(&$0, number: number, commits: commits, cuts: cuts) }
+            return change(producer) { id in
+                if settings?.archivesIDs == true {
+                    if id.isOpen { id.noteUse(at: time) } else if number == 0 { number = id.number }
+                }
+                return Self.end(&id, number: number, commits: commits, cuts: cuts)
+            }
         case .tick(let time, let marked, let expiresIDs):
             tick(time, marked: marked, expiresIDs: expiresIDs)
             return .number(0)
@@ -146,31 +160,36 @@ package struct TransactionCoordinator: Sendable {
     }
 
     private mutating func initialize(
-        _ caller: TransactionalProducer, timeoutMs: Int32, spareID: Int64, evicts: Bool, time: UInt64
+        _ caller: TransactionalProducer, timeoutMs: Int32, spareID: Int64, under settings: CoordinatorSettings?,
+        time: UInt64
     ) -> TransactionAnswer {
         if var id = self[caller.id] {
             let answer = id.initialize(by: caller, timeoutMs: timeoutMs, spareID: spareID, time: time)
             store(id)
             return answer
         }
-        guard ids.count < TransactionLimits.idsMax || evicts else {
+        guard ids.count < TransactionLimits.idsMax || settings != nil else {
             return .refused(
                 .policyViolation,
                 "this coordinator has \(TransactionLimits.idsMax) transactional ids; reuse ids, or upgrade all nodes"
             )
         }
         guard spareID >= 0 else { return .refused(.concurrent, "the transactional id has just expired; try again") }
-        if ids.count >= TransactionLimits.idsMax { evictIdleIDs() }
+        makeRoom(archiving: settings?.archivesIDs == true)
         store(TransactionalID(caller, producerID: spareID, timeoutMs: timeoutMs, time: time))
         return .number(0)
     }
 
-    /// Forgets the ids that were unused for longest. There are some, because far fewer transactions may be unfinished.
-    private mutating func evictIdleIDs() {
+    /// Evicts the ids that were unused for longest. There are some, because far fewer transactions may be unfinished.
+    private mutating func makeRoom(archiving: Bool) {
+        guard ids.count >= TransactionLimits.idsMax else { return }
         let oldest = ids.lazy.filter { !$0.value.isUnfinished }
             .map { (usedAt: $0.value.usedAt, producerID: $0.value.producer.producerID, name: $0.key) }
             .sorted { ($0.usedAt, $0.producerID) < ($1.usedAt, $1.producerID) }.prefix(TransactionLimits.evictedIDs)
-        for id in oldest { remove(id.name) }
+        for evicted in oldest {
+            if archiving, let id = ids[evicted.name] { changes += archive.add(id) }
+            remove(evicted.name)
+        }
         Eviction.transactionalID.count(oldest.count)
     }
 
@@ -257,7 +276,9 @@ package struct TransactionCoordinator: Sendable {
 
     /// Forgets ids and backups, after a restore or a repair. Commits that lack markers stay, so that they become
     /// whole. Participants abort all else when they ask. This is no command: the coordinator has no other replica.
-    package mutating func forget() {
+    /// - Parameter time: the newest time of the log.
+    package mutating func forget(at time: UInt64 = 0) {
+        changes += archive.forget(through: time)
         for name in ids.keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
             guard var id = ids[name], id.decision?.commits == true else {
                 remove(name)
@@ -269,6 +290,25 @@ package struct TransactionCoordinator: Sendable {
         guard !cuts.isEmpty else { return }
         cuts = []
         storeCuts()
+    }
+
+    // MARK: The archive
+
+    /// The newest change of a key that the store does not have yet.
+    package func unwrittenChange(of key: [UInt8]) -> GroupChange? { changes.last { $0.key == key } }
+
+    /// Takes an id out of the archive, before a command about it. One that has expired is dropped.
+    package mutating func recall(_ id: TransactionalID, at time: UInt64) {
+        assert(self[id.producer.id] == nil, "an id is in memory or in the archive")
+        changes += archive.remove(id)
+        guard archive.holds(id, at: time) else { return }
+        makeRoom(archiving: true)
+        store(id)
+    }
+
+    /// See ``IDArchive/sweep(_:beside:at:)``.
+    package mutating func sweepArchive(_ stored: [[UInt8]], at time: UInt64) {
+        changes += archive.sweep(stored, beside: changes, at: time)
     }
 
     // MARK: Records
@@ -293,9 +333,7 @@ package struct TransactionCoordinator: Sendable {
             ids[name].map { $0.isOpen || id.decision == nil || id.decision == $0.decision } ?? true,
             "a decision never changes")
         index(id, as: name)
-        var writer = ByteWriter()
-        writer.put(id)
-        changes.append(GroupChange(key: [Self.idPrefix] + name, value: writer.bytes))
+        changes.append(GroupChange(key: [Self.idPrefix] + name, value: id.record))
     }
 
     private mutating func remove(_ name: Name) {

@@ -120,6 +120,8 @@ package struct TransactionalID: Hashable, Sendable {
         (isOpen, outcome) = (false, commits ? .committed : .aborted)
     }
 
+    mutating func noteUse(at time: UInt64) { usedAt = max(usedAt, time) }
+
     /// Whether a request to end a transaction repeats the last decision.
     func hasEnded(committing commits: Bool) -> Bool { !isOpen && outcome == (commits ? .committed : .aborted) }
 
@@ -131,6 +133,19 @@ package struct TransactionalID: Hashable, Sendable {
 }
 
 extension TransactionalID: GroupCoded {
+    var record: [UInt8] {
+        var writer = ByteWriter()
+        writer.put(self)
+        return writer.bytes
+    }
+
+    /// Nil unless the bytes are the record of the id with this name.
+    package init?(record: [UInt8], name: some Sequence<UInt8>) {
+        var reader = ByteReader(record[...])
+        self.init(from: &reader)
+        guard reader.isAtEnd, name.elementsEqual(producer.id.utf8) else { return nil }
+    }
+
     func write(to writer: inout ByteWriter) {
         writer.put(producer, formerID, formerEpoch, timeoutMs, usedAt)
         writer.put(number, members, isOpen, decision, outcome.rawValue, openedAt)

@@ -16,7 +16,7 @@ package struct TransactionalProducer: Hashable, Sendable {
 /// The bounds of transactions. Commands are checked against them when they are applied.
 package enum TransactionLimits {
     package static let idBytesMax: Int = 512
-    /// Transactional ids of one coordinator.
+    /// Transactional ids that one coordinator has in memory.
     package static let idsMax: Int = 10_000
     /// The idle ids that go when a new one finds no place. Few new ids then pay for the search.
     package static let evictedIDs: Int = 250

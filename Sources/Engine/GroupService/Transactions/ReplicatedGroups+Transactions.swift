@@ -1,7 +1,8 @@
 // Turns requests about transactions into commands of their coordinators, and sends the markers. A command is judged
-// when it is applied, so a deposed leader refuses nothing for good. Requests about ids use no blocking thread.
+// when it is applied, so a deposed leader refuses nothing for good. Changes of ids use no blocking thread.
 package import Cluster
 package import ConsumerGroups
+import Storage
 import Synchronization
 
 extension ReplicatedGroups: TransactionService {
@@ -178,14 +179,29 @@ extension ReplicatedGroups: TransactionService {
         locate(id, makes: false, completion) { [self] group in
             guard group != nil else { return completion(.failure(unknown)) }
             leadTransactions(of: id, completion) { [self] led, _ in
-                confirm(led.coordinator, term: led.term) { [directory] result in
-                    let found = led.atDesk { desk, time in
-                        desk.transactions[id].map { desk.describe($0, time: time, topicName: directory.name(of:)) }
+                confirm(led.coordinator, term: led.term) { [self] result in
+                    result.proceed(orFail: completion) {
+                        let isTaken = blocking.offer { [self] in
+                            completion(describe(id, led).flatMap { $0.map { .success($0) } ?? .failure(unknown) })
+                        }
+                        if !isTaken { completion(.failure(.tooManyReads)) }
                     }
-                    completion(result.flatMap { found.map { .success($0) } ?? .failure(unknown) })
                 }
             }
         }
+    }
+
+    /// It may read the store.
+    private func describe(_ name: String, _ led: Led) -> Result<TransactionDescription?, RequestError> {
+        Result { () throws(StorageError) in try led.coordinator.transactionalID(name) }
+            .mapError { .storage("\($0)") }
+            .map { found in
+                led.atDesk { desk, time in
+                    (desk.transactions[name] ?? found).map {
+                        desk.describe($0, time: time, topicName: directory.name(of:))
+                    }
+                }
+            }
     }
 
     package func listTransactions(completion: @escaping @Sendable (Result<TransactionListing, RequestError>) -> Void) {

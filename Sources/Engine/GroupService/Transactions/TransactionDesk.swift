@@ -63,6 +63,10 @@ struct TransactionDesk: Sendable {
         return answer
     }
 
+    mutating func recall(_ id: TransactionalID, at time: UInt64) { transactions.recall(id, at: time) }
+
+    mutating func sweepArchive(_ stored: [[UInt8]], at time: UInt64) { transactions.sweepArchive(stored, at: time) }
+
     /// Ends an entry whose newest time is `time`.
     mutating func drainChanges(time: UInt64) -> [GroupChange] {
         clock.saw(time)
@@ -76,9 +80,9 @@ struct TransactionDesk: Sendable {
         _ = drainChanges(time: time)
     }
 
-    /// See ``TransactionCoordinator/forget()``.
+    /// See ``TransactionCoordinator/forget(at:)``.
     mutating func forget() -> [GroupChange] {
-        transactions.forget()
+        transactions.forget(at: loggedTime)
         return transactions.drainChanges()
     }
 
@@ -169,7 +173,7 @@ struct TransactionDesk: Sendable {
     }
 
     private mutating func dueTick(time: UInt64, _ unfinished: [TransactionalID], now: UInt64) -> [TransactionCommand] {
-        guard transactions.idCount > 0 else { return [] }
+        guard transactions.idCount > 0 || transactions.archive.needsSweep(at: time) else { return [] }
         let marked = unfinished.filter(isMarked).compactMap(\.decision?.transaction)
         var expiresIDs = false
         if now >= nextExpiry {
