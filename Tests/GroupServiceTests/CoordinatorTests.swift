@@ -78,7 +78,8 @@ extension Bench {
     @discardableResult
     func refusal(of command: TransactionCommand) throws -> TransactionRefusal.Reason? {
         guard case .failure(let error) = try apply(encoded(command)) else { return nil }
-        return try #require(error.transactionRefusal)
+        let reason: TransactionRefusal.Reason = try #require(error.transactionRefusal)
+        return reason
     }
 
     func taking(_ id: String, as producerID: Int64, time: UInt64) -> TransactionCommand {

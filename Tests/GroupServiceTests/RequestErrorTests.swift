@@ -9,6 +9,7 @@ import Testing
     @Test func aRefusalKeepsItsNumber() {
         for error in [
             GroupError.unknownMember(group: "g", member: "m"), .offsetMetadataTooLarge(bytes: 9, bytesMax: 1),
+            .invalidPattern("("),
         ] {
             guard case .invalid(let kind, let text) = RequestError(error) else {
                 Issue.record("\(error) is no refusal")

@@ -119,9 +119,10 @@ struct ConsumerGroup: Hashable, Sendable {
             return
         }
         guard let member = consumer.members[id] else { throw .unknownMember(group: name, member: id) }
-        guard member.epoch == commit.epoch, !member.isAway else {
+        guard member.mayCommit(commit.offsets, in: commit.epoch), !member.isAway else {
             throw .staleEpoch(member: id, epoch: commit.epoch, current: member.epoch)
         }
+        guard member.kafka == nil else { return }
         for offset in commit.offsets
         where !member.assigned.contains(offset.partition) && !member.revoking.contains(offset.partition) {
             throw .notAssigned(member: id, topic: offset.topicName, partition: offset.partition.partition)
@@ -152,7 +153,8 @@ extension ConsumerGroup {
     /// The group's stored record. Offsets have their own records.
     var record: [UInt8] {
         var writer = ByteWriter()
-        writer.write(Self.version)
+        let hasKafkaMembers = consumer.hasKafkaMembers
+        writer.write(hasKafkaMembers ? Self.versionWithKafkaMembers : Self.version)
         writer.write(type.rawValue)
         writer.put(emptySince)
         switch type {
@@ -160,12 +162,13 @@ extension ConsumerGroup {
         case .consumer: writer.put(consumer)
         case .classic: writer.put(classic)
         }
+        if hasKafkaMembers { consumer.writeKafkaMembers(to: &writer) }
         return writer.bytes
     }
 
     init?(name: String, record: [UInt8]) {
         var reader = ByteReader(record[...])
-        guard reader.read(UInt8.self) == Self.version,
+        guard let version = reader.read(UInt8.self), version == Self.version || version == Self.versionWithKafkaMembers,
             let type = reader.read(UInt8.self).flatMap({ GroupType(rawValue: $0) }),
             let emptySince = UInt64(from: &reader)
         else { return nil }
@@ -180,8 +183,9 @@ extension ConsumerGroup {
             guard let members = ClassicMembership(from: &reader) else { return nil }
             classic = members
         }
-        guard reader.isAtEnd else { return nil }
+        guard version == Self.version || consumer.readKafkaMembers(from: &reader), reader.isAtEnd else { return nil }
     }
 
     private static let version: UInt8 = 1
+    private static let versionWithKafkaMembers: UInt8 = 2
 }

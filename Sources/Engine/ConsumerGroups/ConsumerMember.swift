@@ -26,6 +26,10 @@ struct ConsumerMember: Hashable, Sendable {
     private(set) var revocationDeadline: UInt64?
     /// A static member that left for a moment.
     private(set) var isAway = false
+    /// Nil for Strata's own clients.
+    var kafka: KafkaMember?
+    /// The partitions that such a member has got in its present epoch.
+    var gained: PartitionSet = PartitionSet()
 
     init(id: String, instanceID: String?) {
         self.id = id
@@ -50,12 +54,22 @@ struct ConsumerMember: Hashable, Sendable {
         member.clientHost = heartbeat.clientHost
         member.rebalanceTimeoutMs = heartbeat.rebalanceTimeoutMs
         member.sessionTimeoutMs = heartbeat.sessionTimeoutMs
+        member.kafka = heartbeat.kafka
+        if kafka == nil || member.kafka == nil { member.gained = member.kafka == nil ? PartitionSet() : owned }
         if let topics = heartbeat.subscribedTopics, topics != subscribed { member.subscribed = Set(topics).sorted() }
         if let name = heartbeat.assignor {
             guard let assignor = Assignor(rawValue: name) else { throw .unsupportedAssignor(name) }
             member.assignor = assignor
         }
         return member
+    }
+
+    /// Kafka's clients commit with the epoch that they knew last. The one before the present is as good for the
+    /// partitions that the member has had since then (KIP-1251).
+    func mayCommit(_ offsets: [OffsetToCommit], in named: Int32) -> Bool {
+        guard named != epoch, kafka != nil, named == previousEpoch, named > 0 else { return named == epoch }
+        let held = owned.subtracting(gained)
+        return offsets.allSatisfy { held.contains($0.partition) }
     }
 
     func wantsTheSame(as other: Self) -> Bool { subscribed == other.subscribed && assignor == other.assignor }
@@ -84,12 +98,14 @@ struct ConsumerMember: Hashable, Sendable {
         if epoch != groupEpoch {
             next.previousEpoch = epoch
             next.epoch = groupEpoch
+            next.gained = PartitionSet()
         }
         let missing = target.subtracting(next.assigned)
         guard !missing.isEmpty else { return next }
         let own = owned
         let gained = missing.elements.filter { own.contains($0) || isFree($0) }
         next.assigned = next.assigned.union(PartitionSet(sorted: gained))
+        if kafka != nil { next.gained = next.gained.union(PartitionSet(sorted: gained)) }
         return next
     }
 

@@ -74,6 +74,9 @@ struct ConsumerMembership: Hashable, Sendable {
         // A static member's new process takes the place of the old one, which is fenced if it still lives.
         let holder = heartbeat.instanceID.flatMap { memberByInstance[$0] } ?? heartbeat.memberID
         let old = members[holder]
+        if heartbeat.kafka != nil, let old, let instance = old.instanceID, old.id != heartbeat.memberID, !old.isAway {
+            throw .instanceInUse(instance: instance, member: old.id)
+        }
         guard old != nil || members.count < limits.membersPerGroupMax else {
             throw .groupFull(group: heartbeat.group, membersMax: limits.membersPerGroupMax)
         }
@@ -96,7 +99,7 @@ struct ConsumerMembership: Hashable, Sendable {
     ) throws(GroupError) {
         let isNewSubscription = old.map { !$0.wantsTheSame(as: member) } ?? true
         var member = member
-        if isNewSubscription {
+        if isNewSubscription || member.kafka != old?.kafka {
             member.shareSubscription(with: members.values)
             let bytes = members.values.reduce(member.subscriptionBytes - (old?.subscriptionBytes ?? 0)) {
                 $0 + $1.subscriptionBytes
@@ -259,7 +262,7 @@ struct ConsumerMembership: Hashable, Sendable {
 }
 
 extension ConsumerMember {
-    fileprivate var subscriptionBytes: Int { subscribed.reduce(0) { $0 + $1.utf8.count + 4 } }
+    fileprivate var subscriptionBytes: Int { subscribed.reduce(kafka?.byteCount ?? 0) { $0 + $1.utf8.count + 4 } }
 }
 
 extension ConsumerMembership: GroupCoded {
@@ -270,6 +273,22 @@ extension ConsumerMembership: GroupCoded {
             member.write(to: &writer, after: previous)
             previous = member
         }
+    }
+
+    var hasKafkaMembers: Bool { members.values.contains { $0.kafka != nil } }
+
+    /// What version 2 of a group's record has behind the members, in their order.
+    func writeKafkaMembers(to writer: inout ByteWriter) {
+        for member in members.values.sorted(by: { $0.id < $1.id }) { writer.put(member.kafka, member.gained) }
+    }
+
+    mutating func readKafkaMembers(from reader: inout ByteReader) -> Bool {
+        for id in members.keys.sorted() {
+            guard let (member, gained) = reader.take(KafkaMember?.self, PartitionSet.self) else { return false }
+            members[id]?.kafka = member
+            members[id]?.gained = gained
+        }
+        return true
     }
 
     /// Refuses members that own the same partition.

@@ -54,6 +54,8 @@ public struct GroupHeartbeat: Hashable, Sendable {
     public var time: UInt64
     /// The subscribed topics as the leader knows them; topics that it does not know are missing.
     public var topics: [TopicLayout] = []
+    /// Nil for Strata's own clients.
+    package var kafka: KafkaMember?
 
     /// Creates a heartbeat. A nil time-out selects the default.
     public init(

@@ -7,7 +7,9 @@ extension GroupCommand {
     public var encoded: [UInt8] {
         var writer = ByteWriter()
         switch self {
-        case .heartbeat(let value): writer.put(tag: 1, value)
+        case .heartbeat(let value):
+            writer.put(tag: value.kafka == nil ? 1 : 13, value)
+            if let member = value.kafka { writer.put(member) }
         case .commitOffsets(let value): writer.put(tag: 2, value)
         case .tick(let value): writer.put(tag: 3, value)
         case .topicsChanged(let value): writer.put(tag: 4, value)
@@ -49,8 +51,15 @@ extension GroupCommand {
         case 8: ClassicJoin(from: &reader).map { .classicJoin($0) }
         case 9: ClassicSync(from: &reader).map { .classicSync($0) }
         case 10: ClassicLeave(from: &reader).map { .classicLeave($0) }
+        case 13: kafkaHeartbeat(from: &reader).map { .heartbeat($0) }
         default: nil
         }
+    }
+
+    private static func kafkaHeartbeat(from reader: inout ByteReader) -> GroupHeartbeat? {
+        guard var heartbeat = GroupHeartbeat(from: &reader), let member = KafkaMember(from: &reader) else { return nil }
+        heartbeat.kafka = member
+        return heartbeat
     }
 }
 

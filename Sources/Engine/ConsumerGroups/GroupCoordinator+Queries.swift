@@ -106,6 +106,8 @@ public struct GroupMemberDescription: Hashable, Sendable {
     public var classicMetadata: [UInt8] = []
     /// The assignment of a classic member.
     public var classicAssignment: [UInt8] = []
+    /// Nil unless it speaks Kafka's consumer protocol.
+    package var kafka: KafkaMember?
 }
 
 extension GroupCoordinator {
@@ -322,7 +324,8 @@ extension ConsumerMembership {
         members.values.map {
             GroupMemberDescription(
                 id: $0.id, instanceID: $0.instanceID, clientID: $0.clientID, clientHost: $0.clientHost, epoch: $0.epoch,
-                subscribedTopics: $0.subscribed, assignment: $0.assigned.elements, target: $0.target.elements)
+                subscribedTopics: $0.subscribed, assignment: $0.assigned.elements, target: $0.target.elements,
+                kafka: $0.kafka)
         }
     }
 }

@@ -145,7 +145,10 @@ public struct GroupCoordinator: Sendable {
         try limits.check(member: heartbeat.memberID, instance: heartbeat.instanceID)
         try limits.check(names: heartbeat.clientID, heartbeat.clientHost)
         try limits.check(sessionTimeoutMs: heartbeat.sessionTimeoutMs)
-        guard let topics = heartbeat.subscribedTopics else { return }
+        try limits.check(names: heartbeat.kafka?.rack)
+        // A pattern may match all topics of the cluster.
+        let named = heartbeat.kafka?.pattern == nil ? heartbeat.subscribedTopics : heartbeat.kafka?.namedTopics
+        guard let topics = named else { return }
         guard topics.count <= limits.subscribedTopicsMax else {
             throw .limitExceeded("subscribed topics of a member", max: limits.subscribedTopicsMax)
         }

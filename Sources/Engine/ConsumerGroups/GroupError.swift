@@ -18,6 +18,10 @@ public enum GroupError: Error, Hashable, Sendable, CustomStringConvertible {
     case inconsistentProtocol(group: String, reason: String)
     /// The member is in the group under another instance id.
     case unreleasedInstanceID(member: String, instance: String)
+    /// Another member has the instance id, and has not left.
+    case instanceInUse(instance: String, member: String)
+    /// A subscription's regular expression can't be used.
+    case invalidPattern(String)
     /// A newer member has taken the instance id over.
     case fencedInstanceID(instance: String, member: String)
     /// The group's name is empty or too long.
@@ -52,7 +56,8 @@ public enum GroupError: Error, Hashable, Sendable, CustomStringConvertible {
         case .illegalGeneration: 22
         case .rebalanceInProgress: 27
         case .inconsistentProtocol: 23
-        case .unreleasedInstanceID: 111
+        case .unreleasedInstanceID, .instanceInUse: 111
+        case .invalidPattern: 128
         case .fencedInstanceID: 82
         case .invalidGroup: 24
         case .groupNotEmpty: 68
@@ -84,6 +89,10 @@ public enum GroupError: Error, Hashable, Sendable, CustomStringConvertible {
             "group \(group) can't take this member: \(reason)"
         case .unreleasedInstanceID(let member, let instance):
             "member \(member) is already in the group, but not as instance \(instance); leave first"
+        case .instanceInUse(let instance, let member):
+            "member \(member) is instance \(instance); close it, or start again when its session has ended"
+        case .invalidPattern(let reason):
+            "the pattern of topics is refused: \(reason)"
         case .fencedInstanceID(let instance, let member):
             "instance \(instance) now belongs to member \(member); give each process its own instance id"
         case .invalidGroup(let reason):

@@ -3,7 +3,7 @@
 package import Cluster
 package import ConsumerGroups
 
-/// The consumer groups of a cluster, with the classic protocol.
+/// The consumer groups of a cluster, with both of Kafka's protocols.
 package protocol ClassicGroupService: ConsumerGroupService {
     /// Finds the node that coordinates a group; nil stands for this node. The first call creates the internal topic.
     func findCoordinator(
@@ -25,6 +25,12 @@ package protocol ClassicGroupService: ConsumerGroupService {
     func heartbeat(
         _ name: GroupMemberName, instanceID: String?, generation: Int32,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
+
+    /// Handles a heartbeat of Kafka's consumer protocol, with an epoch of 0 or more.
+    /// - Parameter mayRead: whether the member's pattern may match a topic. Any thread calls it.
+    func heartbeat(
+        _ changes: KafkaHeartbeat, mayRead: @escaping @Sendable (String) -> Bool,
+        completion: @escaping @Sendable (Result<HeartbeatAnswer, RequestError>) -> Void)
 
     /// Removes a member.
     func leave(_ leave: ClassicLeave, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)

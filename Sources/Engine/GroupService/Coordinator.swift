@@ -243,6 +243,7 @@ struct Leadership: Sendable {
     var now: UInt64
     /// The time for commands, in milliseconds: see ``ClusterClock``.
     var time: UInt64 = 0
+    var patterns: PatternMatches = PatternMatches()
     private var sessions: GroupSessions
     private var spellings = GroupSpellings()
     private var reserved: ReservedMembers = ReservedMembers()

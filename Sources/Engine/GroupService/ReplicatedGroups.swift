@@ -269,6 +269,32 @@ public final class ReplicatedGroups: ConsumerGroupService {
     public func heartbeat(
         _ heartbeat: GroupHeartbeat, completion: @escaping @Sendable (Result<HeartbeatAnswer, RequestError>) -> Void
     ) {
+        self.heartbeat(heartbeat, completion) { _, _ in .success(heartbeat) }
+    }
+
+    package func heartbeat(
+        _ changes: KafkaHeartbeat, mayRead: @escaping @Sendable (String) -> Bool,
+        completion: @escaping @Sendable (Result<HeartbeatAnswer, RequestError>) -> Void
+    ) {
+        heartbeat(changes.heartbeat, completion) { [inbox, directory] groups, leadership in
+            guard inbox.allows(FeatureLevel.kafkaMembers) else { return .failure(Self.hasOlderNodes) }
+            return Result { () throws(GroupError) in
+                try groups.completing(changes) { (pattern) throws(GroupError) in
+                    try leadership.patterns.topics(matching: pattern, in: directory).filter(mayRead)
+                }
+            }.mapError { RequestError($0) }
+        }
+    }
+
+    private static let hasOlderNodes: RequestError = .invalid(
+        .unsupported,
+        "group.protocol=consumer needs feature level \(FeatureLevel.kafkaMembers); upgrade all nodes, or use classic")
+
+    /// - Parameter complete: returns the heartbeat with all that the leader knows of its member.
+    private func heartbeat(
+        _ heartbeat: GroupHeartbeat, _ completion: @escaping @Sendable (Result<HeartbeatAnswer, RequestError>) -> Void,
+        complete: @escaping @Sendable (GroupCoordinator, inout Leadership) -> Result<GroupHeartbeat, RequestError>
+    ) {
         let name = GroupMemberName(group: heartbeat.group, member: heartbeat.memberID)
         guard heartbeat.memberEpoch >= 0 else {
             return completion(.failure(RequestError(.invalidRequest("a member leaves by its own call"))))
@@ -276,7 +302,8 @@ public final class ReplicatedGroups: ConsumerGroupService {
         lead(heartbeat.group, completion) { [directory] groups, leadership -> Result<GroupCommand?, RequestError> in
             guard !leadership.isEnding(name) else { return .failure(Self.ending(name)) }
             if groups.hasLookalike(of: name, instance: heartbeat.instanceID) { return .failure(.lookalikeMember) }
-            var heartbeat = heartbeat
+            let completed = complete(groups, &leadership)
+            guard case .success(var heartbeat) = completed else { return completed.map { _ in nil } }
             heartbeat.time = leadership.time
             let topics = heartbeat.subscribedTopics ?? groups.subscribedTopics(group: name.group, member: name.member)
             heartbeat.topics = topics.compactMap { directory.layout(of: $0) }

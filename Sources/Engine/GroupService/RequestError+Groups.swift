@@ -9,8 +9,12 @@ extension RequestError.Invalid {
 
     /// Kafka's error number when a coordinator refused the request; nil for other kinds.
     public var groupErrorCode: Int16? {
-        rawValue >= Self.firstOfGroups ? Int16(rawValue - Self.firstOfGroups) : nil
+        if self == .invalidPattern { return GroupError.invalidPattern("").code }
+        return rawValue >= Self.firstOfGroups ? Int16(rawValue - Self.firstOfGroups) : nil
     }
+
+    /// Kafka's number for it, 128, does not fit. It takes the place of 0, which is no refusal.
+    fileprivate static let invalidPattern: Self = Self(rawValue: firstOfGroups)
 
     fileprivate init(groupErrorCode: UInt8) { self.init(rawValue: Self.firstOfGroups + groupErrorCode) }
 }
@@ -37,8 +41,10 @@ extension RequestError {
 
     /// Wraps a coordinator's refusal.
     public init(_ error: GroupError) {
-        // The Kafka error numbers used here end at 113. A damaged record has none and becomes a storage error.
-        if let code = UInt8(exactly: error.code), code < 128 {
+        // A damaged record has no number, and becomes a storage error.
+        if case .invalidPattern = error {
+            self = .invalid(.invalidPattern, "\(error)")
+        } else if let code = UInt8(exactly: error.code), code < 128 {
             self = .invalid(Invalid(groupErrorCode: code), "\(error)")
         } else {
             self = .storage("\(error)")

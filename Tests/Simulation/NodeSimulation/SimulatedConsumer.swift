@@ -42,6 +42,8 @@ final class SimulatedConsumer: Sendable {
         var waitingSince: UInt64?
         /// Counts the connections. An answer on an earlier one never arrives.
         var connection = 0
+        /// The partitions of the last heartbeat; nil if that has failed.
+        var reported: Set<TopicPartition>?
     }
 
     static let group = "billing"
@@ -51,11 +53,13 @@ final class SimulatedConsumer: Sendable {
     private static let heartbeatInterval: UInt64 = 400_000_000
 
     let id: String
+    private let speaksKafka: Bool
     private let ledger: GroupLedger
     private let state = Mutex(State())
 
-    init(_ id: String, ledger: GroupLedger) {
-        self.id = id
+    /// - Parameter speaksKafka: whether it subscribes by a pattern, and names only what has changed.
+    init(_ id: String, ledger: GroupLedger, speaksKafka: Bool = false) {
+        (self.id, self.speaksKafka) = (id, speaksKafka)
         self.ledger = ledger
     }
 
@@ -85,7 +89,9 @@ final class SimulatedConsumer: Sendable {
             heartbeat.sessionTimeoutMs = Self.sessionTimeoutMs
             heartbeat.rebalanceTimeoutMs = 5_000
             if state.epoch == 0 { heartbeat.subscribedTopics = [TopicOracle.topic] }
-            heartbeat.ownedPartitions = Array(state.owned.keys)
+            let isKnown = state.reported == Set(state.owned.keys)
+            state.reported = Set(state.owned.keys)
+            if !speaksKafka || !isKnown { heartbeat.ownedPartitions = Array(state.owned.keys) }
             return (heartbeat, offsets)
         }
         let node = cluster.nodes[state.withLock { $0.target } % cluster.nodes.count].node
@@ -105,11 +111,17 @@ final class SimulatedConsumer: Sendable {
         // The world's thread is the only one that runs anything.
         nonisolated(unsafe) let clock = world
         let groups = node.consumerGroups
-        groups.heartbeat(heartbeat) { [self] result in
+        let completion: @Sendable (Result<HeartbeatAnswer, RequestError>) -> Void = { [self] result in
             guard state.withLock({ $0.connection == connection }) else { return }
             finish(result, sent, clock.now, names, others)
             fetchOffsets(from: groups)
         }
+        guard speaksKafka else { return groups.heartbeat(heartbeat, completion: completion) }
+        var unnamed = heartbeat
+        let pattern = unnamed.subscribedTopics.take()?.first.map { "^\($0)|absent-.*" }
+        let changes = KafkaHeartbeat(
+            unnamed, rebalanceTimeoutMs: pattern == nil ? nil : heartbeat.rebalanceTimeoutMs, pattern: pattern)
+        groups.heartbeat(changes, mayRead: { _ in true }, completion: completion)
     }
 
     private func finish(
@@ -119,6 +131,7 @@ final class SimulatedConsumer: Sendable {
         let taken = state.withLock { state -> Set<TopicPartition> in
             state.isAsking = false
             guard !state.isDead else { return [] }
+            if case .failure = result { state.reported = nil }
             switch result {
             case .success(let answer): return state.take(answer, sent: sent, session: Self.session, now: now)
             case .failure(.notLeader(let leader)):
@@ -180,8 +193,7 @@ final class SimulatedConsumer: Sendable {
 extension SimulatedConsumer.State {
     /// The session may be over: it reads nothing any more and joins anew.
     fileprivate mutating func lose() {
-        owned = [:]
-        epoch = 0
+        (owned, epoch, reported) = ([:], 0, nil)
     }
 
     /// Goes to the next node if this one has left a request without an answer for longer than any timeout of its own.

@@ -25,7 +25,11 @@ final class TopicLoads: SimulatedLoad {
         try run.createTopics()
         if loads.contains(.groups) || loads.contains(.transactions) { try run.createCoordinators() }
         if loads.contains(.transactions) { transactions = try TransactionWorkload(in: run) }
-        if loads.contains(.groups) { members = (0..<2).map { SimulatedConsumer("member\($0)", ledger: ledger) } }
+        if loads.contains(.groups) {
+            members = (0..<2).map {
+                SimulatedConsumer("member\($0)", ledger: ledger, speaksKafka: site.plan.seed >> $0 & 1 == 1)
+            }
+        }
         var written = loads.contains(.records) ? [TransactionRun.left, TransactionRun.right] : []
         if loads.contains(.compaction) { written.append(TransactionRun.table) }
         for (number, partition) in written.enumerated() {
