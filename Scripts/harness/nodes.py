@@ -181,6 +181,10 @@ class Node:
         return float(found[1])
 
 
+#: What a node logs if a Kafka client gets a code that ErrorCodeList.swift does not have.
+UNLISTED_CODE = "an error code that is not listed"
+
+
 class Cluster:
     """Nodes called node1, node2, … The administrator is "admin", with `PASSWORD`, `token` and `token_file`."""
 
@@ -215,7 +219,11 @@ class Cluster:
             self.show_logs()
         for node in self.nodes:
             node.kill()
+        unlisted = [line for node in self.nodes if node.log.exists()
+                    for line in node.log.read_text(errors="replace").splitlines() if UNLISTED_CODE in line]
         shutil.rmtree(self.folder, ignore_errors=True)
+        if unlisted and not error:
+            raise Failure("\n".join(unlisted))
 
     def show_logs(self, lines: int = 25) -> None:
         for node in self.nodes:

@@ -7,6 +7,13 @@ import NIOCore
 package struct KafkaCoder {
     enum Mode { case read, measure, write }
 
+    /// An error code in a message.
+    package struct WrittenCode: Hashable, Sendable {
+        /// 0 in the message itself, and one more for each structure that it is in.
+        package let level: Int
+        package let code: KafkaErrorCode
+    }
+
     /// The longest string in bytes, in both encodings.
     package static let stringBytesMax: Int = Int(Int16.max)
 
@@ -25,6 +32,9 @@ package struct KafkaCoder {
     /// Where such content belongs in the buffer, and its size.
     private(set) var gaps: [Int] = []
     private(set) var gapBytes: Int = 0
+    /// Each once; nil without errors.
+    private(set) var writtenCodes: [WrittenCode]?
+    private var level: Int = -1
 
     init(
         _ mode: Mode, _ buffer: consuming ByteBuffer, version: Int16, isFlexible: Bool, elementsMax: Int = 0,
@@ -63,7 +73,13 @@ package struct KafkaCoder {
     }
 
     package mutating func field(_ value: inout KafkaErrorCode, from first: Int16 = 0, through last: Int16 = .max) {
-        if has(first, last) { integer(&value.rawValue) }
+        guard has(first, last) else { return }
+        integer(&value.rawValue)
+        if value != .none, mode == .write { note(WrittenCode(level: level, code: value)) }
+    }
+
+    private mutating func note(_ written: WrittenCode) {
+        if writtenCodes?.contains(written) != true { writtenCodes = (writtenCodes ?? []) + [written] }
     }
 
     package mutating func field(_ value: inout KafkaUUID, from first: Int16 = 0, through last: Int16 = .max) {
@@ -143,6 +159,10 @@ package struct KafkaCoder {
         if has(first, last) { array(&value, empty: 0) { $0.field(&$1) } }
     }
 
+    package mutating func field(_ value: inout [Int32]?, from first: Int16 = 0, through last: Int16 = .max) {
+        if has(first, last) { nullableArray(&value, empty: 0) { $0.field(&$1) } }
+    }
+
     package mutating func field(_ value: inout [Int64], from first: Int16 = 0, through last: Int16 = .max) {
         if has(first, last) { array(&value, empty: 0) { $0.field(&$1) } }
     }
@@ -183,8 +203,20 @@ package struct KafkaCoder {
 
     /// A structure's fields, and its tagged fields.
     mutating func structure(_ value: inout some KafkaStructure) {
+        level &+= 1
         value.code(&self)
+        level &-= 1
         taggedFields()
+    }
+
+    /// One byte says whether the structure follows.
+    mutating func nullableStructure<Value: KafkaStructure>(_ value: inout Value?) {
+        var marker: Int8 = value == nil ? -1 : 1
+        field(&marker)
+        guard marker >= 0, error == nil else { return value = nil }
+        var present = value ?? Value()
+        structure(&present)
+        value = present
     }
 
     /// Tagged fields are optional by design. Those that arrive are skipped, and none is sent.

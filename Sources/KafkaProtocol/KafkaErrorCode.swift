@@ -23,6 +23,8 @@ package struct KafkaErrorCode: RawRepresentable, Hashable, Sendable {
     package static var notEnoughReplicas: Self { Self(rawValue: 19) }
     package static var invalidRequiredAcks: Self { Self(rawValue: 21) }
     package static var illegalGeneration: Self { Self(rawValue: 22) }
+    package static var inconsistentGroupProtocol: Self { Self(rawValue: 23) }
+    package static var invalidGroupID: Self { Self(rawValue: 24) }
     package static var unknownMemberID: Self { Self(rawValue: 25) }
     package static var invalidSessionTimeout: Self { Self(rawValue: 26) }
     package static var rebalanceInProgress: Self { Self(rawValue: 27) }
@@ -46,6 +48,8 @@ package struct KafkaErrorCode: RawRepresentable, Hashable, Sendable {
     package static var duplicateSequenceNumber: Self { Self(rawValue: 46) }
     package static var invalidProducerEpoch: Self { Self(rawValue: 47) }
     package static var invalidTxnState: Self { Self(rawValue: 48) }
+    package static var invalidProducerIDMapping: Self { Self(rawValue: 49) }
+    package static var invalidTransactionTimeout: Self { Self(rawValue: 50) }
     package static var concurrentTransactions: Self { Self(rawValue: 51) }
     package static var transactionalIDAuthorizationFailed: Self { Self(rawValue: 53) }
     package static var securityDisabled: Self { Self(rawValue: 54) }
@@ -59,12 +63,20 @@ package struct KafkaErrorCode: RawRepresentable, Hashable, Sendable {
     package static var unknownLeaderEpoch: Self { Self(rawValue: 75) }
     package static var offsetNotAvailable: Self { Self(rawValue: 78) }
     package static var memberIDRequired: Self { Self(rawValue: 79) }
+    package static var groupMaxSizeReached: Self { Self(rawValue: 81) }
     package static var fencedInstanceID: Self { Self(rawValue: 82) }
+    package static var noReassignmentInProgress: Self { Self(rawValue: 85) }
     package static var groupSubscribedToTopic: Self { Self(rawValue: 86) }
     package static var invalidRecord: Self { Self(rawValue: 87) }
     package static var unstableOffsetCommit: Self { Self(rawValue: 88) }
     package static var producerFenced: Self { Self(rawValue: 90) }
     package static var unknownTopicID: Self { Self(rawValue: 100) }
+    package static var transactionalIDNotFound: Self { Self(rawValue: 105) }
+    package static var fencedMemberEpoch: Self { Self(rawValue: 110) }
+    package static var unreleasedInstanceID: Self { Self(rawValue: 111) }
+    package static var unsupportedAssignor: Self { Self(rawValue: 112) }
+    package static var staleMemberEpoch: Self { Self(rawValue: 113) }
     package static var mismatchedEndpointType: Self { Self(rawValue: 114) }
     package static var unsupportedEndpointType: Self { Self(rawValue: 115) }
+    package static var invalidRegularExpression: Self { Self(rawValue: 128) }
 }

@@ -69,28 +69,34 @@ package enum KafkaFrame {
         return frame
     }
 
+    /// - Parameter noteCodes: learns of the response's error codes, if it has any.
     package static func response<Request: KafkaRequest>(
-        _ response: Request.Response, to _: Request.Type, version: Int16, correlationID: Int32
+        _ response: Request.Response, to _: Request.Type, version: Int16, correlationID: Int32,
+        noteCodes: ([KafkaCoder.WrittenCode]) -> Void = { _ in }
     ) throws(KafkaCodingError) -> ByteBuffer {
         var (response, frame) = (response, ByteBuffer())
-        try write(&response, to: Request.self, version, correlationID, into: &frame, leavesGaps: false)
+        try write(&response, to: Request.self, version, correlationID, into: &frame, leavesGaps: false, noteCodes)
         return frame
     }
 
     /// Writes the response to a Produce request in the place of an earlier frame, whose memory it reuses.
     package static func writeResponse(
-        _ response: inout ProduceResponse, version: Int16, correlationID: Int32, into frame: inout ByteBuffer
+        _ response: inout ProduceResponse, version: Int16, correlationID: Int32, into frame: inout ByteBuffer,
+        noteCodes: ([KafkaCoder.WrittenCode]) -> Void = { _ in }
     ) throws(KafkaCodingError) {
-        try write(&response, to: ProduceRequest.self, version, correlationID, into: &frame, leavesGaps: false)
+        try write(
+            &response, to: ProduceRequest.self, version, correlationID, into: &frame, leavesGaps: false, noteCodes)
     }
 
     /// Writes a response without the content of its fields of bytes. The frame's length includes that content.
     /// - Returns: also the place in the frame of each such field that is not empty.
     package static func responseWithGaps<Request: KafkaRequest>(
-        _ response: Request.Response, to _: Request.Type, version: Int16, correlationID: Int32
+        _ response: Request.Response, to _: Request.Type, version: Int16, correlationID: Int32,
+        noteCodes: ([KafkaCoder.WrittenCode]) -> Void = { _ in }
     ) throws(KafkaCodingError) -> (frame: ByteBuffer, gaps: [Int]) {
         var (response, frame) = (response, ByteBuffer())
-        let gaps = try write(&response, to: Request.self, version, correlationID, into: &frame, leavesGaps: true)
+        let gaps = try write(
+            &response, to: Request.self, version, correlationID, into: &frame, leavesGaps: true, noteCodes)
         return (frame, gaps)
     }
 
@@ -108,12 +114,11 @@ package enum KafkaFrame {
     @discardableResult
     private static func write<Request: KafkaRequest>(
         _ response: inout Request.Response, to _: Request.Type, _ version: Int16, _ correlationID: Int32,
-        into frame: inout ByteBuffer, leavesGaps: Bool
+        into frame: inout ByteBuffer, leavesGaps: Bool, _ noteCodes: ([KafkaCoder.WrittenCode]) -> Void
     ) throws(KafkaCodingError) -> [Int] {
         try write(
             &response, Request.self, version, into: &frame, hasHeaderTags: Request.hasResponseHeaderTags,
-            headerBytes: 4, leavesGaps: leavesGaps
-        ) { $0.writeInteger(correlationID) }
+            headerBytes: 4, leavesGaps: leavesGaps, header: { $0.writeInteger(correlationID) }, noteCodes: noteCodes)
     }
 
     /// For a new buffer it measures first, so that the buffer never grows and record batches are not copied again.
@@ -121,7 +126,8 @@ package enum KafkaFrame {
     @discardableResult
     private static func write<Request: KafkaRequest>(
         _ body: inout some KafkaStructure, _: Request.Type, _ version: Int16, into frame: inout ByteBuffer,
-        hasHeaderTags: Bool, headerBytes: Int, leavesGaps: Bool = false, header: (inout ByteBuffer) -> Void
+        hasHeaderTags: Bool, headerBytes: Int, leavesGaps: Bool = false, header: (inout ByteBuffer) -> Void,
+        noteCodes: ([KafkaCoder.WrittenCode]) -> Void = { _ in }
     ) throws(KafkaCodingError) -> [Int] {
         guard Request.versions.contains(version) else { throw .unsupportedVersion }
         let isFlexible = version >= Request.firstFlexibleVersion
@@ -143,6 +149,7 @@ package enum KafkaFrame {
             throw .invalidLength
         }
         frame.setInteger(length, at: 0)
+        if let codes = coder.writtenCodes { noteCodes(codes) }
         return coder.gaps
     }
 }

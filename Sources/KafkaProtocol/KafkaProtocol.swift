@@ -38,8 +38,10 @@ package enum KafkaAPIKey: Int16, CaseIterable, Sendable {
     case addPartitionsToTxn = 24, addOffsetsToTxn = 25, endTxn = 26, txnOffsetCommit = 28
     case describeAcls = 29, createAcls = 30, deleteAcls = 31, describeConfigs = 32, alterConfigs = 33
     case describeLogDirs = 35, saslAuthenticate = 36, createPartitions = 37, deleteGroups = 42
-    case incrementalAlterConfigs = 44, offsetDelete = 47, describeCluster = 60, describeProducers = 61
-    case describeTransactions = 65, listTransactions = 66
+    case incrementalAlterConfigs = 44, alterPartitionReassignments = 45, listPartitionReassignments = 46
+    case offsetDelete = 47, describeCluster = 60, describeProducers = 61
+    case describeTransactions = 65, listTransactions = 66, consumerGroupHeartbeat = 68, consumerGroupDescribe = 69
+    case shareGroupHeartbeat = 76
 
     /// The API's request.
     package var request: any KafkaRequest.Type {
@@ -78,11 +80,16 @@ package enum KafkaAPIKey: Int16, CaseIterable, Sendable {
         case .createPartitions: CreatePartitionsRequest.self
         case .deleteGroups: DeleteGroupsRequest.self
         case .incrementalAlterConfigs: IncrementalAlterConfigsRequest.self
+        case .alterPartitionReassignments: AlterPartitionReassignmentsRequest.self
+        case .listPartitionReassignments: ListPartitionReassignmentsRequest.self
         case .offsetDelete: OffsetDeleteRequest.self
         case .describeCluster: DescribeClusterRequest.self
         case .describeProducers: DescribeProducersRequest.self
         case .describeTransactions: DescribeTransactionsRequest.self
         case .listTransactions: ListTransactionsRequest.self
+        case .consumerGroupHeartbeat: ConsumerGroupHeartbeatRequest.self
+        case .consumerGroupDescribe: ConsumerGroupDescribeRequest.self
+        case .shareGroupHeartbeat: ShareGroupHeartbeatRequest.self
         }
     }
 

@@ -37,6 +37,7 @@ private struct RandomCluster {
 
     private mutating func make() -> ControllerCommand {
         if index == 100 { return .featureLevel(FeatureLevel.accessControl) }
+        if index == 150 { return .featureLevel(FeatureLevel.assignments) }
         if index > 100, let change = AccessControlTests.changes.dropFirst(Int(index - 101) / 10).first, index % 10 == 1
         {
             return .access(change)
@@ -191,7 +192,7 @@ private struct RandomCluster {
         var cluster = RandomCluster(seed: 5)
         _ = cluster.next()
         var bytes = Array(ControllerSnapshot(cluster.state, at: cluster.point).encoded.dropLast(4))
-        bytes[8] = 4
+        bytes[8] = 5
         let error = #expect(throws: ControllerSnapshotError.self) { try Self.decoded(ControllerSnapshot.sealed(bytes)) }
         #expect(error?.description.contains("upgrade this node") == true, "\(String(describing: error))")
     }

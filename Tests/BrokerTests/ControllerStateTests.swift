@@ -62,6 +62,63 @@ import Testing
         #expect(fed.state.record(named: "events") == second)
     }
 
+    @Test func givenReplicasAreTakenAsTheyAre() throws {
+        var fed = Fed(["a", "b", "c"])
+        let (a, b, c) = (Self.founder("a").id, Self.founder("b").id, Self.founder("c").id)
+        func refusal(_ command: TopicCommand) -> RequestError.Invalid? {
+            #expect(ControllerCommand(command.encoded[...]) == .topics(command))
+            guard case .invalid(let kind, _)? = fed.error(.topics(command)) else { return nil }
+            return kind
+        }
+        for bad in [[[a, b], [c]], [[NodeID(77)]]] {
+            #expect(refusal(.createAssigned(name: "t", replicas: bad, settings: TopicSettings())) == .invalidAssignment)
+        }
+        #expect(refusal(.createAssigned(name: "t", replicas: [[c, a], [c, b]], settings: TopicSettings())) == nil)
+        let id = try #require(fed.state.record(named: "t")?.id)
+        #expect(refusal(.addAssigned(id: id, count: 4, replicas: [[b, a]])) == .invalidAssignment)
+        #expect(refusal(.addAssigned(id: id, count: 3, replicas: [[b]])) == .invalidAssignment)
+        #expect(refusal(.addAssigned(id: id, count: 3, replicas: [[b, a]])) == nil)
+        #expect(fed.holders("t") == [[c, a], [c, b], [b, a]] && fed.state.record(id)?.replicationFactor == 2)
+        #expect(refusal(.reassign(id: id, replicas: [0: [b], 1: []])) == .notMoving)
+        #expect(refusal(.reassign(id: id, replicas: [0: [b], 3: [a]])) == .unknownTopic)
+        #expect(fed.holders("t")[0] == [c, a], "all or none")
+    }
+
+    @Test func aMoveIsKnownUntilItsGroupReportsAndCanBeCancelled() throws {
+        var fed = Fed(["a", "b", "c"])
+        let (a, b, c) = (Self.founder("a").id, Self.founder("b").id, Self.founder("c").id)
+        fed.apply(.topics(.createAssigned(name: "t", replicas: [[a]], settings: TopicSettings())))
+        let id = fed.index
+        func partition() throws -> PartitionRecord { try #require(fed.state.record(id)?.partitions[0]) }
+        func report() throws {
+            let reached = try ReachedTarget(group: partition().group, version: partition().version)
+            fed.apply(.topics(.reached([reached])))
+        }
+        fed.apply(.topics(.reassign(id: id, replicas: [0: [a, b]])))
+        #expect(try partition().isMoving && fed.state.record(id)?.target(of: 0)?.isAwaited == true)
+        fed.apply(.topics(.reassign(id: id, replicas: [0: [c, b, a]])))
+        #expect(fed.state.record(id)?.replicationFactor == 3)
+        fed.apply(.topics(.reassign(id: id, replicas: [0: []])))
+        #expect(try partition().replicas == [a] && Set(partition().leaving) == [b, c])
+        try report()
+        #expect(try !partition().isMoving && fed.state.record(id)?.replicationFactor == 1)
+        fed.apply(.topics(.reassign(id: id, replicas: [0: [a, b]])))
+        try report()
+        fed.apply(.topics(.reassign(id: id, replicas: [0: [b, a]])))
+        #expect(try !partition().isMoving, "another preferred leader needs no copy")
+        fed.apply(.topics(.balance))
+        #expect(try partition().replicas.count == 2)
+        #expect(
+            TopicCommand.reassign(id: 1, replicas: [2: []]).encoded == [19, 1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0])
+    }
+
+    @Test func aStateBelowLevel9KeepsItsOldForm() throws {
+        var fed = Fed(["a", "b", "c"], level: 8)
+        #expect(fed.create("t", factor: 1) == nil)
+        fed.apply(.topics(.change(id: fed.index, replicationFactor: 3, settings: [])))
+        #expect(ControllerSnapshot(fed.state, at: SnapshotPoint(index: fed.index, term: 1)).encoded[8] == 1)
+    }
+
     @Test func partitionsAreOnlyAddedAndStayWhereTheyAre() throws {
         var fed = Fed(["a", "b", "c", "d", "e"])
         #expect(fed.create("t", 4) == nil)

@@ -110,8 +110,10 @@ extension Result where Failure == RequestError {
                 #expect(try cluster.answer { broker.validate(topic, completion: $0) }.kind == kind)
             }
             try cluster.answer { broker.validate(NewTopic(name: "u", partitions: 1), completion: $0) }.get()
-            try cluster.answer { broker.validate(partitions: 3, of: "t", completion: $0) }.get()
-            let same = try cluster.answer { broker.validate(partitions: 2, of: "t", completion: $0) }
+            try cluster.answer { broker.addPartitions(to: "t", count: 3, on: [], isDryRun: true, completion: $0) }.get()
+            let same = try cluster.answer {
+                broker.addPartitions(to: "t", count: 2, on: [], isDryRun: true, completion: $0)
+            }
             #expect(same.kind == .invalidPartitions)
             #expect(try cluster.answer { broker.validate([], of: "u", completion: $0) }.kind == .unknownTopic)
             #expect(broker.describe().topics.filter { !$0.isInternal }.map(\.partitions.count) == [2])

@@ -143,6 +143,9 @@ public struct NewTopic: Hashable, Sendable {
     public var replicationFactor: UInt32
     /// Changes to the default settings.
     public var settings: [TopicSettings.Change]
+    /// The names of each partition's nodes, the preferred leader first; empty to have them placed. The numbers of
+    /// partitions and replicas must agree with it.
+    package var replicas: [[String]] = []
 
     /// Describes a topic to create.
     public init(
@@ -157,6 +160,11 @@ public struct NewTopic: Hashable, Sendable {
 
 /// One partition as the answering node sees it.
 public struct PartitionDescription: Hashable, Sendable {
+    package struct Move: Hashable, Sendable {
+        package let adding: [String]
+        package let leaving: [String]
+    }
+
     /// The partition's number in its topic, from 0.
     public var partition: UInt32
     /// The leader; nil if none is known, or if this node leads and can't serve yet.
@@ -178,6 +186,8 @@ public struct PartitionDescription: Hashable, Sendable {
     /// Those of ``replicas`` that this node does not know to be behind or away, and the leader. Only the leader knows
     /// which are behind.
     package var inSync: [String] = []
+    /// Nil unless the partition is moving: those of ``replicas`` that are new, and the nodes that give theirs up.
+    package var move: Move?
     /// How far this node's replica is cleaned; nil without a replica, or if it neither has nor gets cleaned records.
     package var cleaning: CleaningStatus?
     /// Why the answering node's replica is out of service; nil if it is not.

@@ -247,8 +247,10 @@ extension ControllerCommand {
     /// The name of the topic for which this command may add replicas to a node; nil if the limits don't apply to it.
     fileprivate func growingTopic(in state: ControllerState) -> String? {
         switch self {
-        case .createTopic(let name, _), .topics(.create(let name, _, _, _)): name
-        case .topics(.addPartitions(let id, _)), .topics(.change(let id, _, _)), .topics(.place(let id, _, _)):
+        case .createTopic(let name, _), .topics(.create(let name, _, _, _)), .topics(.createAssigned(let name, _, _)):
+            name
+        case .topics(.addPartitions(let id, _)), .topics(.change(let id, _, _)), .topics(.place(let id, _, _)),
+            .topics(.addAssigned(let id, _, _)), .topics(.reassign(let id, _)):
             state.record(id)?.name ?? ""
         default: nil
         }

@@ -20,6 +20,8 @@ package struct TermEnd: Hashable, Sendable {
 
 /// The reads of a client that tracks leaders.
 package protocol LeaderService: Sendable {
+    var clusterID: String { get }
+
     /// Returns nil unless this node leads the partition and has applied an entry of its own term. Does not wait.
     func leadership(topic: String, partition: UInt32) -> Leadership?
 

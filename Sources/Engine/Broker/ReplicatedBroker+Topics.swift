@@ -10,7 +10,7 @@ extension ReplicatedBroker {
     ) {
         if let error = check(topic) { return completion(.failure(error)) }
         if topics.record(topic.name) == nil, let error = refusalOfPartitions { return completion(.failure(error)) }
-        propose(topic.command, olderForm: olderForm(of: topic)) { result in
+        propose(command(creating: topic), olderForm: olderForm(of: topic)) { result in
             switch result {
             case .failure(.invalid(.topicExists, _)) where ifNotExists: completion(.success(()))
             default: completion(result)
@@ -18,12 +18,32 @@ extension ReplicatedBroker {
         }
     }
 
+    private func command(creating topic: NewTopic) -> ControllerCommand {
+        let (name, settings) = (topic.name, topic.initialSettings)
+        guard topic.replicas.isEmpty else {
+            return .topics(.createAssigned(name: name, replicas: topic.replicas.map(nodes(named:)), settings: settings))
+        }
+        let factor = topic.replicationFactor == 0 ? BrokerLimits.replicationFactorDefault : topic.replicationFactor
+        return .topics(.create(name: name, partitions: topic.partitions, replicationFactor: factor, settings: settings))
+    }
+
+    /// Leaves out unknown names.
+    private func nodes(named names: [String]) -> [NodeID] {
+        let all = members.current
+        return names.compactMap { all.member(spelled: $0)?.member.id }
+    }
+
+    private func check(replicas names: [String]) -> RequestError? {
+        guard names.isEmpty || Set(nodes(named: names)).count < names.count else { return nil }
+        return .invalid(.invalidAssignment, "give each partition one or more brokers that exist, each of them once")
+    }
+
     /// The command for members of older versions. The oldest ones know only topics with default options.
     private func olderForm(of topic: NewTopic) -> [UInt8]? {
-        guard let settings = olderForm(of: topic.initialSettings.changes) else { return nil }
+        guard topic.replicas.isEmpty, let settings = olderForm(of: topic.initialSettings.changes) else { return nil }
         var older = topic
         older.settings = settings
-        if let readable = ifAllowed(older.command) { return readable }
+        if let readable = ifAllowed(command(creating: older)) { return readable }
         guard topic.replicationFactor == 0, settings.isEmpty else { return nil }
         return ControllerCommand.createTopic(name: topic.name, partitions: topic.partitions).encoded
     }
@@ -47,6 +67,7 @@ extension ReplicatedBroker {
 
     private func check(_ topic: NewTopic) -> RequestError? {
         BrokerLimits.check(topic: topic.name, partitions: topic.partitions) ?? BrokerLimits.check(access: topic.name)
+            ?? topic.replicas.lazy.compactMap(check(replicas:)).first
             ?? checkFactor(topic.replicationFactor, of: topic.name)
             ?? topic.initialSettings.problem(replicas: replicas(withFactor: topic.replicationFactor))
     }
@@ -88,13 +109,7 @@ extension ReplicatedBroker: TopicAdministration {
     public func addPartitions(
         to name: String, count: UInt32, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
-        if let error = BrokerLimits.check(topic: name, partitions: count) ?? BrokerLimits.check(access: name) {
-            return completion(.failure(error))
-        }
-        if let error = refusalOfPartitions { return completion(.failure(error)) }
-        find(name, completion) { [self] in
-            propose(.topics(.addPartitions(id: $0.id, count: count)), completion: completion)
-        }
+        addPartitions(to: name, count: count, on: [], isDryRun: false, completion: completion)
     }
 
     /// Changes a topic's settings, and its replication factor unless that is 0.
@@ -204,22 +219,65 @@ extension ReplicatedBroker: TopicAdministration {
     }
 }
 
+extension ReplicatedBroker: ReplicaAssignment {
+    package func addPartitions(
+        to name: String, count: UInt32, on replicas: [[String]], isDryRun: Bool,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) {
+        let problem =
+            BrokerLimits.check(topic: name, partitions: count) ?? BrokerLimits.check(access: name)
+            ?? replicas.lazy.compactMap(check(replicas:)).first ?? (isDryRun ? nil : refusalOfPartitions)
+        if let problem { return completion(.failure(problem)) }
+        let given = replicas.map(nodes(named:))
+        find(name, completion) { [self] topic in
+            let command: TopicCommand =
+                given.isEmpty
+                ? .addPartitions(id: topic.id, count: count) : .addAssigned(id: topic.id, count: count, replicas: given)
+            isDryRun ? dryRun(.topics(command), completion) : propose(.topics(command), completion: completion)
+        }
+    }
+
+    package func reassign(
+        _ replicas: [UInt32: [String]?], of name: String, keepsFactor: Bool,
+        completion: @escaping @Sendable (Result<[UInt32: RequestError], RequestError>) -> Void
+    ) {
+        find(name, completion) { [self] topic in
+            let state = controller.current
+            var (moves, refusals): ([UInt32: [NodeID]], [UInt32: RequestError]) = ([:], [:])
+            for (partition, names) in replicas {
+                let wanted = nodes(named: names ?? [])
+                refusals[partition] =
+                    names.flatMap(check(replicas:))
+                    ?? refusal(ofMoving: partition, of: topic, to: wanted, keepsFactor: keepsFactor, in: state)
+                if refusals[partition] == nil { moves[partition] = wanted }
+            }
+            guard !moves.isEmpty else { return completion(.success(refusals)) }
+            propose(.topics(.reassign(id: topic.id, replicas: moves))) { [refusals] in completion($0.map { refusals }) }
+        }
+    }
+
+    private func refusal(
+        ofMoving partition: UInt32, of topic: TopicRecord, to wanted: [NodeID], keepsFactor: Bool,
+        in state: ControllerState
+    ) -> RequestError? {
+        if case .failure(let error) = state.destination(of: partition, in: topic, wanted: wanted) { return error }
+        let count = topic.isEverywhere ? state.membership.voters.count : topic.partitions[Int(partition)].replicas.count
+        guard !wanted.isEmpty, wanted.count != count else { return nil }
+        guard !keepsFactor else {
+            return .invalid(
+                .invalidReplicationFactor, "the request forbids a change from \(count) to \(wanted.count) replicas")
+        }
+        return topic.settings.problem(replicas: wanted.count).map { .invalid(.invalidAssignment, "\($0)") }
+    }
+}
+
 extension ReplicatedBroker: TopicValidation {
     package func validate(_ topic: NewTopic, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         if let error = check(topic) { return completion(.failure(error)) }
         catchUp(timeout: Self.confirmationTimeout) { [self] result in
             if case .failure = result { return completion(result) }
-            dryRun(topic.command, completion)
+            dryRun(command(creating: topic), completion)
         }
-    }
-
-    package func validate(
-        partitions count: UInt32, of name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
-    ) {
-        if let error = BrokerLimits.check(topic: name, partitions: count) ?? BrokerLimits.check(access: name) {
-            return completion(.failure(error))
-        }
-        find(name, completion) { [self] in dryRun(.topics(.addPartitions(id: $0.id, count: count)), completion) }
     }
 
     package func validate(
@@ -249,12 +307,6 @@ extension ReplicatedBroker: TopicValidation {
 extension NewTopic {
     /// The settings with which the topic begins.
     package var initialSettings: TopicSettings { TopicSettings().applying(settings) }
-
-    fileprivate var command: ControllerCommand {
-        let factor = replicationFactor == 0 ? BrokerLimits.replicationFactorDefault : replicationFactor
-        return .topics(
-            .create(name: name, partitions: partitions, replicationFactor: factor, settings: initialSettings))
-    }
 }
 
 extension BrokerLimits {

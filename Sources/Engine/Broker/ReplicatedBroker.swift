@@ -12,7 +12,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     let topics: TopicTable
     let controller: ControllerView
     let statuses: StatusTable
-    private let clusterID: String
+    package let clusterID: String
     let members: MembershipTable
     private let member: Member
     let blocking: any BlockingExecutor
@@ -293,6 +293,11 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
         description.inSync = replicas.filter { node in
             node == led?.leader || !missing.contains(node, of: record.group) && !(isAway && node == member.id)
         }.map(name)
+        if record.isMoving {
+            let kept = record.origin.isEmpty ? record.founders : record.origin
+            description.move = PartitionDescription.Move(
+                adding: replicas.filter { !kept.contains($0) }.map(name), leaving: record.leaving.map(name))
+        }
         return description
     }
 

@@ -48,15 +48,35 @@ public protocol TopicAdministration: AnyObject, Sendable {
     func balance(isDryRun: Bool, completion: @escaping @Sendable (Result<[ReplicaMove], RequestError>) -> Void)
 }
 
+/// Changes that may name the nodes of each partition, the preferred leader first.
+package protocol ReplicaAssignment: AnyObject, Sendable {
+    /// Raises a topic's number of partitions to `count`. A dry run only validates the request.
+    /// - Parameter replicas: of each new partition; empty to have them placed.
+    func addPartitions(
+        to name: String, count: UInt32, on replicas: [[String]], isDryRun: Bool,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
+
+    /// Begins to move partitions. Completes with the refusals of single ones; the others are on their way.
+    /// - Parameters:
+    ///   - replicas: by partition; nil cancels its move.
+    ///   - keepsFactor: refuses to change a partition's number of replicas.
+    func reassign(
+        _ replicas: [UInt32: [String]?], of name: String, keepsFactor: Bool,
+        completion: @escaping @Sendable (Result<[UInt32: RequestError], RequestError>) -> Void)
+}
+
+extension RequestError.Invalid {
+    /// Given replicas are missing, repeat a node, or name one that can't hold a replica.
+    package static let invalidAssignment: Self = Self(rawValue: 46)
+    /// There is no move to cancel.
+    package static let notMoving: Self = Self(rawValue: 47)
+}
+
 /// Says whether a change of a topic would be refused, and changes nothing. Any node answers. Only the controller's
 /// leader knows its limit of open files, so a change may still exceed that.
 package protocol TopicValidation: AnyObject, Sendable {
     /// Checks the creation of a topic.
     func validate(_ topic: NewTopic, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
-
-    /// Checks that a topic can grow to `count` partitions.
-    func validate(
-        partitions count: UInt32, of name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
 
     /// Checks changes of a topic's settings.
     func validate(

@@ -9,6 +9,8 @@ package struct KafkaSettings: Hashable, Sendable {
     package var createsTopics: Bool = true
     /// The partitions of a topic that a client creates without a number.
     package var defaultPartitions: UInt32 = 1
+    /// How long a member of the consumer protocol may be silent.
+    package var consumerSessionMs: UInt32 = 45_000
     package var batchBytes: Int = 8 << 20
     package var transactionTimeoutMsMax: Int32 = 900_000
     package var sessionTimeoutMsMax: UInt32 = 1_800_000
@@ -25,6 +27,8 @@ package struct KafkaSettings: Hashable, Sendable {
         transactionTimeoutMsMax = try text(.transactionTimeoutMax).flatMap { Int32($0) } ?? transactionTimeoutMsMax
         sessionTimeoutMsMax = try text(.groupSessionMax).flatMap { UInt32($0) } ?? sessionTimeoutMsMax
         offsetRetentionMs = try text(.groupRetention).flatMap { UInt64($0) } ?? offsetRetentionMs
+        consumerSessionMs = min(
+            try text(.kafkaSessionTimeout).flatMap { UInt32($0) } ?? consumerSessionMs, sessionTimeoutMsMax)
     }
 }
 
@@ -38,6 +42,9 @@ extension Setting {
     static let kafkaPartitions: Setting = Setting(
         "kafka", "partitions", kind: .number(1...10_000, unit: "partitions"), standard: "1",
         help: "Partitions of a topic that a Kafka client creates by using it, or without a number.")
+    static let kafkaSessionTimeout: Setting = Setting(
+        "kafka", "session", "timeout", kind: .number(1000...UInt64(Int32.max), unit: "milliseconds"), standard: "45000",
+        help: "How long a consumer with group.protocol=consumer may be silent; the same on all nodes.")
     static let topicBatchBytes: Setting = Setting(
         "topic", "batch", "bytes", kind: .number(1024...32 << 20, unit: "bytes"), standard: "8388608",
         help: "The largest batch of a topic that does not set max.message.bytes; the same on all nodes.")
@@ -53,7 +60,8 @@ extension Setting {
         help: "How long a consumer group without members keeps its offsets; the same on all nodes.")
 
     static let ofKafka: [Setting] = [
-        kafkaProtocol, kafkaCreateTopics, kafkaPartitions, topicBatchBytes, transactionTimeoutMax, groupSessionMax,
+        kafkaProtocol, kafkaCreateTopics, kafkaPartitions, kafkaSessionTimeout, topicBatchBytes, transactionTimeoutMax,
+        groupSessionMax,
         groupRetention,
     ]
 }
@@ -63,6 +71,7 @@ struct KafkaOptions: ParsableArguments {
     @Option(help: Setting.kafkaProtocol.flagHelp) var kafkaProtocol: String?
     @Option(help: Setting.kafkaCreateTopics.flagHelp) var kafkaCreateTopics: String?
     @Option(help: Setting.kafkaPartitions.flagHelp) var kafkaPartitions: String?
+    @Option(help: Setting.kafkaSessionTimeout.flagHelp) var kafkaSessionTimeout: String?
     @Option(help: Setting.topicBatchBytes.flagHelp) var topicBatchBytes: String?
     @Option(help: Setting.transactionTimeoutMax.flagHelp) var transactionTimeoutMax: String?
     @Option(help: Setting.groupSessionMax.flagHelp) var groupSessionMax: String?
@@ -71,7 +80,8 @@ struct KafkaOptions: ParsableArguments {
     var given: [(Setting, String?)] {
         [
             (.kafkaProtocol, kafkaProtocol), (.kafkaCreateTopics, kafkaCreateTopics),
-            (.kafkaPartitions, kafkaPartitions), (.topicBatchBytes, topicBatchBytes),
+            (.kafkaPartitions, kafkaPartitions), (.kafkaSessionTimeout, kafkaSessionTimeout),
+            (.topicBatchBytes, topicBatchBytes),
             (.transactionTimeoutMax, transactionTimeoutMax), (.groupSessionMax, groupSessionMax),
             (.groupRetention, groupRetention),
         ]

@@ -78,7 +78,8 @@ extension KafkaAPIKey {
     fileprivate var describes: Bool {
         switch self {
         case .metadata, .offsetFetch, .describeGroups, .listGroups, .describeAcls, .describeConfigs, .describeLogDirs,
-            .describeProducers, .describeTransactions, .listTransactions:
+            .describeProducers, .describeTransactions, .listTransactions, .consumerGroupDescribe,
+            .listPartitionReassignments:
             true
         default: false
         }

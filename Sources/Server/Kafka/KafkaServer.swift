@@ -18,10 +18,9 @@ package final class KafkaEngine: Sendable {
 
     let broker: any KafkaRecordService
     let groups: any KafkaGroupService
-    let topics: any TopicAdministration & TopicValidation
+    let topics: any KafkaTopicService
 
-    package init(broker: any KafkaRecordService & TopicAdministration & TopicValidation, groups: any KafkaGroupService)
-    {
+    package init(broker: any KafkaRecordService & KafkaTopicService, groups: any KafkaGroupService) {
         (self.broker, self.groups, topics) = (broker, groups, broker)
     }
 }
@@ -66,6 +65,9 @@ package final class KafkaServices: Sendable {
     /// Whether this node did not hear some member at its last check.
     var isAnyMemberAway: Bool { inbox?.counters.missingReplicas.withLock { !$0.silent.isEmpty } ?? false }
 
+    /// Empty until the node runs.
+    var clusterID: String { engine.current?.broker.clusterID ?? "" }
+
     func topicName(_ id: UInt64) -> String? { engine.current?.groups.topicName(id) }
 
     func leadership(topic: String, partition: UInt32) -> Leadership? {
@@ -79,6 +81,8 @@ package final class KafkaServer: SharedPortProtocol {
     final class Entry: Sendable {
         let api: KafkaAPI
         let metrics: OperationMetrics
+        /// Those that were logged.
+        let unlistedCodes: Mutex<Set<KafkaCoder.WrittenCode>> = Mutex([])
 
         init(api: KafkaAPI, metrics: OperationMetrics) { (self.api, self.metrics) = (api, metrics) }
     }
@@ -94,6 +98,8 @@ package final class KafkaServer: SharedPortProtocol {
     let produceBytesMax: Int
     /// The Fetch requests that run or wait.
     let fetches: Atomic<Int> = Atomic(0)
+    /// Whether this node's view of the topics has been current since its start. Before, it replays old ones.
+    let hasKnownTopics: Atomic<Bool> = Atomic(false)
     let wokenProducers: WokenProducers = WokenProducers()
 
     package convenience init(services: KafkaServices, authenticator: Authenticator, logger: Logger) {

@@ -1,5 +1,5 @@
-// Periodically logs what the node has turned away: the requests that it could not serve, over all protocols, and what it
-// has evicted. It uses existing counters, so it adds no cost to requests. The reasons for refusals are in nearby log
+// Periodically logs what the node has turned away: the requests that it could not serve, over all protocols, and what
+// it has evicted. It uses existing counters, so it adds no cost to requests. The reasons for refusals are in nearby log
 // lines and in the clients' answers.
 import Base
 package import FrontEndKit

@@ -23,7 +23,7 @@ import Testing
 
     @Test func aTransactionsBatchIsRefusedWithKafkasCodes() {
         let kinds: [RequestError.Invalid] = [.outsideTransaction, .staleProducerEpoch, .tooManyTransactions]
-        #expect(kinds.map { produced(.invalid($0, "")).rawValue } == [48, 47, 44])
+        #expect(kinds.map { produced(.invalid($0, "")).rawValue } == [48, 47, 19])
     }
 
     @Test func oldVersionsDoNotKnowTheStorageError() {

@@ -52,7 +52,7 @@ public enum ControllerCommand: Hashable, Sendable {
         if MembershipCommand.tags.contains(tag) {
             guard let command = MembershipCommand(bytes) else { return nil }
             self = .membership(command)
-        } else if TopicCommand.tags.contains(tag) {
+        } else if TopicCommand.tags.contains(tag) || TopicCommand.assignmentTags.contains(tag) {
             guard let command = TopicCommand(bytes) else { return nil }
             self = .topics(command)
         } else if tag == Self.accessTag {
@@ -91,9 +91,17 @@ public enum TopicCommand: Hashable, Sendable {
     case rack(NodeID, String)
     /// Reserves producer ids for the proposing node to assign. The result is the first id.
     case allocateProducers(count: UInt32)
+    /// Creates a topic with these nodes for each partition, the preferred leader first.
+    case createAssigned(name: String, replicas: [[NodeID]], settings: TopicSettings)
+    /// Raises a topic's number of partitions to `count`, with these nodes for each new one.
+    case addAssigned(id: UInt64, count: UInt32, replicas: [[NodeID]])
+    /// Moves partitions, all or none. No nodes cancel a partition's move. If all partitions then have equally many
+    /// replicas, that becomes the topic's replication factor.
+    case reassign(id: UInt64, replicas: [UInt32: [NodeID]])
 
-    /// The first byte of an encoded command.
+    /// The first byte of an encoded command from before feature level 9.
     public static let tags: ClosedRange<UInt8> = 6...14
+    static let assignmentTags: ClosedRange<UInt8> = 17...19
     /// Producer ids that one command may set aside.
     public static let producersMax: UInt32 = 1_000_000
     /// The maximum length of a rack name.
@@ -105,6 +113,7 @@ public enum TopicCommand: Hashable, Sendable {
         case .rack: FeatureLevel.racks
         case .create(_, _, _, let settings): settings.changes.map(\.requiredLevel).max() ?? FeatureLevel.topicPlacement
         case .change(_, _, let changes): changes.map(\.requiredLevel).max() ?? FeatureLevel.topicPlacement
+        case .createAssigned, .addAssigned, .reassign: FeatureLevel.assignments
         default: FeatureLevel.topicPlacement
         }
     }
@@ -144,8 +153,7 @@ public enum TopicCommand: Hashable, Sendable {
             writer.write(UInt8(10))
             writer.write(id)
             writer.write(partition)
-            writer.write(UInt16(clamping: replicas.count))
-            for node in replicas { writer.write(node.rawValue) }
+            Self.write(replicas, to: &writer)
         case .balance:
             writer.write(UInt8(11))
         case .reached(let groups):
@@ -162,8 +170,30 @@ public enum TopicCommand: Hashable, Sendable {
         case .allocateProducers(let count):
             writer.write(UInt8(14))
             writer.write(count)
+        case .createAssigned(let name, let replicas, let settings):
+            writer.write(UInt8(17))
+            writer.write(counted: Array(name.utf8))
+            settings.encode(into: &writer)
+            for nodes in replicas { Self.write(nodes, to: &writer) }
+        case .addAssigned(let id, let count, let replicas):
+            writer.write(UInt8(18))
+            writer.write(id)
+            writer.write(count)
+            for nodes in replicas { Self.write(nodes, to: &writer) }
+        case .reassign(let id, let replicas):
+            writer.write(UInt8(19))
+            writer.write(id)
+            for (partition, nodes) in replicas.sorted(by: { $0.key < $1.key }) {
+                writer.write(partition)
+                Self.write(nodes, to: &writer)
+            }
         }
         return writer.bytes
+    }
+
+    private static func write(_ nodes: [NodeID], to writer: inout ByteWriter) {
+        writer.write(UInt16(clamping: nodes.count))
+        for node in nodes { writer.write(node.rawValue) }
     }
 
     /// Decodes a command; nil if it is malformed or unknown.
@@ -193,7 +223,7 @@ public enum TopicCommand: Hashable, Sendable {
             return .change(id: id, replicationFactor: factor, settings: changes)
         case 10:
             guard let id = reader.read(UInt64.self), let partition = reader.read(UInt32.self),
-                let replicas = nodes(&reader)
+                let replicas = nodes(&reader), !replicas.isEmpty
             else { return nil }
             return .place(id: id, partition: partition, replicas: replicas)
         case 11: return .balance
@@ -206,8 +236,33 @@ public enum TopicCommand: Hashable, Sendable {
         case 14:
             guard let count = reader.read(UInt32.self), (1...producersMax).contains(count) else { return nil }
             return .allocateProducers(count: count)
+        case 17:
+            guard let name = text(reader.readCounted()), let settings = TopicSettings(&reader) else { return nil }
+            return assignments(&reader).map { .createAssigned(name: name, replicas: $0, settings: settings) }
+        case 18:
+            guard let id = reader.read(UInt64.self), let count = reader.read(UInt32.self) else { return nil }
+            return assignments(&reader).map { .addAssigned(id: id, count: count, replicas: $0) }
+        case 19:
+            guard let id = reader.read(UInt64.self) else { return nil }
+            var replicas: [UInt32: [NodeID]] = [:]
+            repeat {
+                guard let partition = reader.read(UInt32.self), let nodes = nodes(&reader),
+                    replicas.updateValue(nodes, forKey: partition) == nil
+                else { return nil }
+            } while !reader.isAtEnd
+            return .reassign(id: id, replicas: replicas)
         default: return nil
         }
+    }
+
+    /// Reads up to the end.
+    private static func assignments(_ reader: inout ByteReader) -> [[NodeID]]? {
+        var all: [[NodeID]] = []
+        repeat {
+            guard let nodes = nodes(&reader), !nodes.isEmpty else { return nil }
+            all.append(nodes)
+        } while !reader.isAtEnd
+        return all
     }
 
     private static func changes(_ reader: inout ByteReader) -> [TopicSettings.Change]? {
@@ -225,7 +280,7 @@ public enum TopicCommand: Hashable, Sendable {
     }
 
     private static func nodes(_ reader: inout ByteReader) -> [NodeID]? {
-        guard let count = reader.read(UInt16.self), count > 0 else { return nil }
+        guard let count = reader.read(UInt16.self) else { return nil }
         var nodes: [NodeID] = []
         for _ in 0..<count {
             guard let node = reader.read(UInt64.self), node != 0, !nodes.contains(NodeID(node)) else { return nil }

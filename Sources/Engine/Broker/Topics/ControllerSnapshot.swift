@@ -29,7 +29,9 @@ public struct ControllerSnapshot: Hashable, Sendable {
     /// "STRATACO" read as little endian.
     private static let magic: UInt64 = 0x4f43_4154_4152_5453
     /// The magic number, the version behind it and the checksum at the end are the same in all versions.
-    private static let version: UInt32 = 3
+    private static let version: UInt32 = 4
+    /// A state without the origin of a move keeps the version of members before ``FeatureLevel/assignments``.
+    private static let versionWithoutOrigins: UInt32 = 3
     /// A state that never had credentials for SCRAM keeps the version of members before ``FeatureLevel/scram``.
     private static let versionWithoutScram: UInt32 = 2
     /// A state without users keeps the version that members before ``FeatureLevel/accessControl`` can read.
@@ -41,7 +43,7 @@ public struct ControllerSnapshot: Hashable, Sendable {
     public var encoded: [UInt8] {
         var writer = ByteWriter()
         writer.write(Self.magic)
-        writer.write(Self.lowestVersion(for: state.access))
+        writer.write(state.hasOrigins ? Self.version : Self.lowestVersion(for: state.access))
         writer.write(point.index)
         writer.write(point.term)
         state.encode(into: &writer)
@@ -50,7 +52,7 @@ public struct ControllerSnapshot: Hashable, Sendable {
 
     private static func lowestVersion(for access: AccessTable) -> UInt32 {
         guard access.wasBootstrapped else { return versionWithoutUsers }
-        return access.decoySeed == nil ? versionWithoutScram : version
+        return access.decoySeed == nil ? versionWithoutScram : versionWithoutOrigins
     }
 
     /// The bytes with their checksum behind them.
@@ -72,7 +74,9 @@ public struct ControllerSnapshot: Hashable, Sendable {
         guard version <= Self.version else { throw .newerVersion(version, path: path) }
         guard let index = reader.read(UInt64.self), (1...Self.positionMax).contains(index),
             let term = reader.read(UInt64.self), term <= Self.positionMax,
-            let state = ControllerState(&reader, asOf: index, hasUsers: version > Self.versionWithoutUsers),
+            let state = ControllerState(
+                &reader, asOf: index, hasUsers: version > Self.versionWithoutUsers,
+                hasOrigins: version > Self.versionWithoutOrigins),
             reader.isAtEnd, version >= Self.lowestVersion(for: state.access)
         else { throw .damaged(path: path) }
         self.init(state, at: SnapshotPoint(index: index, term: term))
@@ -123,6 +127,8 @@ public enum ControllerSnapshotError: Error, Sendable, CustomStringConvertible {
 // MARK: - The parts
 
 extension ControllerState {
+    fileprivate var hasOrigins: Bool { records.contains { $0.partitions.contains { !$0.origin.isEmpty } } }
+
     fileprivate func encode(into writer: inout ByteWriter) {
         writer.write(featureLevel)
         writer.write(nextGroup)
@@ -138,11 +144,14 @@ extension ControllerState {
             writer.write(text: rack.value)
         }
         writer.write(list: records) { $1.encode(into: &$0) }
+        for partition in hasOrigins ? records.flatMap(\.partitions) : [] {
+            writer.write(list: partition.origin) { $0.write($1.rawValue) }
+        }
         if access.wasBootstrapped { writer.write(counted: access.encoded) }
     }
 
     /// - Parameter index: the last entry that the state covers; nothing in it can be newer.
-    fileprivate init?(_ reader: inout ByteReader, asOf index: LogIndex, hasUsers: Bool) {
+    fileprivate init?(_ reader: inout ByteReader, asOf index: LogIndex, hasUsers: Bool, hasOrigins: Bool) {
         guard let level = reader.read(UInt32.self),
             let nextGroup = reader.read(UInt64.self),
             (GroupID.firstPartition.rawValue...ControllerSnapshot.positionMax).contains(nextGroup),
@@ -154,15 +163,21 @@ extension ControllerState {
                 else { return nil }
                 return (NodeID(node), name)
             }), Set(racks.map(\.0)).count == racks.count,
-            let topics = reader.readList({ TopicRecord(&$0, asOf: index) }),
+            var topics = reader.readList({ TopicRecord(&$0, asOf: index) }),
             Set(topics.map(\.id)).count == topics.count, Set(topics.map(\.name)).count == topics.count
         else { return nil }
         let groups = topics.flatMap { $0.partitions.map(\.group.rawValue) }
         guard Set(groups).count == groups.count,
             groups.allSatisfy({ $0 >= GroupID.firstPartition.rawValue && $0 < nextGroup })
         else { return nil }
+        for topic in topics.indices where hasOrigins {
+            for partition in topics[topic].partitions.indices {
+                guard level >= FeatureLevel.assignments, let origin = reader.readNodes() else { return nil }
+                topics[topic].partitions[partition].origin = origin
+            }
+        }
         var access = AccessTable()
-        if hasUsers {
+        if hasOrigins ? !reader.isAtEnd : hasUsers {
             guard level >= FeatureLevel.accessControl, let bytes = reader.readCounted(),
                 let table = AccessTable(encoded: bytes), table.version <= index
             else { return nil }

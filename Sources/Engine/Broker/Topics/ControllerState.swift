@@ -153,6 +153,13 @@ public struct ControllerState: Hashable, Sendable {
             ids[topic.name] = nil
             change.deleted = topic
         case .addPartitions(let id, let count): return addPartitions(id, count, at: index, &change)
+        case .createAssigned(let name, let replicas, let settings):
+            let (count, factor) = (UInt32(clamping: replicas.count), replicas.first?.count ?? 1)
+            return BrokerLimits.check(topic: name, partitions: count) ?? refusal(ofNew: replicas, factor: factor)
+                ?? create(name, count, factor: UInt32(factor), settings, on: replicas, at: index, &change)
+        case .addAssigned(let id, let count, let replicas):
+            return addPartitions(id, count, on: replicas, at: index, &change)
+        case .reassign(let id, let replicas): return reassign(id, replicas, at: index, &change)
         case .change(let id, let factor, let settings):
             guard topics[id] != nil else { return Self.gone }
             for setting in settings { topics[id]?.settings.apply(setting) }
@@ -175,14 +182,14 @@ public struct ControllerState: Hashable, Sendable {
         .unknownTopic, "there is no such topic any more; list the topics")
 
     private mutating func create(
-        _ name: String, _ partitions: UInt32, factor: UInt32, _ settings: TopicSettings, at index: LogIndex,
-        _ change: inout Change
+        _ name: String, _ partitions: UInt32, factor: UInt32, _ settings: TopicSettings, on given: [[NodeID]] = [],
+        at index: LogIndex, _ change: inout Change
     ) -> RequestError? {
         if ids[name] != nil { return .invalid(.topicExists, "topic \(name) exists already") }
         var topic = TopicRecord(
             id: index, name: name, replicationFactor: factor, settings: settings, partitions: [],
             hasNumberedFiles: featureLevel >= FeatureLevel.topicPlacement)
-        add(partitions, to: &topic, at: index)
+        add(partitions, on: given, to: &topic, at: index)
         topics[index] = topic
         ids[name] = index
         change.topics = [topic]
@@ -190,7 +197,7 @@ public struct ControllerState: Hashable, Sendable {
     }
 
     private mutating func addPartitions(
-        _ id: UInt64, _ count: UInt32, at index: LogIndex, _ change: inout Change
+        _ id: UInt64, _ count: UInt32, on given: [[NodeID]] = [], at index: LogIndex, _ change: inout Change
     ) -> RequestError? {
         guard var topic = topics[id] else { return Self.gone }
         if let error = BrokerLimits.check(topic: topic.name, partitions: count) { return error }
@@ -199,15 +206,25 @@ public struct ControllerState: Hashable, Sendable {
                 .invalidPartitions,
                 "topic \(topic.name) has \(topic.partitionCount) partitions; their number can only grow")
         }
-        add(count - topic.partitionCount, to: &topic, at: index)
+        if !given.isEmpty {
+            guard given.count == count - topic.partitionCount else {
+                return .invalid(
+                    .invalidAssignment, "give replicas for each of the \(count - topic.partitionCount) new partitions")
+            }
+            let factor = topic.isEverywhere ? membership.voters.count : topic.partitions[0].replicas.count
+            if let error = refusal(ofNew: given, factor: factor) { return error }
+            pin(&topic, at: index)
+        }
+        add(count - topic.partitionCount, on: given, to: &topic, at: index)
         topics[id] = topic
         change.topics = [topic]
         return nil
     }
 
-    private mutating func add(_ count: UInt32, to topic: inout TopicRecord, at index: LogIndex) {
-        var places: [[NodeID]] = []
-        if !topic.isEverywhere {
+    /// - Parameter given: the replicas of each new partition; empty to have them placed.
+    private mutating func add(_ count: UInt32, on given: [[NodeID]], to topic: inout TopicRecord, at index: LogIndex) {
+        var places = given
+        if !topic.isEverywhere, given.isEmpty {
             let placement = placement(without: topic.id)
             let known = topic.partitions.map { $0.replicas.compactMap(placement.number) }
             let plan = placement.arranged(
@@ -265,26 +282,34 @@ public struct ControllerState: Hashable, Sendable {
     /// Reassigns a topic's partitions. Returns false if nothing changes.
     private mutating func move(_ id: UInt64, to places: [[NodeID]], at index: LogIndex) -> Bool {
         var hasMoved = false
+        let keepsOrigin = keepsOrigins
         for (number, replicas) in places.enumerated() where topics[id]?.partitions[number].replicas != replicas {
-            topics[id]?.partitions[number].move(to: replicas, at: index)
+            topics[id]?.partitions[number].move(to: replicas, at: index, keepsOrigin: keepsOrigin)
             hasMoved = true
         }
         return hasMoved
     }
 
-    private mutating func setFactor(_ factor: UInt32, of id: UInt64, at index: LogIndex) {
-        guard let topic = topics[id], !membership.voters.isEmpty else { return }
-        if topic.isEverywhere {
-            // All members count as founders: none has ever dropped its replica and forgotten its votes.
-            let holders = (membership.voters + membership.learners).sorted()
-            for number in topic.partitions.indices {
-                topics[id]?.partitions[number].replicas = holders
-                topics[id]?.partitions[number].founders = holders
-                // The groups have followed the cluster's membership so far, and would ignore an older version.
-                topics[id]?.partitions[number].version = index
-            }
+    private var keepsOrigins: Bool { featureLevel >= FeatureLevel.assignments }
+
+    /// Gives a topic that is on every member the present members as its replicas.
+    private func pin(_ topic: inout TopicRecord, at index: LogIndex) {
+        guard topic.isEverywhere else { return }
+        // All members count as founders: none has ever dropped its replica and forgotten its votes.
+        let holders = (membership.voters + membership.learners).sorted()
+        for number in topic.partitions.indices {
+            (topic.partitions[number].replicas, topic.partitions[number].founders) = (holders, holders)
+            // The groups have followed the cluster's membership so far, and would ignore an older version.
+            topic.partitions[number].version = index
         }
-        topics[id]?.replicationFactor = factor
+        topic.replicationFactor = UInt32(membership.voters.count)
+    }
+
+    private mutating func setFactor(_ factor: UInt32, of id: UInt64, at index: LogIndex) {
+        guard var topic = topics[id], !membership.voters.isEmpty else { return }
+        pin(&topic, at: index)
+        topic.replicationFactor = factor
+        topics[id] = topic
         let placement = placement(without: id)
         let plan = placement.arranged(places(of: id, in: placement), factor: Int(factor), seed: id)
         _ = move(id, to: plan.map { $0.map { placement.nodes[$0] } }, at: index)
@@ -303,7 +328,8 @@ public struct ControllerState: Hashable, Sendable {
         }
         let voters = membership.voters
         guard let outsider = replicas.first(where: { !voters.contains($0) }) else {
-            topics[id]?.partitions[Int(partition)].move(to: replicas, at: index)
+            let keepsOrigin = keepsOrigins
+            topics[id]?.partitions[Int(partition)].move(to: replicas, at: index, keepsOrigin: keepsOrigin)
             change.topics = topics[id].map { [$0] } ?? []
             return nil
         }
@@ -311,13 +337,64 @@ public struct ControllerState: Hashable, Sendable {
             .invalidReplicationFactor, "node \(outsider) is not a voter of the cluster and can't hold a replica")
     }
 
-    /// Clears the leaving nodes of groups that reached their target, so that those nodes delete their replicas.
+    // MARK: given replicas
+
+    private func refusal(of replicas: [NodeID]) -> RequestError? {
+        let voters = membership.voters
+        guard let outsider = replicas.first(where: { !voters.contains($0) }) else { return nil }
+        let name = membership.member(outsider)?.member.name ?? "node \(outsider)"
+        return .invalid(.invalidAssignment, "\(name) is not a voter of the cluster and can't hold a replica")
+    }
+
+    private func refusal(ofNew partitions: [[NodeID]], factor: Int) -> RequestError? {
+        guard partitions.allSatisfy({ $0.count == factor }) else {
+            return .invalid(.invalidAssignment, "give each new partition \(factor) replicas, as the first one has")
+        }
+        return partitions.lazy.compactMap(refusal(of:)).first
+    }
+
+    /// The nodes to which a partition would move.
+    /// - Parameter wanted: empty to cancel its move.
+    func destination(of partition: UInt32, in topic: TopicRecord, wanted: [NodeID]) -> Result<[NodeID], RequestError> {
+        guard partition < topic.partitionCount else {
+            return .failure(.invalid(.unknownTopic, "topic \(topic.name) has no partition \(partition)"))
+        }
+        let replicas = wanted.isEmpty ? topic.partitions[Int(partition)].origin : wanted
+        guard !replicas.isEmpty else {
+            return .failure(.invalid(.notMoving, "\(topic.name)-\(partition) has no move that can be cancelled"))
+        }
+        return refusal(of: replicas).map { .failure($0) } ?? .success(replicas)
+    }
+
+    private mutating func reassign(
+        _ id: UInt64, _ wanted: [UInt32: [NodeID]], at index: LogIndex, _ change: inout Change
+    ) -> RequestError? {
+        guard var topic = topics[id] else { return Self.gone }
+        pin(&topic, at: index)
+        for (partition, nodes) in wanted.sorted(by: { $0.key < $1.key }) {
+            switch destination(of: partition, in: topic, wanted: nodes) {
+            case .failure(let error): return error
+            case .success(let replicas) where replicas == topic.partitions[Int(partition)].replicas: continue
+            case .success(let replicas):
+                topic.partitions[Int(partition)].move(to: replicas, at: index, keepsOrigin: true)
+            }
+        }
+        let counts = Set(topic.partitions.map(\.replicas.count))
+        // A topic may wait for more members, and has then fewer replicas than its factor.
+        let isAsWanted = counts == [min(Int(topic.replicationFactor), membership.voters.count)]
+        if counts.count == 1, !isAsWanted { topic.replicationFactor = UInt32(counts.first ?? 1) }
+        topics[id] = topic
+        change.topics = [topic]
+        return nil
+    }
+
+    /// Ends the moves of groups that reached their target, so that leaving nodes delete their replicas.
     private mutating func settle(_ groups: [ReachedTarget], _ change: inout Change) {
         let versions = Dictionary(groups.map { ($0.group, $0.version) }, uniquingKeysWith: max)
         for id in topics.keys.sorted() {
             var hasSettled = false
             for number in topics[id]?.partitions.indices ?? 0..<0 {
-                guard let partition = topics[id]?.partitions[number], !partition.leaving.isEmpty,
+                guard let partition = topics[id]?.partitions[number], partition.isMoving,
                     versions[partition.group] == partition.version
                 else { continue }
                 topics[id]?.partitions[number].settle()

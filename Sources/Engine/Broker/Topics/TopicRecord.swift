@@ -52,9 +52,11 @@ public struct TopicRecord: Hashable, Sendable {
     public func target(of partition: UInt32) -> GroupTarget? {
         guard !isEverywhere, partition < partitions.count else { return nil }
         let record = partitions[Int(partition)]
-        return GroupTarget(
+        var target = GroupTarget(
             version: record.version, voters: record.replicas, leaving: record.leaving,
             preferredLeader: record.replicas.first)
+        target.isAwaited = !record.origin.isEmpty
+        return target
     }
 }
 
@@ -75,12 +77,18 @@ public struct PartitionRecord: Hashable, Sendable {
     public internal(set) var version: UInt64
     /// The members with which the group began.
     public let initial: GroupMembership
+    /// The replicas before the move that is under way; empty without one, or if it began before feature level 9.
+    package internal(set) var origin: [NodeID] = []
+
+    /// Whether the group has yet to report that it has its replicas.
+    package var isMoving: Bool { !origin.isEmpty || !leaving.isEmpty }
 
     /// Whether a node should hold a replica or is still leaving.
     public func isHeld(by node: NodeID) -> Bool { replicas.contains(node) || leaving.contains(node) }
 
     /// Reassigns the partition. Former holders keep their replicas until the group has removed them.
-    mutating func move(to next: [NodeID], at index: LogIndex) {
+    mutating func move(to next: [NodeID], at index: LogIndex, keepsOrigin: Bool) {
+        if keepsOrigin, !isMoving, Set(next) != Set(replicas) { origin = replicas }
         let holders = replicas + leaving
         leaving = Set(holders).subtracting(next).sorted()
         founders = founders.filter { holders.contains($0) }
@@ -89,9 +97,9 @@ public struct PartitionRecord: Hashable, Sendable {
         assert(holders.allSatisfy(isHeld), "a former holder keeps its replica until the group has removed it")
     }
 
-    /// Records that the group has removed the leaving nodes.
+    /// Records that the group has its new replicas, and has removed the leaving nodes.
     mutating func settle() {
-        leaving = []
+        (leaving, origin) = ([], [])
         founders = founders.filter { replicas.contains($0) }
     }
 }

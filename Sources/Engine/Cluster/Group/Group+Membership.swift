@@ -59,11 +59,12 @@ extension Group {
         }
     }
 
-    /// The target, if this node leads, the group has reached it, and leaving nodes wait to delete their replicas. Every
+    /// The target, if this node leads, the group has reached it, and the controller waits for that. Every
     /// voter must have the last change and enough time to learn of its commit. Otherwise a voter could ask deleted
     /// replicas for votes.
-    var reachedTargetWithLeavers: GroupTarget? {
-        guard core.role == .leader, let target = members.assigned, !target.leaving.isEmpty, members.hasReached(target),
+    var targetToReport: GroupTarget? {
+        guard core.role == .leader, let target = members.assigned, target.isAwaited || !target.leaving.isEmpty,
+            members.hasReached(target),
             context.now >= members.reachedAt + MembershipReconciler.settledTime,
             target.voters.allSatisfy({ core.matchIndex(of: $0) ?? 0 >= members.lastChange })
         else { return nil }

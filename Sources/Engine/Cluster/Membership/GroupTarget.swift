@@ -14,6 +14,8 @@ public struct GroupTarget: Hashable, Sendable {
     public var leaving: [NodeID]
     /// The node that should lead whenever it can; nil means any voter.
     public var preferredLeader: NodeID?
+    /// Whether the controller must learn that the target is reached, even if no node is leaving.
+    package var isAwaited: Bool = false
 
     /// Creates a target and sorts its voters and learners.
     public init(

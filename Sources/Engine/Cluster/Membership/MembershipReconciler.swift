@@ -106,10 +106,10 @@ final class MembershipReconciler: HostPart {
         return areSettled && yields == 0 && !context.isDiskLow && !liveness.lags(member.id)
     }
 
-    /// Tells the controller which groups no longer need their old replicas.
+    /// Tells the controller which groups have ended their moves.
     private func reportReachedTargets() {
         let reached = groups.all.compactMap { group in
-            group.reachedTargetWithLeavers.map { ReachedTarget(group: group.id, version: $0.version) }
+            group.targetToReport.map { ReachedTarget(group: group.id, version: $0.version) }
         }
         guard !reached.isEmpty, hasCurrentController(), now >= nextReport else { return }
         nextReport = now + Self.recordInterval

@@ -92,6 +92,7 @@ enum ConfigHandlers {
             Config(
                 "group.min.session.timeout.ms", "\(GroupLimits().sessionTimeoutMs.lowerBound)", .int, from: .builtIn),
             Config("group.max.session.timeout.ms", "\(settings.sessionTimeoutMsMax)", .int, from: .brokerFile),
+            Config("group.consumer.session.timeout.ms", "\(settings.consumerSessionMs)", .int, from: .brokerFile),
             Config("offsets.retention.minutes", "\(settings.offsetRetentionMs / 60_000)", .int, from: .brokerFile),
             Config("transaction.partition.verification.enable", "true", .boolean, from: .builtIn),
             Config("transactional.id.expiration.ms", "\(TransactionLimits.idRetentionMs)", .int, from: .builtIn),
@@ -136,6 +137,7 @@ enum ConfigHandlers {
         let changes: Result<[TopicSettings.Change], KafkaFailure>
         /// For the audit log.
         let detail: String
+        var onlyDeletes: Bool = false
 
         var key: String { "\(type) \(name)" }
     }
@@ -168,7 +170,7 @@ enum ConfigHandlers {
             let text = TopicConfigs.text(of: resource.configs.map { .init(name: $0.name, value: $0.value) })
             return Alteration(
                 type: resource.type, name: resource.name, changes: changes,
-                detail: "settings [\(text)]")
+                detail: "settings [\(text)]", onlyDeletes: resource.configs.allSatisfy(TopicConfigs.isDeletion))
         }
         return await alter(alterations, isDryRun: request.validateOnly, context)
     }
@@ -184,7 +186,10 @@ enum ConfigHandlers {
             var result: Result<Void, KafkaFailure> = .failure(
                 KafkaFailure(.invalidRequest, "only topics can be changed here; a node takes its settings at its start")
             )
-            if resource.type == topicType {
+            if resource.type == brokerType, resource.onlyDeletes {
+                // No broker has a setting of this kind. `kafka-reassign-partitions --verify` deletes its throttles.
+                result = calls.refusal(of: .manageCluster, .brokers).map { .failure($0) } ?? .success(())
+            } else if resource.type == topicType {
                 let changes: [TopicSettings.Change] = (try? resource.changes.get()) ?? []
                 let problem =
                     repeated.contains(Array(resource.key.utf8)) ? .repeatedTopic : resource.changes.refusal

@@ -1,7 +1,11 @@
 // The APIs that create, change and delete topics, and the codes of their failures. Every node takes them, except that
 // DeleteRecords goes to a partition's leader.
+package import Broker
 import FrontEndKit
 import KafkaProtocol
+
+/// What the handlers of topics need from a node.
+package typealias KafkaTopicService = TopicAdministration & TopicValidation & ReplicaAssignment
 
 extension KafkaAPI {
     static let administration: [KafkaAPI] = [
@@ -9,6 +13,8 @@ extension KafkaAPI {
         KafkaAPI(TopicHandlers.delete, countsAs: "Admin", like: .deleteTopic("")),
         KafkaAPI(TopicHandlers.grow, countsAs: "Admin", like: .growTopic("")),
         KafkaAPI(TopicHandlers.deleteRecords, countsAs: "Admin", like: .trimTopic("")),
+        KafkaAPI(ReassignmentHandlers.alter, countsAs: "Admin", like: .placeReplicas),
+        KafkaAPI(ReassignmentHandlers.list, countsAs: "Admin", like: .checkPlacement),
         KafkaAPI(ConfigHandlers.describe, countsAs: "Admin"),
         KafkaAPI(ConfigHandlers.replace, countsAs: "Admin", like: .changeTopic("")),
         KafkaAPI(ConfigHandlers.change, countsAs: "Admin", like: .changeTopic("")),
@@ -20,6 +26,9 @@ extension KafkaCalls.Codes {
     static let topics: KafkaCalls.Codes = KafkaCalls.Codes(
         denied: .topicAuthorizationFailed, unavailable: .notController, unknown: .requestTimedOut,
         storage: .kafkaStorageError)
+    static let reassignments: KafkaCalls.Codes = KafkaCalls.Codes(
+        denied: .clusterAuthorizationFailed, unavailable: .notController, unknown: .requestTimedOut,
+        storage: .kafkaStorageError, unsupported: .unsupportedVersion)
     /// For requests to the leader of a partition.
     static let partitions: KafkaCalls.Codes = KafkaCalls.Codes(
         denied: .topicAuthorizationFailed, unavailable: .notLeaderOrFollower, unknown: .requestTimedOut,

@@ -22,8 +22,8 @@ struct KafkaCalls: Sendable {
         var retries: Bool = false
         /// Not all members of the cluster can do it yet.
         var unsupported: KafkaErrorCode = .invalidConfig
-        /// For the codes from 110 on, which belong to the newer consumer protocol. A classic client must join again.
-        var staleMember: KafkaErrorCode = .unknownMemberID
+        /// For the codes from 110 on, unless the client knows the consumer protocol. A classic one must join again.
+        var staleMember: KafkaErrorCode? = .unknownMemberID
     }
 
     /// The most calls of one request that are under way together.
@@ -192,7 +192,7 @@ struct KafkaCalls: Sendable {
 
     private func code(of kind: RequestError.Invalid) -> KafkaErrorCode {
         if let code = kind.groupErrorCode {
-            return code < 110 ? KafkaErrorCode(rawValue: code) : codes.staleMember
+            return (code < 110 ? nil : codes.staleMember) ?? KafkaErrorCode(rawValue: code)
         }
         return switch kind {
         case .unknownTopic: .unknownTopicOrPartition
@@ -201,6 +201,8 @@ struct KafkaCalls: Sendable {
         case .invalidPartitions: .invalidPartitions
         case .tooManyPartitions, .compactedTopic: .policyViolation
         case .invalidReplicationFactor: .invalidReplicationFactor
+        case .invalidAssignment: .invalidReplicaAssignment
+        case .notMoving: .noReassignmentInProgress
         case .invalidSetting: .invalidConfig
         case .unsupported: codes.unsupported
         case .offsetOutOfRange: .offsetOutOfRange

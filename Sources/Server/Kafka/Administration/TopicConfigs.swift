@@ -39,6 +39,10 @@ enum TopicConfigs {
         }
     }
 
+    static func isDeletion(_ config: IncrementalAlterConfigsRequest.Config) -> Bool {
+        config.operation == Operation.reset.rawValue
+    }
+
     /// Whether the result of an operation depends on the setting's present value.
     static func isRelative(_ config: IncrementalAlterConfigsRequest.Config) -> Bool {
         config.operation == Operation.append.rawValue || config.operation == Operation.remove.rawValue

@@ -9,10 +9,6 @@ import ServerConfig
 
 /// The requests that create, grow, trim and delete topics.
 enum TopicHandlers {
-    private static let placed: KafkaFailure = KafkaFailure(
-        .invalidReplicaAssignment,
-        "Strata places replicas itself; leave the assignments out, and then use `Server topics reassign`")
-
     // MARK: CreateTopics
 
     static func create(_ request: CreateTopicsRequest, _ context: KafkaContext) async -> CreateTopicsResponse {
@@ -43,12 +39,21 @@ enum TopicHandlers {
     ) async -> CreateTopicsResponse.Topic {
         let services = calls.context.services
         let settings = TopicConfigs.changes(setting: wanted.configs)
-        let topic = NewTopic(
+        var topic = NewTopic(
             name: wanted.name,
             partitions: wanted.partitions < 0 ? services.settings.defaultPartitions : UInt32(wanted.partitions),
             replicationFactor: UInt32(clamping: wanted.replicationFactor), settings: (try? settings.get()) ?? [])
+        var replicaCount = wanted.replicationFactor
+        if let first = wanted.assignments.first {
+            let brokers = calls.context.brokers
+            topic.replicas = wanted.assignments.sorted { $0.partition < $1.partition }.map {
+                brokers.names(of: $0.brokerIDs)
+            }
+            replicaCount = Int16(clamping: first.brokerIDs.count)
+            (topic.partitions, topic.replicationFactor) = (UInt32(topic.replicas.count), UInt32(replicaCount))
+        }
         let detail =
-            "partitions \(topic.partitions), replication factor \(wanted.replicationFactor), "
+            "partitions \(topic.partitions), replication factor \(replicaCount), "
             + "settings [\(TopicConfigs.text(of: wanted.configs))]"
         let result = await calls.change(
             .createTopic(topic.name), unless: isRepeated ? .repeatedTopic : problem(of: wanted) ?? settings.refusal,
@@ -60,7 +65,7 @@ enum TopicHandlers {
         var answer = CreateTopicsResponse.Topic()
         (answer.name, answer.errorCode, answer.errorMessage) = (topic.name, result.errorCode, result.refusal?.message)
         guard result.refusal == nil else { return answer }
-        (answer.partitions, answer.replicationFactor) = (Int32(clamping: topic.partitions), wanted.replicationFactor)
+        (answer.partitions, answer.replicationFactor) = (Int32(clamping: topic.partitions), replicaCount)
         let factor = topic.replicationFactor == 0 ? BrokerLimits.replicationFactorDefault : topic.replicationFactor
         let replicas = min(Int(factor), services.members().count)
         answer.configs = TopicConfigs.described(topic.initialSettings, replicas: replicas).map { described in
@@ -72,7 +77,14 @@ enum TopicHandlers {
     }
 
     private static func problem(of topic: CreateTopicsRequest.Topic) -> KafkaFailure? {
-        guard topic.assignments.isEmpty else { return placed }
+        guard topic.assignments.isEmpty else {
+            guard topic.partitions == -1, topic.replicationFactor == -1 else {
+                return KafkaFailure(.invalidRequest, "give -1 partitions and -1 replicas beside assignments")
+            }
+            let numbers = topic.assignments.map { Int($0.partition) }.sorted()
+            return numbers.elementsEqual(numbers.indices)
+                ? nil : KafkaFailure(.invalidReplicaAssignment, "assign each partition once, from 0 on without a gap")
+        }
         guard topic.partitions >= -1 else {
             return KafkaFailure(.invalidPartitions, "give 1 or more partitions, or -1 for the default")
         }
@@ -136,20 +148,18 @@ enum TopicHandlers {
         let calls = KafkaCalls(context, .topics, timeoutMs: request.timeoutMs)
         let repeated = request.topics.repeated(\.name)
         let wanted = request.topics.withoutRepeats(of: \.name)
+        let brokers = context.brokers
         var response = CreatePartitionsResponse()
         response.topics = await calls.each(wanted) { (topic) -> CreatePartitionsResponse.Topic in
             let count = UInt32(clamping: topic.count)
-            var problem = topic.assignments?.isEmpty == false ? placed : nil
-            if repeated.contains(Array(topic.name.utf8)) { problem = .repeatedTopic }
+            let problem: KafkaFailure? = repeated.contains(Array(topic.name.utf8)) ? .repeatedTopic : nil
+            let replicas = (topic.assignments ?? []).map { brokers.names(of: $0.brokerIDs) }
             let result = await calls.change(
                 .growTopic(topic.name), unless: problem,
                 audit: request.validateOnly ? .dryRun : .detail("partitions \(count)")
-            ) { engine, completion in
-                if request.validateOnly {
-                    engine.topics.validate(partitions: count, of: topic.name, completion: completion)
-                } else {
-                    engine.topics.addPartitions(to: topic.name, count: count, completion: completion)
-                }
+            ) {
+                $0.topics.addPartitions(
+                    to: topic.name, count: count, on: replicas, isDryRun: request.validateOnly, completion: $1)
             }
             return CreatePartitionsResponse.Topic(
                 name: topic.name, errorCode: result.errorCode, errorMessage: result.refusal?.message)

@@ -35,6 +35,12 @@ struct KafkaBrokers {
     subscript(name: String) -> Broker? { all.first { $0.name == name } }
     subscript(id: Int32) -> Broker? { all.first { $0.id == id } }
 
+    /// Leaves out the nodes that are no members.
+    func ids(of names: [String]) -> [Int32] { names.compactMap { self[$0]?.id } }
+
+    /// An unknown id gets the empty name, which the engine refuses.
+    func names(of ids: [Int32]) -> [String] { ids.map { self[$0]?.name ?? "" } }
+
     /// A name such as `n1` or `node-2` has its number, unless another name has that too. Any other has its hash.
     static func ids(of names: [String]) -> [String: Int32] {
         let claims = Dictionary(grouping: names, by: number(in:))

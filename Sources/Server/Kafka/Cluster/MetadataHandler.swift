@@ -1,11 +1,13 @@
 // Metadata and DescribeCluster: the brokers, and who leads each partition. A leader is named only together with its
-// term, and never on a guess: clients keep a leader until they see a higher epoch.
+// term, and never on a guess: clients keep a leader until they see a higher epoch. A topic that may exist never gets a
+// code: aiokafka would forget its positions. A node that can't describe it closes the connection instead.
 import AccessControl
 import Broker
 import Cluster
 import FrontEndKit
 import KafkaProtocol
 import ServerConfig
+import Synchronization
 
 extension KafkaAPI {
     static let cluster: [KafkaAPI] = [
@@ -67,20 +69,28 @@ struct MetadataHandler {
             names.append(name)
             refusals[name] = refusal(of: name)
         }
+        if refusals.values.contains(Self.codes.unavailable) { return withoutAnswer() }
         let allowed = names.filter { refusals[$0] == nil }
         var (view, isCurrent) = await describe(ids.isEmpty ? allowed : [])
         let missing = allowed.filter { view.topic(named: $0) == nil && !Self.internalTopics.contains($0) }
-        if isCurrent, !missing.isEmpty, request.allowAutoTopicCreation, context.services.settings.createsTopics {
+        let isComplete = missing.isEmpty && Set(ids).isSubset(of: view.cluster.topics.lazy.map(view.id(of:)))
+        guard isCurrent || isComplete && context.session.server.hasKnownTopics.load(ordering: .relaxed) else {
+            return withoutAnswer()
+        }
+        if !missing.isEmpty, request.allowAutoTopicCreation, context.services.settings.createsTopics {
             refusals.merge(await create(missing)) { first, _ in first }
             (view, isCurrent) = await describe(ids.isEmpty ? allowed : [], areNew: true)
+            // Some clients look only at the topic's code. Nobody has a position in these yet.
+            for name in missing where refusals[name] == nil {
+                let isStarting = view.topic(named: name)?.partitions.allSatisfy { view.isStarting($0) } ?? !isCurrent
+                if isStarting { refusals[name] = .leaderNotAvailable }
+            }
         }
         var topics = names.map { name in
-            if refusals[name] == nil, isCurrent, let topic = view.topic(named: name) {
-                return entry(topic, view)
-            }
-            return entry(named: name, refusals[name] ?? (isCurrent ? .unknownTopicOrPartition : .leaderNotAvailable))
+            if refusals[name] == nil, let topic = view.topic(named: name) { return entry(topic, view) }
+            return entry(named: name, refusals[name] ?? .unknownTopicOrPartition)
         }
-        topics += entries(ids, view, isCurrent: isCurrent)
+        topics += entries(ids, view)
         if !isCurrent, view.brokers.all.count > 1 {
             // The client would go on asking this node, which may be cut off from the others.
             context.closeConnection(because: "this node's metadata may be outdated", sendingAnswer: true)
@@ -88,10 +98,16 @@ struct MetadataHandler {
         return response(view, topics)
     }
 
+    /// The client then asks another node.
+    private func withoutAnswer() -> MetadataResponse {
+        context.closeConnection(because: "this node's metadata may be outdated", sendingAnswer: false)
+        return MetadataResponse()
+    }
+
     private func allTopics() async -> MetadataResponse {
         let (view, isCurrent) = await describe([])
         // The response has no code for this, and a short list would tell the client that topics were deleted.
-        if !isCurrent { context.closeConnection(because: "this node's metadata may be outdated", sendingAnswer: false) }
+        guard isCurrent else { return withoutAnswer() }
         let grants = context.caller.grants
         let visible = view.cluster.topics.filter {
             !$0.isInternal && grants.allowsAnyAction(on: .topic($0.name))
@@ -108,7 +124,9 @@ struct MetadataHandler {
     /// Returns a view that is no older than the call, or else the one that this node has.
     private func describe(_ names: [String], areNew: Bool = false) async -> (ClusterView, isCurrent: Bool) {
         switch await ClusterView.current(of: names, areNew: areNew, timeout: KafkaLimits.leaderWaitMax, context) {
-        case .success(let view): return (view, true)
+        case .success(let view):
+            context.session.server.hasKnownTopics.store(true, ordering: .relaxed)
+            return (view, true)
         case .failure(let error):
             context.note(error)
             return (ClusterView(context.services.cluster(), context), false)
@@ -173,8 +191,6 @@ struct MetadataHandler {
         var entry = entry(named: topic.name, .none)
         entry.id = view.id(of: topic)
         entry.partitions = topic.partitions.map(view.entry)
-        // Some clients look only at the topic's code.
-        if topic.partitions.allSatisfy({ view.isStarting($0) }) { entry.errorCode = .leaderNotAvailable }
         if request.includeTopicAuthorizedOperations {
             entry.authorizedOperations = context.authorizedOperations(on: .topic(topic.name))
         }
@@ -182,7 +198,7 @@ struct MetadataHandler {
     }
 
     /// A topic that the caller may not see is answered like one that does not exist.
-    private func entries(_ ids: [KafkaUUID], _ view: ClusterView, isCurrent: Bool) -> [MetadataResponse.Topic] {
+    private func entries(_ ids: [KafkaUUID], _ view: ClusterView) -> [MetadataResponse.Topic] {
         if ids.isEmpty { return [] }
         let grants = context.caller.grants
         var visible: [KafkaUUID: TopicDescription] = [:]
@@ -191,8 +207,8 @@ struct MetadataHandler {
         }
         var seen: Set<KafkaUUID> = []
         return ids.filter { seen.insert($0).inserted }.map { id in
-            if isCurrent, let topic = visible[id] { return entry(topic, view) }
-            var unknown = entry(named: nil, isCurrent ? .unknownTopicID : .leaderNotAvailable)
+            if let topic = visible[id] { return entry(topic, view) }
+            var unknown = entry(named: nil, .unknownTopicID)
             unknown.id = id
             return unknown
         }

@@ -44,11 +44,13 @@ struct KafkaReply<Request: KafkaRequest>: @unchecked Sendable {
         if let ending, !ending.sendsAnswer { return KafkaAnswer(closesBecause: ending.reason) }
         if let records {
             let (frame, gaps) = try KafkaFrame.responseWithGaps(
-                response, to: Request.self, version: context.version, correlationID: context.correlationID)
+                response, to: Request.self, version: context.version, correlationID: context.correlationID,
+                noteCodes: context.checkListed)
             return KafkaAnswer(chunks: FetchAnswer(frame: frame, gaps: gaps, records), closesBecause: ending?.reason)
         }
         let frame = try KafkaFrame.response(
-            response, to: Request.self, version: context.version, correlationID: context.correlationID)
+            response, to: Request.self, version: context.version, correlationID: context.correlationID,
+            noteCodes: context.checkListed)
         guard frame.readableBytes > RepeatableAnswer.wholeBytesMax, let repeatRequest else {
             return KafkaAnswer(frame: frame, closesBecause: ending?.reason)
         }
@@ -68,7 +70,8 @@ struct KafkaReply<Request: KafkaRequest>: @unchecked Sendable {
         do {
             return .success(
                 try KafkaFrame.response(
-                    response, to: Request.self, version: context.version, correlationID: context.correlationID))
+                    response, to: Request.self, version: context.version, correlationID: context.correlationID,
+                    noteCodes: context.checkListed))
         } catch {
             return .failure(.unavailable("\(error)"))
         }

@@ -54,7 +54,7 @@ struct KafkaThrottle {
         if blockingSince != nil, !Self.hasQueuedMember(input) { blockingSince = nil }
         var terms = Terms(countsBytes: api.key == .produce || api.key == .fetch || bytes > Self.smallRequestBytesMax)
         let isVital = api.key.isVital && !terms.countsBytes
-        if isVital, api.key == .heartbeat { return .start(terms) }
+        if isVital, api.key == .heartbeat || api.key == .consumerGroupHeartbeat { return .start(terms) }
         let hasCapacity = caller.admitIfWithinRates(
             bytes: terms.countsBytes ? .limited(bytes) : .exempt, isUrgent: api.isUrgent)
         terms.pauseNanoseconds = caller.pauseNanoseconds(withBytes: terms.countsBytes)
@@ -101,6 +101,7 @@ struct KafkaThrottle {
 extension KafkaAPIKey {
     fileprivate var isFromMember: Bool {
         self == .heartbeat || self == .offsetCommit || self == .joinGroup || self == .syncGroup || self == .leaveGroup
+            || self == .consumerGroupHeartbeat
     }
 
     /// Whether a client needs it to find its brokers or to stay in its group.

@@ -80,7 +80,7 @@ enum CommitHandlers {
     // MARK: OffsetCommit and TxnOffsetCommit
 
     static func commit(_ request: OffsetCommitRequest, _ context: KafkaContext) async -> OffsetCommitResponse {
-        let calls = KafkaCalls(context, .groups)
+        let calls = KafkaCalls(context, context.version >= 9 ? .consumers : .groups)
         var response = OffsetCommitResponse()
         response.topics = await commit(request.topics, of: request.groupID, calls) { offsets in
             // A consumer that has left its group may still send its old id.
@@ -200,6 +200,9 @@ enum CommitHandlers {
         }
         let group = await offsets(of: request.groupID, in: request.topics, areStable: request.requireStable, calls)
         (response.topics, response.errorCode) = (group.topics, group.errorCode)
+        if group.errorCode == .notCoordinator, request.topics == nil, context.version <= 3 {
+            context.closeConnection(because: "its client would take a failure for an empty group", sendingAnswer: false)
+        }
         return response
     }
 
@@ -213,10 +216,6 @@ enum CommitHandlers {
             if areStable { return engine.groups.stableOffsets(of: group, completion: done) }
             engine.groups.offsets(of: group) { done($0.map { StableOffsets(offsets: $0, unstable: []) }) }
         }
-        // Versions 0 and 1 have codes only for partitions.
-        if let refusal = result.refusal, calls.context.version >= 2 {
-            return OffsetFetchResponse.Group(groupID: group, topics: [], errorCode: refusal.code)
-        }
         let committed = (try? result.get()).map(partitions) ?? [:]
         let grants = calls.context.caller.grants
         let wanted =
@@ -226,19 +225,25 @@ enum CommitHandlers {
             }
             .filter { (topic: OffsetFetchRequest.Topic) in grants.allowsAnyAction(on: .topic(topic.name)) }
             .sorted { $0.name < $1.name }
+        let refusals = wanted.map {
+            (result.refusal ?? calls.refusal(of: .describeTopics([$0.name]), .topicsOfGroups))?.code
+        }
+        let general = refusals.contains(.notCoordinator) ? .notCoordinator : result.errorCode
+        // Each partition fails too: aiokafka does not read the group's code, and would reset its positions. librdkafka
+        // asks again only after UNSTABLE_OFFSET_COMMIT.
+        let ofAll = general == .notCoordinator && calls.context.version >= 7 ? .unstableOffsetCommit : general
         var seen: [[UInt8]: Set<Int32>] = [:]
-        let answers = wanted.map { topic in
+        let answers = zip(wanted, refusals).map { topic, own in
             let name: [UInt8] = Array(topic.name.utf8)
-            let refusal =
-                result.refusal ?? calls.refusal(of: .describeTopics([topic.name]), .topicsOfGroups)
+            let refusal = ofAll == .none ? own : ofAll
             let known = refusal == nil ? committed[name] ?? [:] : [:]
             var answered = seen.removeValue(forKey: name) ?? []
             let indexes = topic.partitions.filter { answered.insert($0).inserted }
             seen[name] = answered
             return OffsetFetchResponse.Topic(
-                name: topic.name, partitions: indexes.map { known[$0] ?? partition($0, code: refusal?.code ?? .none) })
+                name: topic.name, partitions: indexes.map { known[$0] ?? partition($0, code: refusal ?? .none) })
         }
-        return OffsetFetchResponse.Group(groupID: group, topics: answers, errorCode: .none)
+        return OffsetFetchResponse.Group(groupID: group, topics: answers, errorCode: general)
     }
 
     /// The answers for the partitions that have an offset, by the bytes of their topics' names.
@@ -257,9 +262,14 @@ enum CommitHandlers {
         return answers
     }
 
+    /// librdkafka's OFFSET_STORED. If its assignment has changed during the request, it takes the offset whatever the
+    /// code says, and would reset its position after -1. The other clients read the code first.
+    private static let offsetToAskFor: Int64 = -1000
+
     private static func partition(_ index: Int32, code: KafkaErrorCode) -> OffsetFetchResponse.Partition {
         var answer = OffsetFetchResponse.Partition()
         (answer.index, answer.errorCode) = (index, code)
+        if code == .unstableOffsetCommit { answer.offset = offsetToAskFor }
         return answer
     }
 

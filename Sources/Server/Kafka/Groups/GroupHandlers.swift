@@ -21,7 +21,9 @@ enum GroupHandlers {
             var listed = ListGroupsResponse.Group()
             (listed.groupID, listed.protocolType) = (group.name, group.kafkaProtocolType)
             (listed.state, listed.type) = (group.kafkaState, group.type == .consumer ? "consumer" : "classic")
-            guard states.isEmpty || states.contains(listed.state.lowercased()),
+            guard
+                states.isEmpty
+                    || [listed.state, group.state.rawValue].contains(where: { states.contains($0.lowercased()) }),
                 types.isEmpty || types.contains(listed.type)
             else { continue }
             response.groups.append(listed)

@@ -12,6 +12,9 @@ extension KafkaAPI {
         KafkaAPI(MembershipHandlers.sync),
         KafkaAPI(MembershipHandlers.heartbeat),
         KafkaAPI(MembershipHandlers.leave),
+        KafkaAPI(ConsumerGroupHandlers.heartbeat, countsAs: "Heartbeat"),
+        KafkaAPI(ConsumerGroupHandlers.describe, countsAs: "Admin"),
+        KafkaAPI(ConsumerGroupHandlers.declineShareGroup, countsAs: "Other"),
         KafkaAPI(CommitHandlers.commit, countsAs: "CommitOffsets"),
         KafkaAPI(CommitHandlers.fetch, countsAs: "FetchOffsets"),
         KafkaAPI(CommitHandlers.delete, countsAs: "Admin"),
@@ -26,6 +29,10 @@ extension KafkaCalls.Codes {
     static let groups: KafkaCalls.Codes = KafkaCalls.Codes(
         denied: .groupAuthorizationFailed, unavailable: .notCoordinator, unknown: .notCoordinator,
         storage: .notCoordinator)
+    /// For members of the consumer protocol. After UNSUPPORTED_VERSION, franz-go falls back to the classic one.
+    static let consumers: KafkaCalls.Codes = KafkaCalls.Codes(
+        denied: .groupAuthorizationFailed, unavailable: .notCoordinator, unknown: .notCoordinator,
+        storage: .notCoordinator, unsupported: .unsupportedVersion, staleMember: nil)
     /// For the topics that a request to a group names.
     static let topicsOfGroups: KafkaCalls.Codes = KafkaCalls.Codes(
         denied: .topicAuthorizationFailed, unavailable: .notCoordinator, unknown: .notCoordinator,

@@ -83,7 +83,8 @@ enum MembershipHandlers {
         let result = await calls.read(operation, until: context.end) {
             $0.groups.join(join, completion: $1)
         }
-        response.errorCode = result.errorCode
+        // After REBALANCE_IN_PROGRESS, aiokafka would raise an error instead of joining again.
+        response.errorCode = result.errorCode == .rebalanceInProgress ? .notCoordinator : result.errorCode
         guard case .success(let joined) = result else { return response }
         return JoinGroupResponse(joined, protocolType: request.protocolType, version: context.version)
     }
@@ -200,7 +201,7 @@ extension String? {
 
 extension String {
     /// The longest start with at most this many bytes.
-    fileprivate func cut(to bytesMax: Int) -> String {
+    func cut(to bytesMax: Int) -> String {
         var bytes = 0
         let start: Substring.UnicodeScalarView = unicodeScalars.prefix { scalar in
             bytes += UTF8.width(scalar)

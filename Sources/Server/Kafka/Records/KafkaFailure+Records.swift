@@ -57,7 +57,8 @@ extension KafkaFailure {
         case .duplicateSequence: .duplicateSequenceNumber
         case .staleProducerEpoch: .invalidProducerEpoch
         case .outsideTransaction: .invalidTxnState
-        case .tooManyTransactions: .policyViolation
+        // Timeouts end it. After a lasting code, aiokafka could commit its transaction without the batch.
+        case .tooManyTransactions: .notEnoughReplicas
         case .invalidTimestamp: .invalidTimestamp
         default: .invalidRecord
         }

@@ -109,7 +109,8 @@ final class ProduceAnswer: ProduceClient {
         response.throttleTimeMs = context.throttleMilliseconds
         return .encoded {
             try KafkaFrame.writeResponse(
-                &response, version: context.version, correlationID: context.correlationID, into: &frame)
+                &response, version: context.version, correlationID: context.correlationID, into: &frame,
+                noteCodes: { context.checkListed($0) })
             return KafkaAnswer(frame: frame)
         }
     }

@@ -31,6 +31,10 @@ struct ReplicaJudge {
         where server.node.node?.host.members.current != membership || membership?.member(server.id) == nil {
             return "\(server.name) knows other members"
         }
+        let topics = site.running.first?.node.node?.topics.records ?? []
+        if let moving = topics.first(where: { $0.partitions.contains(where: \.isMoving) }) {
+            return "a move of \(moving.name) does not end"
+        }
         return groups.lazy.compactMap { flaw(of: $0.id, named: $0.name, on: $0.holders) }.first
     }
 

@@ -1,5 +1,6 @@
 // The operator of a simulated cluster, who restarts, adds, drains and removes nodes by the manual, one step at a time.
 // Nodes that have ended are started, as a supervisor would. Nothing is repaired unless a node's message says how.
+import Base
 import Broker
 import Cluster
 import FileIO
@@ -151,13 +152,26 @@ final class SimulatedOperator {
             guard site.servers.count > 3, let topic = site.pick(node.topics.records.filter { !$0.isInternal }) else {
                 return
             }
-            let names = site.servers.shuffled(using: &world.random).prefix(3).map(\.name)
-            node.broker.place(topic: topic.name, partition: 0, on: names, isDryRun: false) { _ in }
+            move(topic, through: node.broker)
         case .transfer:
             node.administration.transfer(group: nil, to: server.name) { _ in }
         }
         story.tell("the operator: \(step) \(server.name)")
         story.count(step)
+    }
+
+    /// Moves a partition in one of the ways of Strata's tools and of Kafka's, or cancels all moves.
+    private func move(_ topic: TopicRecord, through broker: ReplicatedBroker) {
+        let names = site.servers.shuffled(using: &world.random).map(\.name)
+        func reassign(_ replicas: [String]?) {
+            let all = (0..<topic.partitionCount).map { ($0, replicas) }
+            broker.reassign(Dictionary(uniqueKeysWithValues: all), of: topic.name, keepsFactor: false) { _ in }
+        }
+        switch world.random.below(4) {
+        case 0: broker.place(topic: topic.name, partition: 0, on: Array(names.prefix(3)), isDryRun: false) { _ in }
+        case 1: reassign(nil)
+        case let choice: reassign(Array(names.prefix(choice + 1)))
+        }
     }
 
     private func restart(_ server: SimulatedServer) -> Task {
