@@ -137,6 +137,20 @@ import Testing
         await #expect(throws: ChannelError.alreadyClosed) { try await channel.close() }
     }
 
+    @Test func aChannelOutlivesAResetUntilItsDeadline() async throws {
+        var (client, channel): (LoopbackClient?, any Channel) = try await connect(.strata)
+        let socket = try #require(channel as? SocketChannel)
+        try await socket.eventLoop.submit { socket.outliveReset(for: .milliseconds(500)) }.get()
+        let written: EventLoopFuture<Void> = channel.writeAndFlush(Self.large)
+        #expect(try await client?.receive(1) == [7])
+        try await client?.send("last")
+        client = nil
+        try await written.get()
+        try await channel.closeFuture.get()
+        #expect(recorder.input == Array("last".utf8))
+        #expect(recorder.events == ["full", "inputClosed", "writable", "inactive", "removed"])
+    }
+
     @Test func aWritePastThePipelineNeverOvertakesOneInIt() async throws {
         let (client, channel) = try await connect(.strata)
         let socket = try #require(channel as? SocketChannel)

@@ -87,6 +87,8 @@ package final class ConnectionFlow {
 
     /// How long a client may read nothing of what is unsent.
     package static let unreadTimeMax: TimeAmount = .seconds(120)
+    /// How long the requests of a client that is gone may still start.
+    package static let goneTimeMax: TimeAmount = .seconds(120)
     /// What a client may send after the last answer.
     package static let discardedBytesMax: Int = 64 * 1024 * 1024
     /// The interval at which ``watchRequests()`` looks.
@@ -153,6 +155,8 @@ package final class ConnectionFlow {
     package var unsentBytes: Int { unsent.count }
     /// Whether the socket has taken every write that was awaited.
     package var isFlushed: Bool { openWrites == 0 }
+    /// Whether the client has closed both directions, so that answers are dropped.
+    package var isClientGone: Bool { isInputClosed && (channel as? SocketChannel)?.isReset == true }
     /// Whether so much is unsent that the protocol may stop reading.
     private var hasBacklog: Bool { unsent.count >= UnsentBytes.stepBytes }
     /// Whether input may be left unread until the client has read its answers.
@@ -194,6 +198,7 @@ package final class ConnectionFlow {
         unsent.change(by: -unsent.count)
         unwritten.change(by: -unwritten.count)
         direct?.bypassPipeline(to: nil)
+        (channel as? SocketChannel)?.outliveReset(for: nil)
         (context, channel, direct) = (nil, nil, nil)
         enter(.closed)
         owner = nil

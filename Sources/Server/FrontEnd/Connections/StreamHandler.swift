@@ -16,6 +16,8 @@ extension StreamHandler {
         flow.drive(self)
         flow.attach(to: context)
         flow.watchRequests()
+        // A client need not wait for its answers. Its whole requests run all the same.
+        (context.channel as? SocketChannel)?.outliveReset(for: ConnectionFlow.goneTimeMax)
     }
 
     package func handlerRemoved(context: ChannelHandlerContext) { flow.detach() }
@@ -53,7 +55,7 @@ extension StreamHandler {
         flow.proceed()
     }
 
-    /// The socket is broken, so there is nobody to tell.
+    /// TLS or the loop has failed, so there is nobody to tell. A reset by the client is no error here.
     package func errorCaught(context: ChannelHandlerContext, error: any Error) { flow.cut() }
 
     package func read(context: ChannelHandlerContext) { flow.read() }

@@ -15,6 +15,8 @@ package class PolledChannel: Channel, NIOTransportAccessibleChannelCore, @unchec
 
     private(set) final var isOpen: Bool = true
     private(set) final var watched: SocketEvents = []
+    /// False after ``stopPolling()``.
+    private(set) final var isPolled: Bool = true
     /// Whether the channel asks its handlers for a read by itself.
     private(set) final var readsAutomatically: Bool = true
     private let isActivated: Atomic<Bool> = Atomic(false)
@@ -72,9 +74,15 @@ package class PolledChannel: Channel, NIOTransportAccessibleChannelCore, @unchec
     }
 
     private func setWatched(_ events: SocketEvents) {
-        guard isActive else { return }
+        guard isActive, isPolled else { return }
         watched = events
         do { try loop.poller.watch(self, for: events) } catch { fail(error) }
+    }
+
+    /// Ends all events of a channel that stays open. The loop would report a broken socket in each pass.
+    final func stopPolling() {
+        (isPolled, watched) = (false, [])
+        loop.poller.remove(self)
     }
 
     final func fail(_ error: any Error) {

@@ -2,6 +2,9 @@
 // without TLS may read and write past the pipeline, whose steps cost more than the lookup of a key.
 //
 // No write may overtake an earlier one, whichever way each has taken.
+//
+// A client that has closed its socket answers our next write with a reset. Its requests may still wait in the socket or
+// in a parser. So a protocol can outlive the reset: it then sees the end of the input, and its writes are dropped.
 import Glibc
 package import NIOCore
 import Synchronization
@@ -26,6 +29,9 @@ package final class SocketChannel: PolledChannel, @unchecked Sendable {
 
     private enum ReadResult { case more, drained, ended }
 
+    /// Writes are dropped after this pause, so that the loop serves its other sockets meanwhile.
+    private static let dropPause: TimeAmount = .microseconds(20)
+
     private var reader: (any SocketReader)?
     /// Counts the bytes that pass the pipeline by.
     private var meter: ConnectionMeter?
@@ -44,6 +50,13 @@ package final class SocketChannel: PolledChannel, @unchecked Sendable {
     private var isSending: Bool = false
     private var marks: ChannelOptions.Types.WriteBufferWaterMark = .init(low: 32 << 10, high: 64 << 10)
     private let isBelowMark: Atomic<Bool> = Atomic(true)
+
+    private var timeAfterReset: TimeAmount?
+    private var resetDeadline: Scheduled<Void>?
+    private var isDropDue: Bool = false
+
+    /// Whether the channel has outlived a reset.
+    package var isReset: Bool { !isPolled }
 
     override package var isWritable: Bool { isBelowMark.load(ordering: .relaxed) }
 
@@ -86,7 +99,7 @@ package final class SocketChannel: PolledChannel, @unchecked Sendable {
 
     private func reset() {
         readToEnd()
-        close0(error: IOError(errnoCode: ECONNRESET, reason: "connection reset"), mode: .all, promise: nil)
+        if !outlivesReset() { closeAfterReset() }
     }
 
     /// Returns `more` if it has read something.
@@ -148,7 +161,7 @@ package final class SocketChannel: PolledChannel, @unchecked Sendable {
 
     /// - Parameter code: nil if the other side has closed its output.
     private func endInput(code: CInt?) {
-        if let code { return fail(IOError(errnoCode: code, reason: "read")) }
+        if let code, !outlivesReset() { return fail(IOError(errnoCode: code, reason: "read")) }
         completeReads()
         close0(error: ChannelError.eof, mode: allowsHalfClosure ? .input : .all, promise: nil)
     }
@@ -189,6 +202,7 @@ package final class SocketChannel: PolledChannel, @unchecked Sendable {
         var (hasRoom, sent): (Bool, [EventLoopPromise<Void>]) = (true, [])
         while hasRoom, writes.hasFlushed {
             do { hasRoom = try writes.send(to: descriptor, sent: &sent) } catch {
+                if outlivesReset() { return }
                 // The other side may have said why it has closed.
                 while isReadWanted, readAvailable() == .more {}
                 return close0(error: error, mode: .all, promise: nil)
@@ -204,6 +218,45 @@ package final class SocketChannel: PolledChannel, @unchecked Sendable {
         guard isWritable != self.isWritable else { return }
         isBelowMark.store(isWritable, ordering: .relaxed)
         pipeline.syncOperations.fireChannelWritabilityChanged()
+    }
+
+    // MARK: After a reset
+
+    /// Keeps the channel open for at most `time` after a reset. With nil, a reset closes it, also an earlier one.
+    package func outliveReset(for time: TimeAmount?) {
+        timeAfterReset = time
+        if isOpen, isReset { dropWritesSoon() }
+    }
+
+    /// Call it when the socket has failed. Returns false if the channel must close.
+    private func outlivesReset() -> Bool {
+        guard isOpen, let time = timeAfterReset, case .open = output else { return false }
+        if !isReset {
+            stopPolling()
+            // Whatever the error was, all writes fail from now on, and reads end behind the bytes that have arrived.
+            shutdown(descriptor, CInt(SHUT_RDWR))
+            resetDeadline = loop.scheduleTask(in: time) { self.closeAfterReset() }
+        }
+        dropWritesSoon()
+        return true
+    }
+
+    private func dropWritesSoon() {
+        guard !exchange(&isDropDue, with: true) else { return }
+        loop.scheduleTask(in: Self.dropPause) { self.dropWrites() }
+    }
+
+    /// Delivers the rest of the input, and completes the queued writes as if the socket had taken them.
+    private func dropWrites() {
+        isDropDue = false
+        guard timeAfterReset != nil, case .open = output else { return closeAfterReset() }
+        readToEnd()
+        for promise in writes.removeAll() { promise.succeed() }
+        if writes.byteCount < marks.low, isOpen { setWritable(true) }
+    }
+
+    private func closeAfterReset() {
+        close0(error: IOError(errnoCode: ECONNRESET, reason: "connection reset"), mode: .all, promise: nil)
     }
 
     // MARK: The end
@@ -233,6 +286,7 @@ package final class SocketChannel: PolledChannel, @unchecked Sendable {
 
     override func didClose(because error: any Error) {
         (reader, meter, input, spareInput) = (nil, nil, ByteBuffer(), ByteBuffer())
+        resetDeadline.take()?.cancel()
         let before = exchange(&output, with: .closed)
         for promise in writes.removeAll() { promise.fail(error) }
         if case .closing(let promise) = before { promise?.fail(error) }

@@ -328,7 +328,8 @@ extension KafkaConnection {
             if let reason = answer.closesBecause { finish(because: reason) }
         }
         if let last { send(last) }
-        if isSending { sender?.advance() }
+        guard isSending else { return }
+        if flow.isClientGone { sender?.abandon() } else { sender?.advance() }
     }
 
     /// Sends a frame behind those in `output`.
