@@ -154,7 +154,11 @@ final class ScriptBatch {
     }
 
     /// The end of a reservation that nobody has goes through the log and changes nothing.
-    private func learnTime() { attempt(after: .end(UInt64.random(in: 0...UInt64.max))) }
+    private func learnTime() {
+        // A long script may have passed the deadline while it waited for a processor. It learns the time only once.
+        if stage == .long { deadline = MonotonicClock.now() + Self.timeout }
+        attempt(after: .end(UInt64.random(in: 0...UInt64.max)))
+    }
 
     /// Attempts again with the leader's time.
     private func attempt(after step: Reservation) {

@@ -13,7 +13,7 @@ enum ScriptStage: Sendable {
 
     var next: ScriptStage? { self == .inline ? .short : self == .short ? .long : nil }
 
-    /// For all scripts that run together.
+    /// For all scripts that run together. ``ScriptTimer`` says which clock counts.
     var nanoseconds: UInt64 { self == .inline ? 1_000_000 : self == .short ? 100_000_000 : 5_000_000_000 }
 
     /// For what one script allocates in Lua, and again for the replies of all that run together. A small
@@ -43,6 +43,9 @@ struct ScriptAllowance: Sendable {
 enum ScriptLimits {
     /// The threads of each stage but the first.
     static let threads: Int = 2
+    /// How long a long script may take, with its waits for a processor and for the disk. Beside busy threads, its own
+    /// gets about a tenth of a processor.
+    static let elapsedNanosecondsMax: UInt64 = 60_000_000_000
     /// The scripts that run together, because they share a key.
     static let batchMax: Int = 64
     /// The keys of one connection's scripts that are compared with those of others.

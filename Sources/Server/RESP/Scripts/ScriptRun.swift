@@ -48,7 +48,7 @@ final class ScriptRun {
     private let store: any KeyValueBatchService
     private let stage: ScriptStage
     private let allowance: ScriptAllowance
-    private let deadline: UInt64
+    private var timer: ScriptTimer
     private let kills: UInt64
     /// The time of the draft; nil for this node's clock.
     private let now: Int64?
@@ -72,7 +72,7 @@ final class ScriptRun {
     init(_ engine: ScriptEngine, store: any KeyValueBatchService, stage: ScriptStage, now: Int64?, kills: UInt64) {
         (self.engine, self.store, self.stage, self.now, self.kills) = (engine, store, stage, now, kills)
         allowance = ScriptAllowance(of: stage, within: engine.memory)
-        (scripts, deadline) = (ScriptCacheDraft(of: engine.cache), MonotonicClock.now() + stage.nanoseconds)
+        (scripts, timer) = (ScriptCacheDraft(of: engine.cache), ScriptTimer(for: stage))
     }
 
     /// Call it once.
@@ -162,10 +162,16 @@ final class ScriptRun {
         return nil
     }
 
-    private var isOverdue: Bool { isCancelled || MonotonicClock.now() >= deadline }
+    private var isOverdue: Bool { isKilled || timer.check() != .inTime }
+
+    /// Only a long script can be killed; the others end sooner by themselves.
+    private var isKilled: Bool { stage == .long && engine.kills != kills }
 
     private var overdue: ScriptAttempt {
-        guard !isCancelled else { return .exceeded("Script killed by user with SCRIPT KILL; it wrote nothing") }
+        guard !isKilled else { return .exceeded("Script killed by user with SCRIPT KILL; it wrote nothing") }
+        guard timer.check() != .starved else {
+            return .failed(.unavailable("this node is too busy for a long script; it wrote nothing; try again"))
+        }
         return .exceeded(
             "the script ran longer than \(stage.nanoseconds / 1_000_000) ms and was ended; it wrote nothing")
     }
@@ -203,7 +209,7 @@ final class ScriptRun {
         (caller, database, mayWrite) = (job.caller, call.database, call.mode == .writes && script.writes != false)
         time = nil
         let ended = engine.withInterpreter {
-            $0.run(script, call, version: job.version, bytesMax: allowance.bytes, deadline: deadline, host: self)
+            $0.run(script, call, version: job.version, bytesMax: allowance.bytes, deadline: timer.deadline, host: self)
         }
         switch ended ?? .outOfMemory {
         case .malformed(let reply): return reply
@@ -218,8 +224,8 @@ final class ScriptRun {
 }
 
 extension ScriptRun: ScriptHost {
-    /// Only a long script can be killed; the others end sooner by themselves.
-    var isCancelled: Bool { stage == .long && engine.kills != kills }
+    /// The interpreter watches the deadline itself, which is all that the earlier stages have.
+    var isCancelled: Bool { stage == .long && isOverdue }
 
     func perform(_ command: RESPParser) -> RESPReply? {
         guard let row = command.withArgument(0, RESPCommand.row).map({ RESPCommand.all[$0] }) else {
