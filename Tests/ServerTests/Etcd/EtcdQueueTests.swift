@@ -101,6 +101,15 @@ extension SteppedEtcd {
         #expect(try etcd.key(ofLock: staying) == "q/2")
     }
 
+    @Test func aWaiterPassesAHolderWhoseKeyIsDeletedAndPutAgain() throws {
+        let etcd = try SteppedEtcd(leases: 1...1)
+        try etcd.put("q/holder")
+        let waiter = try etcd.lock(1)
+        let again = Etcdserverpb_TxnRequest(then: [.deleting("q/holder", "\0"), .putting("q/holder")])
+        #expect(try etcd.failure(.txn, again) == nil)
+        #expect(try etcd.key(ofLock: waiter) == "q/1")
+    }
+
     @Test func aCallThatIsCancelledDuringItsWriteLeavesNoKey() throws {
         let etcd = try SteppedEtcd(leases: 1...1)
         let id = etcd.begin(.lock)

@@ -113,10 +113,13 @@ extension StoredKeyspace {
 
     /// The events of whole revisions from `first` through `last`. It stops after the revision in which the events reach
     /// `bytesMax`, or in which it has looked at `changesMax` changes, so the batch may be empty and still not the last.
-    /// - Parameter index: has the changes that earlier calls have read, and gets those that this one reads.
+    /// - Parameters:
+    ///   - findsRecreations: a put that creates a key has the record that it replaced, even without `withPrevious`.
+    ///   - index: has the changes that earlier calls have read, and gets those that this one reads.
     func events(
-        in range: KeyRange, from first: UInt64, through last: UInt64 = .max, withPrevious: Bool, bytesMax: Int,
-        changesMax: Int = ChangeChunk.changesMax, sharing index: ChangeIndex? = nil
+        in range: KeyRange, from first: UInt64, through last: UInt64 = .max, withPrevious: Bool,
+        findsRecreations: Bool = false, bytesMax: Int, changesMax: Int = ChangeChunk.changesMax,
+        sharing index: ChangeIndex? = nil
     ) throws(KeyspaceError) -> WatchBatch {
         guard hasHistory else { throw .refused(.historyIsOff) }
         guard first >= floor else { throw .refused(.compacted(floor: floor)) }
@@ -138,7 +141,7 @@ extension StoredKeyspace {
                 batch.revision = change.revision - 1
                 break
             }
-            let event = try event(of: change, withPrevious: withPrevious)
+            let event = try event(of: change, withPrevious: withPrevious, findsRecreations: findsRecreations)
             bytes += change.key.count + event.record.value.count + (event.previous?.value.count ?? 0)
             batch.events.append(event)
         }
@@ -163,14 +166,17 @@ extension StoredKeyspace {
         return builder.finish(revisions.lowerBound...last)
     }
 
-    private func event(of change: ChangesRow.Change, withPrevious: Bool) throws(KeyspaceError) -> KeyEvent {
+    private func event(
+        of change: ChangesRow.Change, withPrevious: Bool, findsRecreations: Bool
+    ) throws(KeyspaceError) -> KeyEvent {
         var event = KeyEvent(change.kind, KeyRecord(key: change.key, modRevision: change.revision))
         if change.kind == .put {
             guard let record = try record(of: change.key, at: change.revision), record.modRevision == change.revision
             else { throw .storage(.damagedRow("the history of revision \(change.revision)")) }
             event.record = record
         }
-        if withPrevious, let stored = try rows.row(KeyspaceRows.old(change.key, endedBy: change.revision)) {
+        guard withPrevious || findsRecreations && event.isCreation else { return event }
+        if let stored = try rows.row(KeyspaceRows.old(change.key, endedBy: change.revision)) {
             event.previous = stored.withUnsafeBytes { state.record(key: change.key, stored: $0) }
         }
         return event

@@ -17,9 +17,37 @@ package struct KeyEvent: Hashable, Sendable {
         self.previous = previous
     }
 
+    /// Whether it is a put that begins a key's life. Only known with history.
+    package var isCreation: Bool { kind == .put && record.createRevision == record.modRevision }
+
+    /// Whether it creates a key that was deleted in the same revision, or had expired.
+    fileprivate var isRecreation: Bool { isCreation && previous?.modRevision ?? .max < record.modRevision }
+
     /// The memory of the event in a list, with the headers of its arrays.
     var memoryBytes: Int {
         MemoryLayout<KeyEvent>.stride + record.key.count + record.value.count + (previous?.value.count ?? 0) + 96
+    }
+}
+
+extension [KeyEvent] {
+    /// Whether ``shown(to:)`` adds a deletion.
+    func gainsDeletion(for query: WatchQuery) -> Bool { query.splitsRecreations && contains(where: \.isRecreation) }
+
+    /// The events as a watch has asked for them. They must have the records that they replaced.
+    func shown(to query: WatchQuery) -> [KeyEvent] {
+        var events = self
+        if gainsDeletion(for: query) {
+            events = flatMap { event -> [KeyEvent] in
+                guard event.isRecreation else { return [event] }
+                let deleted = KeyRecord(key: event.record.key, modRevision: event.record.modRevision)
+                return [KeyEvent(.delete, deleted, previous: event.previous), KeyEvent(.put, event.record)]
+            }
+        }
+        return query.returnsPrevious ? events : events.withoutPrevious
+    }
+
+    var withoutPrevious: [KeyEvent] {
+        contains { $0.previous != nil } ? map { KeyEvent($0.kind, $0.record) } : self
     }
 }
 
@@ -30,6 +58,9 @@ package struct WatchQuery: Hashable, Sendable {
     package var from: UInt64?
     /// Needs history.
     package var returnsPrevious: Bool
+    /// The store keeps one change for a key in a revision. With this, a key that is deleted and put again gives a
+    /// deletion and a put, as in etcd. It has no effect without history.
+    package var splitsRecreations: Bool = false
 
     package init(_ range: KeyRange, from: UInt64? = nil, returnsPrevious: Bool = false) {
         self.range = range

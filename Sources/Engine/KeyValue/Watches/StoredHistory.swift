@@ -17,9 +17,11 @@ private struct StoredHistory: WatchHistory {
         guard keyspace.hasHistory else { throw .refused(.historyIsOff) }
         // A store that is being replaced may be behind what the watch has seen.
         guard revision <= keyspace.revision else { throw .refused(.futureRevision) }
-        return try keyspace.events(
+        var batch = try keyspace.events(
             in: query.range, from: revision, withPrevious: query.returnsPrevious,
-            bytesMax: ring.memory.watchBatchBytes, sharing: ring.index)
+            findsRecreations: query.splitsRecreations, bytesMax: ring.memory.watchBatchBytes, sharing: ring.index)
+        batch.events = batch.events.shown(to: query)
+        return batch
     }
 
     private func view() throws(KeyspaceError) -> StoredKeyspace<StoreRows> {

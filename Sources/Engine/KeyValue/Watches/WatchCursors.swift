@@ -24,7 +24,11 @@ struct WatchCursors: Sendable {
 
         var isBehind: Bool { next <= lastMatch }
         /// What the watcher has yet to get.
-        var remainder: WatchQuery { WatchQuery(query.range, from: next, returnsPrevious: query.returnsPrevious) }
+        var remainder: WatchQuery {
+            var rest = query
+            rest.from = next
+            return rest
+        }
     }
 
     /// What a watcher that is behind reads from the ring. Watchers with the same gap share one batch.
@@ -152,7 +156,8 @@ struct WatchCursors: Sendable {
     private mutating func announce(
         _ match: WatchIndex.Match, in slice: ChangeRing.Slice, _ decoded: inout [WatchIndex.Place: KeyEvent]
     ) {
-        // All watchers of the group share the two forms of its events.
+        // All watchers of the group share the forms of its events.
+        var split: [Bool: [KeyEvent]] = [:]
         var (whole, short): ([KeyEvent]?, [KeyEvent]?) = (nil, nil)
         for watcher in match.watchers {
             guard let cursor = cursors[watcher] else { continue }
@@ -174,7 +179,11 @@ struct WatchCursors: Sendable {
                 }
             whole = events
             if !cursor.query.returnsPrevious, short == nil { short = events.withoutPrevious }
-            let shown = cursor.query.returnsPrevious ? events : short ?? []
+            var shown = cursor.query.returnsPrevious ? events : short ?? []
+            if events.gainsDeletion(for: cursor.query) {
+                shown = split[cursor.query.returnsPrevious] ?? events.shown(to: cursor.query)
+                split[cursor.query.returnsPrevious] = shown
+            }
             deliver(fromRing: WatchBatch(events: shown, revision: matched), to: watcher, cursor.query)
         }
     }
@@ -262,7 +271,7 @@ struct WatchCursors: Sendable {
             if first <= passedThrough { slice.add(first...min(slice.through, gapEnd), to: ring.index) }
             passedThrough = max(passedThrough, batch.revision)
         }
-        if !cursor.query.returnsPrevious { batch.events = batch.events.withoutPrevious }
+        batch.events = batch.events.shown(to: cursor.query)
         batch.grant = ring.memory.grant(for: batch.events)
         return batch
     }
@@ -392,10 +401,4 @@ extension ChangeRing.Slice {
 extension KeyEvent {
     /// Whether history was off when the change was made, so that its previous record is unknown.
     fileprivate var isWithoutHistory: Bool { kind == .put ? record.createRevision == 0 : previous == nil }
-}
-
-extension [KeyEvent] {
-    fileprivate var withoutPrevious: [KeyEvent] {
-        contains { $0.previous != nil } ? map { KeyEvent($0.kind, $0.record) } : self
-    }
 }

@@ -208,7 +208,8 @@ final class CallSteps: KeyClient {
         // Only a user's permissions need a majority.
         let consistency: ReadConsistency = caller.user == nil ? .stale : .linearizable
         for range in ranges {
-            let query = WatchQuery(range, from: revision + 1)
+            var query = WatchQuery(range, from: revision + 1)
+            query.splitsRecreations = true
             requests.watch(query, consistency: consistency, caller: caller) { [self] opened in
                 guard wait?.number == number else { return }
                 switch opened {

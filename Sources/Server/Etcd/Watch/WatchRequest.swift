@@ -53,7 +53,9 @@ struct WatchCreation {
 
     var query: WatchQuery {
         let first = start == 0 ? nil : UInt64(max(start, 1))
-        return WatchQuery(selection.range, from: first, returnsPrevious: selection.returnsPrevious)
+        var query = WatchQuery(selection.range, from: first, returnsPrevious: selection.returnsPrevious)
+        query.splitsRecreations = true
+        return query
     }
 }
 
