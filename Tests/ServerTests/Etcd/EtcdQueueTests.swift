@@ -1,8 +1,9 @@
 // The services Lock and Election against a real store.
+import AccessControl
 import Cluster
 import Foundation
-import FrontEndKit
 import GRPCCore
+import ServerConfig
 import StrataProtocol
 import SuiteTraits
 import SwiftProtobuf
@@ -10,6 +11,7 @@ import Synchronization
 import Testing
 
 @testable import EtcdFrontEnd
+@testable import FrontEndKit
 
 extension SteppedEtcd {
     fileprivate convenience init(leases: ClosedRange<Int64>) throws {
@@ -137,6 +139,27 @@ extension SteppedEtcd {
         #expect(try etcd.failure(.leaseRevoke, Etcdserverpb_LeaseRevokeRequest.with { $0.id = 1 }) == nil)
         #expect(throws: EtcdError.lockExpired) { try etcd.key(ofLock: waiter) }
         #expect(throws: EtcdError.queueLeaseNotFound) { try etcd.key(ofLock: etcd.lock(1)) }
+    }
+
+    @Test(arguments: ["read:key:other", "read:key:q/*"])
+    func aWaiterThatLosesItsPermissionLeavesTheQueue(kept: String) async throws {
+        let users = try await FakeUsers()
+        func allow(_ texts: String...) throws {
+            try users.apply(.setRole(Role(name: "app", permissions: texts.compactMap { Permission($0) })))
+        }
+        try allow("read:key:q/*", "write:key:q/*")
+        let ada = try await users.authenticator().authenticate(
+            .password(user: "ada", Array("secret".utf8)), from: RequestOrigin(listener: .grpc))
+        let etcd = try SteppedEtcd(signedIn: ada)
+        try etcd.put("q/holder")
+        let waiter = try etcd.lock(0)
+        #expect(try etcd.queue().count == 2)
+        try allow("write:key:q/holder", kept)
+        try etcd.unlock("q/holder")
+        #expect(throws: RPCError.self) { try etcd.key(ofLock: waiter) }
+        etcd.run(milliseconds: 100)
+        try allow("read:key:q/*")
+        #expect(try etcd.queue().isEmpty)
     }
 
     @Test func aLockWithoutALeaseGetsOne() throws {

@@ -32,17 +32,23 @@ final class SteppedEtcd {
     let loop = EmbeddedEventLoop()
     private var lastID: EtcdCallID = 0
 
-    init(history: Bool = true, settings: EtcdSettings = EtcdSettings(), memory: MemoryBudget = .unlimited) throws {
+    /// - Parameter signedIn: the caller of all calls without credentials.
+    init(
+        history: Bool = true, settings: EtcdSettings = EtcdSettings(), memory: MemoryBudget = .unlimited,
+        signedIn: Caller? = nil
+    ) throws {
         node = try SteppedNode(history: history)
         source.change { $0.history = history ? .on : .off }
         let store = ForgetfulStore(node.keys)
         self.store = store
         let layer = RequestLayer { [outage] in outage.error.withLock { $0 }.map { .failure($0) } ?? .success(store) }
-        let authenticator = Authenticator(AccessSettings(), connections: ConnectionGate(memory: memory))
+        let authenticator =
+            signedIn?.authenticator ?? Authenticator(AccessSettings(), connections: ConnectionGate(memory: memory))
         service = EtcdService(
             node: source, layer: layer, authenticator: authenticator, metrics: metrics, settings: settings)
         let connection = AcceptedConnection(
             EmbeddedChannel(loop: loop), id: 1, listener: .grpc, awaitsAuthentication: false)
+        if let signedIn { connection.remember(signedIn, identifiedBy: nil) }
         calls = EtcdCalls(service, connection: connection, transport: transport, on: loop)
     }
 

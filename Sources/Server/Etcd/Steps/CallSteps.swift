@@ -1,6 +1,6 @@
 // Runs a call that needs several requests to the store, or waits for a change of keys. Each request passes the request
 // layer with the caller's permissions. The first one counts in the metrics and against the rates. A call has one step
-// at a time, and takes none after its end but the one that undoes its write.
+// at a time, and takes none after its end but the one that undoes its write. That one needs no permission.
 import Base
 import Cluster
 import FrontEndKit
@@ -135,8 +135,10 @@ final class CallSteps: KeyClient {
         step = new
         stepTag += 1
         let first = uncounted.take()
+        // The caller may have lost its permission by now. An undo only removes the call's own write.
+        let sender = new.next == nil ? Caller.unchecked : caller
         let ticket = KeyTicket(
-            from: self, tag: stepTag, caller: caller, counting: first.map { .request($0.metrics) } ?? .paid,
+            from: self, tag: stepTag, caller: sender, counting: first.map { .request($0.metrics) } ?? .paid,
             receivedBytes: first?.bytes ?? 0)
         ticket.sender.id = requestID
         requests.submit(.keyspace(new.request, session: nil, consistency: new.consistency), ticket)

@@ -2,6 +2,7 @@
 // key with the oldest creation has its turn. These are the keys of etcd's own recipes, so a caller of the services and
 // a client that follows the recipe exclude each other.
 import Base
+import FrontEndKit
 import GRPCCore
 import KeyValue
 
@@ -63,6 +64,12 @@ struct KeyQueue {
         let isQueued = KeyComparison(.key(own.key), .equal, .createRevision(own.createRevision))
         steps.perform(.transaction(KeyTransaction(if: [isQueued], then: [.range(ahead)]))) { answer in
             guard answer.hasSucceeded else { return steps.fail(expired) }
+            // A caller who may no longer delete its key could never release the lock.
+            do throws(AccessRefusal) {
+                _ = try steps.caller.permitted(.only(.delete(.key(own.key))))
+            } catch {
+                return steps.fail(EtcdError.status(of: error))
+            }
             guard let other = answer.page(ofStep: 0).records.first else { return turn(own, answer.revision) }
             steps.watch(
                 [.key(other.key), .key(own.key)], after: answer.revision, until: { $0.kind == .delete },
