@@ -231,7 +231,8 @@ extension RESPConnection {
         case .scan(let scan): return runOrQueue(scan.plan(scripts.cursors).inside(database), parser)
         case .info(let sections):
             let port = flow.context?.channel.localAddress?.port ?? 0
-            let plan = information.plan(sections: sections, port: port, census: requests.store?.census)
+            let census = requests.store?.census
+            let plan = information.plan(sections: sections, port: port, census: census, for: access.caller)
             return runOrQueue(plan, parser, replyBytes: RESPLimits.reportBytes)
         case .transaction(let control):
             let plan = transaction.perform(control, in: database)

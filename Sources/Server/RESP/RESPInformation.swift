@@ -1,5 +1,6 @@
 // The answer to INFO, in Redis's sections and with its names for the fields. A field that Strata can't measure is left
-// out. INFO must answer without a leader, so its keys are those of the node's census, unless Keyspace is named.
+// out. INFO must answer without a leader, so its keys are those of the node's census, unless Keyspace is named
+// by a caller who may read all keys.
 import Base
 import BuildInfo
 import Cluster
@@ -32,21 +33,23 @@ struct RESPInformation: Sendable {
     }
 
     /// - Parameter names: the wanted sections, in lower case; none for all.
-    func plan(sections names: [String], port: Int, census: KeyCensus?) -> RESPPlan {
+    func plan(sections names: [String], port: Int, census: KeyCensus?, for caller: Caller) -> RESPPlan {
         let names = names + (names.contains(where: Self.nodeSections.contains) ? Self.nodeSections : [])
         let wantsAll = names.isEmpty || names.contains { ["default", "all", "everything"].contains($0) }
         let count: TransactionStep = .range(RangeQuery(.all, content: .count))
-        let steps = names.contains("keyspace") ? KeyDatabase.all.map(count.inside) : []
+        let wantsKeys = wantsAll || names.contains("keyspace")
+        let countsKeys = names.contains("keyspace") && caller.allows(KeyTransaction(then: [count]))
+        let steps = countsKeys ? KeyDatabase.all.map(count.inside) : []
         var plan = RESPPlan(steps: steps) { outcome in
             var wanted: [Section] = sections(port: port).filter { wantsAll || names.contains($0.name.lowercased()) }
             let counts = census?.latest
-            if let keys = steps.isEmpty ? wantsAll ? counts?.map(\.keys) : nil : outcome.results.compactMap(\.number) {
+            if let keys = steps.isEmpty ? wantsKeys ? counts?.map(\.keys) : nil : outcome.results.compactMap(\.number) {
                 wanted.append(("Keyspace", Self.databases(keys: keys, counts)))
             }
             let texts: [String] = wanted.map { section in (["# " + section.name] + section.fields + [""]).lines }
             return .verbatim(Array(texts.lines.utf8))
         }
-        (plan.hasDatabases, plan.awaitsCensus) = (true, wantsAll || !steps.isEmpty)
+        (plan.hasDatabases, plan.awaitsCensus) = (true, wantsKeys)
         return plan
     }
 

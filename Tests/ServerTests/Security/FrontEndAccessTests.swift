@@ -68,6 +68,22 @@ import Testing
         #expect(store.value("a/0") == nil && store.value("a/1") != nil)
     }
 
+    @Test(arguments: ["INFO", "INFO keyspace", "INFO all keyspace"])
+    func aMonitorMayAskForAnySectionOfInfo(command: String) async throws {
+        let users = try await FakeUsers()
+        try users.apply(.changeUser(name: "ada", password: nil, roles: ["monitor"]))
+        let server = try await RESPServer.start(
+            host: "127.0.0.1", port: 0, group: .ofTests, layer: FakeStore().layer,
+            status: FakeNode(), authenticator: users.authenticator())
+        let client = try LoopbackClient(port: server.port)
+        try await client.send("AUTH ada secret\r\nDBSIZE\r\n\(command)\r\n")
+        client.closeSending()
+        let lines = try await client.receiveAll().split(separator: "\r\n")
+        await server.close()
+        try #require(lines.count >= 3)
+        #expect(lines[1].hasPrefix("-NOPERM") && lines[2].hasPrefix("$"))
+    }
+
     @Test func callsListsAndStreamsAreChecked() async throws {
         let users = try await FakeUsers()
         let root: Metadata = ["authorization": "Basic cm9vdDpzZWNyZXQ="]
