@@ -101,6 +101,14 @@ import Testing
         #expect(text.text == "# HELP x_total X.\n# TYPE x_total counter\nx_total{a=\"1\"} 1\nx_total{a=\"2\"} 2\n")
     }
 
+    @Test func labelValuesHaveNoControlCharactersAndStayDistinct() {
+        let names = ["\u{1b}[2J", #"\u{1b}[2J"#, "a\r\u{9b}\u{202e}", #"é\u"#]
+        let values = [#"\\u{1b}[2J"#, #"\\u{5c}u{1b}[2J"#, #"a\\u{d}\\u{9b}\\u{202e}"#, #"é\\u"#]
+        for (name, value) in zip(names, values) {
+            #expect(PrometheusText.rendered([("group", name)]) == "{group=\"\(value)\"}")
+        }
+    }
+
     @Test func numbersReadBackTheSame() {
         for number in [0, -1, 0.1, 1e-9, 123_456_789, 1e15, 1e300, .leastNonzeroMagnitude, 0x1p53] as [Double] {
             #expect(Double(PrometheusText.number(number)) == number)

@@ -79,14 +79,25 @@ public struct PrometheusText: Sendable {
 
     private static func escaped(_ text: String, quotes: Bool) -> String {
         var result = ""
-        for scalar in text.unicodeScalars {
+        var rest = text.unicodeScalars[...]
+        while let scalar = rest.popFirst() {
             switch scalar {
+            // A name may look like an escape already. Two names must never give one series.
+            case "\\" where rest.starts(with: "u{".unicodeScalars): result += visible(scalar)
             case "\\": result += "\\\\"
             case "\n": result += "\\n"
             case "\"" where quotes: result += "\\\""
+            case " "..."~": result.unicodeScalars.append(scalar)
+            case _ where invisible.contains(scalar.properties.generalCategory): result += visible(scalar)
             default: result.unicodeScalars.append(scalar)
             }
         }
         return result
     }
+
+    /// Such characters could move a terminal's cursor, or change the direction of writing.
+    private static let invisible: [Unicode.GeneralCategory] = [.control, .format, .lineSeparator, .paragraphSeparator]
+
+    /// The format has no escape for these characters, so the value itself becomes a text such as `\u{1b}`.
+    private static func visible(_ scalar: Unicode.Scalar) -> String { "\\\\u{\(String(scalar.value, radix: 16))}" }
 }
