@@ -24,7 +24,7 @@ from kafka_checks import messages
 from kafka_checks.coordination import but
 from kafka_checks.relay import CLIENT_HOST, Relays
 from kafka_checks.stage import Stage
-from kafka_checks.wire import Wire
+from kafka_checks.wire import Message, Wire
 
 from .crew import GROUP, INPUT, KEY_COUNT, OUTPUT, PARTITIONS, TIMEOUTS_MS, Crew, Reader, Source, Worker, repeating
 from .observer import COMMITTED, UNCOMMITTED, Observer, description
@@ -54,6 +54,8 @@ class Client:
     # Without a group each worker reads one partition, and only its transactional id fences it.
     joins_group: bool = True
     changelog: str | None = None
+    # Each protocol of groups has its own request.
+    group_description: Message = messages.describe_group(GROUP)
 
 
 class Held(NamedTuple):
@@ -74,6 +76,14 @@ def confluent(part: Part, chance: random.Random) -> None:
     with part.cluster(3, FLAGS, start=False, tls="off") as cluster:
         words = python("Kafka", kafka_packages.PACKAGES, "with_confluent.py")
         run(part, chance, Stage(cluster), Client(words, LIBRDKAFKA_OUTAGE))
+
+
+def consumer_protocol(part: Part, chance: random.Random) -> None:
+    """confluent-kafka with group.protocol=consumer."""
+    with part.cluster(3, [*FLAGS, "--kafka-session-timeout", 4000], start=False, tls="off") as cluster:
+        words = ["env", "GROUP_PROTOCOL=consumer", *python("Kafka", kafka_packages.PACKAGES, "with_confluent.py")]
+        client = Client(words, LIBRDKAFKA_OUTAGE, group_description=messages.describe_consumer_group(GROUP))
+        run(part, chance, Stage(cluster), client)
 
 
 def aiokafka(part: Part, chance: random.Random) -> None:
@@ -181,7 +191,7 @@ class Chain:
             self.part.notes.append(", ".join(times))
 
     def show_state(self) -> None:
-        questions = [messages.describe_group(GROUP), but(messages.committed(GROUP, None), require_stable=True),
+        questions = [self.client.group_description, but(messages.committed(GROUP, None), require_stable=True),
                      messages.producers(OUTPUT, PARTITIONS), *map(description, TIMEOUTS_MS)]
         if self.client.changelog:
             questions.append(messages.producers(self.client.changelog, PARTITIONS))
@@ -229,7 +239,8 @@ class Chain:
         self.doom(held := self.hold("worker-1" if self.client.joins_group else "worker-0"))
         self.crew.relays.cut(held.worker)
         if self.client.joins_group:
-            self.until("a group without the worker", lambda: held.worker.name not in self.observer.members(GROUP))
+            self.until("a group without the worker",
+                       lambda: held.worker.name not in self.observer.members(self.client.group_description))
         else:
             self.until_aborted(held)
         self.crew.relays.heal()

@@ -84,5 +84,6 @@ class Observer:
         return {each.partition_index: each.committed_offset
                 for topic in found.groups[0].topics for each in topic.partitions}
 
-    def members(self, group: str) -> set[str]:
-        return {each.client_id for each in self.ask(messages.describe_group(group)).groups[0].members}
+    def members(self, description: Message) -> set[str]:
+        """The client ids in the answer to a request that describes one group."""
+        return {each.client_id for each in self.ask(description).groups[0].members}

@@ -65,6 +65,11 @@ class Settings:
     group: str | None = None
     assignor: str | None = None
     instance: str | None = None
+    # Only librdkafka has the protocol "consumer", in which the server runs the assignor.
+    group_protocol: str | None = None
+    server_assignor: str | None = None
+    # How often the Python consumers ask for metadata.
+    metadata_age_ms: int | None = None
     authority: pathlib.Path | None = None
     certificate: pathlib.Path | None = None
     user: str | None = None
@@ -86,6 +91,7 @@ class Settings:
             "bootstrap.servers": self.bootstrap, "compression.codec": self.codec, "acks": self.acks,
             "enable.idempotence": self.is_idempotent, "partition.assignment.strategy": self.assignor,
             "group.instance.id": self.instance, "security.protocol": self.protocol, "ssl.ca.location": self.authority,
+            "group.protocol": self.group_protocol, "group.remote.assignor": self.server_assignor,
             "ssl.certificate.location": self.certificate,
             "ssl.key.location": self.certificate and self.certificate.with_suffix(".key"),
             "sasl.mechanism": self.user and self.mechanism, "sasl.username": self.user, "sasl.password": self.password})
@@ -109,6 +115,7 @@ class Settings:
     def python_consumer(self, assignors: dict[str, Any]) -> dict[str, Any]:
         return self.python | _given({
             "group_id": self.group, "group_instance_id": self.instance, "auto_offset_reset": "earliest",
+            "metadata_max_age_ms": self.metadata_age_ms,
             "partition_assignment_strategy": self.assignor and [assignors[self.assignor]]})
 
     @property

@@ -8,15 +8,18 @@ from typing import Any
 from harness import Node, Part, wait
 
 from . import faults, messages
+from .clients import Aiokafka
 from .coordination import NOT_COORDINATOR, but, expect
 from .partitions import FOREVER_MS, NOT_LEADER
 from .relay import Relays
-from .stage import Stage
+from .stage import Reader, Stage
 from .wire import Closed, Message, Wire, codes
 
 TIMED_OUT: int = 7
 # How long a node waits for a first leader, less its last pause. Only a slower election may leave an answer without one.
 LEADER_WAIT_SECONDS: float = 1.8
+# Several election timeouts. On a slower machine the node notices the failure later, and the part only shows less.
+FAILURE_SECONDS: int = 3
 
 
 def leaders(part: Part) -> None:
@@ -109,3 +112,49 @@ def cut_off(part: Part) -> None:
         cluster.start()
         stage = Stage(cluster)
         faults.run(part, stage, stage.settings.but(bootstrap=stage.node.address("grpc")), disturb)
+
+
+def stale_metadata(part: Part) -> None:
+    """If a topic has an error or no partitions, aiokafka takes it for deleted and forgets its position."""
+    def write_round() -> None:
+        for number in range(3):
+            stage.persist(messages.produce("kept", messages.batch(b"x"), partition=number))
+
+    def watch(case: str) -> None:
+        wrong, end = set(), time.monotonic() + FAILURE_SECONDS
+        while time.monotonic() < end:
+            for topics in (["kept"], None):
+                # A node may send its client away instead.
+                with contextlib.suppress(Closed, ConnectionError):
+                    found = [(each.error_code, len(each.partitions))
+                             for each in ask(node, messages.metadata(topics)).topics]
+                    wrong |= set() if found == [(0, 3)] else {f"{topics}: {found}"}
+            time.sleep(0.1)
+        part.check(f"{case} gives the topic no error, and all its partitions", not wrong, wrong)
+
+    with part.cluster(3, start=False, tls="off") as cluster, contextlib.closing(Relays(cluster)) as relays:
+        cluster.start()
+        stage = Stage(cluster)
+        stage.add_topic("kept", 3)
+        write_round()
+        controller = wait("a controller", lambda: max(ask(stage.node, messages.describe_cluster()).controller_id, 0))
+        node = cluster.nodes[controller % 3]
+        wait(f"{node.name} to know the topic", lambda: not codes(ask(node, messages.metadata(["kept"]))))
+        with Reader(Aiokafka(), stage.settings.but(metadata_age_ms=100), "kept") as reader:
+            reader.until("the first records", lambda: len(reader.records) >= 3)
+            relays.cut_link(cluster.nodes[controller - 1], node)
+            watch("a node without a link to the controller")
+            # After a cut, the others would send aiokafka away from that node. Without them it must ask there.
+            for each in node.peers:
+                each.kill()
+            wait("the loss of the majority", lambda: node.call("GET", "/readyz").status != 200)
+            watch("a node that is alone")
+            relays.heal()
+            for each in node.peers:
+                each.start()
+            write_round()
+            stored = stage.stored("kept")
+            reader.until("all records", lambda: {each[:2] for each in reader.records} >= {each[:2] for each in stored})
+        # Without its position this consumer would start again at the beginning.
+        places = [each[:2] for each in reader.records]
+        part.check("aiokafka keeps its position", len(places) == len(set(places)), places)

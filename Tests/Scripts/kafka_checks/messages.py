@@ -141,6 +141,20 @@ def leave(group: str, member: str) -> Message:
     return Message("LeaveGroup", {"group_id": group, "member_id": member, "members": [{"member_id": member}]})
 
 
+def consumer_heartbeat(group: str, member: str, epoch: int, **fields: Any) -> Message:
+    """The epoch -1 leaves the group, and -2 leaves it until the instance returns."""
+    return Message("ConsumerGroupHeartbeat", {"group_id": group, "member_id": member, "member_epoch": epoch, **fields})
+
+
+def consumer_join(group: str, member: str, *topics: str, **fields: Any) -> Message:
+    return consumer_heartbeat(group, member, 0, rebalance_timeout_ms=600_000, subscribed_topic_names=list(topics),
+                              topic_partitions=[], **fields)
+
+
+def describe_consumer_group(group: str) -> Message:
+    return Message("ConsumerGroupDescribe", {"group_ids": [group]})
+
+
 def commit(group: str, topic: str, offset: int = 0, note: str = "") -> Message:
     offsets = [{"partition_index": 0, "committed_offset": offset, "committed_metadata": note}]
     return Message("OffsetCommit", {"group_id": group, "generation_id_or_member_epoch": -1, "member_id": "",
@@ -184,6 +198,18 @@ def delete_topic(topic: str) -> Message:
 def add_partitions(topic: str, count: int) -> Message:
     return Message("CreatePartitions", {"topics": [{"name": topic, "count": count, "assignments": None}],
                                         "timeout_ms": TIMEOUT_MS})
+
+
+def reassign(topic: str, replicas: list[int] | None, partitions: Iterable[int] = (0,), **fields: bool) -> Message:
+    """Without replicas it cancels."""
+    wanted = [{"name": topic, "partitions": [{"partition_index": each, "replicas": replicas} for each in partitions]}]
+    return Message("AlterPartitionReassignments", {"timeout_ms": TIMEOUT_MS, "topics": wanted, **fields})
+
+
+def reassignments(topic: str | None = None, partitions: Iterable[int] = (0,)) -> Message:
+    """Without a topic it asks for all."""
+    wanted = topic and [{"name": topic, "partition_indexes": list(partitions)}]
+    return Message("ListPartitionReassignments", {"timeout_ms": TIMEOUT_MS, "topics": wanted})
 
 
 def delete_records(topic: str, before: int) -> Message:

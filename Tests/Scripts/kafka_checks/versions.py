@@ -130,6 +130,16 @@ def trials(wire: Wire, port: int, name: str, version: int) -> dict[str, Callable
         found = first_partition(ask(messages.producers(name))).active_producers
         return [(each.producer_id, each.producer_epoch, each.last_sequence) for each in found] == [(producer, 0, 1)]
 
+    def consumer() -> Any:
+        """From version 1 on, the client chooses its member id."""
+        found = ask(messages.consumer_join(name, name if version else "", "fixed"))
+        return found.member_epoch > 0 and found.member_id
+
+    def consumers() -> bool:
+        member, [group] = consumer(), ask(messages.describe_consumer_group(name)).groups
+        return [(each.member_id, each.subscribed_topic_names, each.member_type) for each in group.members] == [
+            (member, ["fixed"], 1 if version else -1)]
+
     software = {"client_software_name": "check-kafka", "client_software_version": "1"}
     return transaction_trials(wire, name, version) | {
         "ApiVersions": lambda: len(ask(Message("ApiVersions", software)).api_keys) == len(wire.ranges),
@@ -148,6 +158,8 @@ def trials(wire: Wire, port: int, name: str, version: int) -> dict[str, Callable
         "Heartbeat": heartbeat,
         "LeaveGroup": lambda: ask(messages.leave(name, synced(wire, name).member_id))
         and not wire.settle(messages.describe_group(name)).groups[0].members,
+        "ConsumerGroupHeartbeat": lambda: ask(messages.consumer_heartbeat(name, consumer(), -1)).member_epoch == -1,
+        "ConsumerGroupDescribe": consumers,
         "OffsetCommit": lambda: ask(messages.commit(name, "fixed", 1)) and offset() == 1,
         "OffsetFetch": lambda: first_partition(ask(messages.committed(with_offset(wire, name),
                                                                       "fixed"))).metadata == "note",
@@ -161,6 +173,9 @@ def trials(wire: Wire, port: int, name: str, version: int) -> dict[str, Callable
         and codes(wire.ask(messages.metadata([name]))) == {UNKNOWN_TOPIC},
         "CreatePartitions": lambda: ask(messages.add_partitions(with_record(wire, name), 2))
         and len(wire.must(messages.metadata([name])).topics[0].partitions) == 2,
+        "AlterPartitionReassignments": lambda: first_partition(
+            ask(messages.reassign(with_record(wire, name), [1]))).partition_index == 0,
+        "ListPartitionReassignments": lambda: ask(messages.reassignments("fixed")).topics == [],
         "DeleteRecords": lambda: first_partition(ask(messages.delete_records(with_record(wire, name),
                                                                              1))).low_watermark == 1,
         "DescribeConfigs": lambda: "retention.ms" in str(ask(messages.describe_settings("fixed"))),

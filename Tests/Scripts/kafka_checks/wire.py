@@ -11,6 +11,8 @@ from typing import Any
 from harness import HOST, WAIT_SECONDS, Failure, Node, poll
 from kafka.protocol import admin, consumer, metadata, producer, sasl
 
+from . import definitions
+
 # The errors after which a client asks again: no leader or coordinator yet, another one, a time-out, too few replicas,
 # a transaction that is still ending.
 RETRIABLE: set[int] = {5, 6, 7, 14, 15, 16, 19, 41, 51, 74, 75, 78}
@@ -21,7 +23,7 @@ class Closed(Failure):
 
 
 def schema(name: str) -> Any:
-    return next(getattr(module, name) for module in (admin, consumer, metadata, producer, sasl)
+    return next(getattr(module, name) for module in (admin, consumer, metadata, producer, sasl, definitions)
                 if hasattr(module, name))
 
 

@@ -17,7 +17,8 @@ REQUESTS: list[Message] = [
     messages.commit(GROUP, TOPIC), messages.committed(GROUP, TOPIC), messages.list_groups(),
     messages.describe_group(GROUP), messages.delete_records(SINK, -1), messages.describe_settings(TOPIC),
     messages.change_setting(SINK, "retention.ms", "9000000"), messages.replace_settings(TOPIC, "retention.ms", "-1"),
-    messages.describe_cluster(), messages.log_dirs(), messages.producers(TOPIC), messages.list_transactions()]
+    messages.describe_cluster(), messages.log_dirs(), messages.producers(TOPIC), messages.list_transactions(),
+    messages.reassign(TOPIC, [1]), messages.reassignments()]
 REFUSED: list[Message] = [
     messages.metadata([VALUE]), messages.produce(SINK, BATCH[:-1] + b"?"), messages.fetch(TOPIC, 9),
     messages.list_offsets(VALUE), messages.epoch_end(VALUE, 0), messages.init_producer(VALUE),
@@ -29,7 +30,9 @@ REFUSED: list[Message] = [
     messages.replace_settings(SINK, "retention.ms", VALUE), messages.producers(VALUE), messages.create_acl(),
     messages.delete_acls(), messages.add_to_transaction(STRANGER, VALUE), messages.add_group(STRANGER, GROUP),
     messages.commit_in_transaction(STRANGER, GROUP, TOPIC), messages.end_transaction(STRANGER),
-    messages.describe_transaction(VALUE)]
+    messages.describe_transaction(VALUE), messages.reassign(TOPIC, [9]), messages.describe_consumer_group("missing"),
+    messages.consumer_heartbeat(GROUP, "missing", 1),
+    messages.consumer_join(GROUP, "member", subscribed_topic_regex=f"({VALUE}")]
 
 
 @functools.cache
@@ -76,6 +79,14 @@ def group(client: Client) -> None:
         client.kafka(message)
 
 
+def consumer_group(client: Client) -> None:
+    name = fresh()
+    for message in (messages.consumer_join(name, name, TOPIC, subscribed_topic_regex=f"{name}.*", instance_id=name),
+                    messages.describe_consumer_group(name),
+                    messages.consumer_heartbeat(name, name, -1, instance_id=name), messages.delete_group(name)):
+        client.kafka(message)
+
+
 def transaction(client: Client) -> None:
     """A coordinator keeps an id for a week, and a partition keeps an abort, so this commits with one id."""
     found = client.kafka(messages.init_producer("kafka"))
@@ -98,5 +109,5 @@ CASES: list[Case] = [
     case("refused transactional Produce", Client.kafka, messages.produce_in_transaction(STRANGER, SINK, 0, BATCH)),
     case("Fetch that waits", Client.kafka, messages.fetch(TOPIC, 1, max_wait_ms=1)),
     case("dropped Fetch that waits", drop, messages.fetch(TOPIC, 1, max_wait_ms=300_000)),
-    *named(topic, group, transaction)]
+    *named(topic, group, consumer_group, transaction)]
 USER_CASES: list[Case] = [case("DescribeAcls", Client.kafka, messages.describe_acls())]

@@ -58,7 +58,8 @@ def manages(topic: str) -> list[Kafka]:
 
 def joins(group: str, topic: str) -> list[Kafka]:
     """The group does not know the member, so that no request waits for a rebalance."""
-    return _requests(messages.commit(group, topic), messages.join(group, topic, "stranger"))
+    return _requests(messages.commit(group, topic), messages.join(group, topic, "stranger"),
+                     messages.consumer_heartbeat(group, "stranger", 1, subscribed_topic_names=[topic]))
 
 
 def stays(group: str) -> list[Kafka]:
@@ -67,7 +68,8 @@ def stays(group: str) -> list[Kafka]:
 
 
 def describes_group(group: str) -> list[Kafka]:
-    return _requests(messages.find_coordinator(group), messages.describe_group(group), messages.committed(group, None))
+    return _requests(messages.find_coordinator(group), messages.describe_group(group), messages.committed(group, None),
+                     messages.describe_consumer_group(group))
 
 
 def deletes_group(group: str) -> list[Kafka]:
@@ -111,6 +113,7 @@ INIT_PRODUCER, DESCRIBE_CLUSTER, TOPIC_LIST, GROUP_LIST, BROKER_SETTINGS = _requ
     messages.init_producer(), messages.describe_cluster(), messages.metadata(None), messages.list_groups(),
     Message("DescribeConfigs", {"resources": [{"resource_type": 4, "resource_name": "1", "configuration_keys": None}]}))
 LOG_DIRS: Kafka = Kafka(messages.log_dirs())
+REASSIGN, REASSIGNMENTS = _requests(messages.reassign("orders", [1]), messages.reassignments())
 TRANSACTION_LIST: Kafka = Kafka(messages.list_transactions())
 ACLS: list[Kafka] = _requests(messages.describe_acls(), messages.create_acl(), messages.delete_acls())
 

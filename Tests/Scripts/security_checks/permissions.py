@@ -191,10 +191,10 @@ CASES = [
     ("look at the cluster", "watcher",
      [Curl("GET", path) for path in ("/status", "/metrics", "/cluster", "/console/reports")]
      + [Redis("INFO"), RPC("Admin.DescribeNode"), Command("cluster", "status"), kafka.BROKER_SETTINGS,
-        kafka.LOG_DIRS]),
+        kafka.LOG_DIRS, kafka.REASSIGNMENTS]),
     ("change the cluster", "operator",
      [Curl("POST", "/cluster/members", {"name": "node1", "role": "voter"}), Curl("DELETE", "/cluster/members/no"),
-      Command("cluster", "transfer", "node1"), RPC("Admin.BalanceReplicas", dry_run=True)]
+      Command("cluster", "transfer", "node1"), RPC("Admin.BalanceReplicas", dry_run=True), kafka.REASSIGN]
      + [RPC(f"Admin.{name}", topic="orders", nodes=["node1"]) for name in ("PlacePartition", "CheckPlacement")]),
     ("cut a backup", "", [RPC("Backup.Cut", step="CUT_STEP_RELEASE", number=1)]),
     ("manage users", "registrar",

@@ -17,6 +17,9 @@ CONNECTIONS: dict[str, object] = {
 PRODUCER: dict[str, object] = {
     **CONNECTIONS, "transactional.id": IDENTITY, "transaction.timeout.ms": TIMEOUT_MS, "request.timeout.ms": 2000}
 CONSUMER: dict[str, object] = {**CONNECTIONS, "session.timeout.ms": 4000, "heartbeat.interval.ms": 500}
+if os.environ.get("GROUP_PROTOCOL") == "consumer":
+    # The server sets the session's times.
+    CONSUMER = {**CONNECTIONS, "group.protocol": "consumer"}
 
 
 def hold() -> None:

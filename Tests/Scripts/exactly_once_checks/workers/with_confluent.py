@@ -43,9 +43,12 @@ def copy(records: list[Any], should_commit: bool) -> bool:
 
 
 def batches() -> Iterator[list[Any]]:
-    """A rebalance drops the records in hand, because their partitions start again at the committed offsets."""
+    """Drops the records in hand of revoked partitions, because those start again at the committed offsets."""
+    def drop(_: Consumer, revoked: list[TopicPartition]) -> None:
+        records[:] = [record for record in records if record.partition() not in {each.partition for each in revoked}]
+
     records: list[Any] = []
-    consumer.subscribe(["input"], on_revoke=lambda *_: records.clear())
+    consumer.subscribe(["input"], on_revoke=drop)
     while True:
         deadline = time.monotonic() + orders.PAUSE_SECONDS
         while time.monotonic() < deadline:

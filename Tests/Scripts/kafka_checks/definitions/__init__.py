@@ -1,0 +1,18 @@
+"""The messages of KIP-848, which kafka-python lacks. It reads the files in this folder like Apache Kafka's own."""
+from kafka.protocol.api_message import ApiMessage
+
+
+class ConsumerGroupHeartbeatRequest(ApiMessage, load_json=__name__):
+    pass
+
+
+class ConsumerGroupHeartbeatResponse(ApiMessage, load_json=__name__):
+    pass
+
+
+class ConsumerGroupDescribeRequest(ApiMessage, load_json=__name__):
+    pass
+
+
+class ConsumerGroupDescribeResponse(ApiMessage, load_json=__name__):
+    pass
