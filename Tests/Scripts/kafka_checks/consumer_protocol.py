@@ -118,7 +118,8 @@ def pattern(part: Part, stage: Stage) -> None:
             reader.until(topic, lambda topic=topic: topic == "events-c" or topic in str(reader.records))
     found = [each.value for each in reader.records]
     part.check("confluent-kafka reads the topics that come to match", found == ["events-a", "events-b"], found)
-    is_refused(part, "a bad pattern", Reader(CLIENT, settings, "^events-[a"), INVALID_PATTERN)
+    # The client's own parser accepts this one.
+    is_refused(part, "a bad pattern", Reader(CLIENT, settings, r"^(e)v\1nts"), INVALID_PATTERN)
 
 
 def change(part: Part, stage: Stage) -> None:

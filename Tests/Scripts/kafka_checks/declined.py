@@ -1,6 +1,8 @@
 """What Strata does not offer is declined so that a client goes on or shows a clear error."""
+import contextlib
+
 import confluent_kafka.admin
-from harness import WAIT_SECONDS, Part
+from harness import WAIT_SECONDS, Part, wait
 
 from . import messages
 from .stage import Stage
@@ -15,7 +17,7 @@ def declined(part: Part) -> None:
     with part.cluster(1, tls="off") as cluster:
         stage = Stage(cluster)
         stage.command("produce", "--topic", "plain", "--message", "one")
-        part.side_by_side([(check, stage) for check in (fetch_sessions, acls)])
+        part.side_by_side([(check, stage) for check in (fetch_sessions, acls, share_groups, credentials)])
 
 
 def fetch_sessions(part: Part, stage: Stage) -> None:
@@ -36,3 +38,27 @@ def acls(part: Part, stage: Stage) -> None:
                                kinds.AclOperation.READ, kinds.AclPermissionType.ALLOW)
     error = client.create_acls([binding])[binding].exception(WAIT_SECONDS)
     part.check("ACLs are said to be disabled", error and error.args[0].code() == SECURITY_DISABLED, error)
+
+
+def share_groups(part: Part, stage: Stage) -> None:
+    consumer = confluent_kafka.ShareConsumer(stage.settings.confluent | {"group.id": "shared"})
+
+    def failure() -> str:
+        try:
+            return "".join(str(each.error()) for each in consumer.poll(0.2))
+        except confluent_kafka.KafkaException as error:
+            return str(error)
+
+    try:
+        consumer.subscribe(["plain"])
+        found = wait("a share consumer to fail", failure)
+        part.check("a share consumer learns that it is not supported", "not supported" in found, found)
+    finally:
+        with contextlib.suppress(confluent_kafka.KafkaException):
+            consumer.close()
+
+
+def credentials(part: Part, stage: Stage) -> None:
+    client = confluent_kafka.admin.AdminClient(stage.settings.confluent)
+    error = client.describe_user_scram_credentials().exception(WAIT_SECONDS)
+    part.check("the calls for SCRAM are said to be missing", "not supported by broker" in str(error), error)

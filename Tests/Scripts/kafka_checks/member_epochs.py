@@ -15,7 +15,9 @@ from .transactions import finish
 from .versions import first_partition, synced, transactor
 from .wire import RETRIABLE, Wire, codes
 
-FENCED_EPOCH, UNRELEASED_INSTANCE, UNSUPPORTED_ASSIGNOR, STALE_EPOCH, INVALID_PATTERN = 110, 111, 112, 113, 128
+FENCED_EPOCH, UNRELEASED_INSTANCE, UNSUPPORTED_ASSIGNOR, STALE_EPOCH = 110, 111, 112, 113
+#: INVALID_REQUEST. librdkafka ignores Kafka's own code for this, and would wait for good.
+INVALID_PATTERN = 42
 LEAVES, RETURNS = -1, -2
 
 Partition = tuple[uuid.UUID, int]  # A topic's id and an index.

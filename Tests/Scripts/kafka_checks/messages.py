@@ -155,6 +155,10 @@ def describe_consumer_group(group: str) -> Message:
     return Message("ConsumerGroupDescribe", {"group_ids": [group]})
 
 
+def share_join(group: str) -> Message:
+    return Message("ShareGroupHeartbeat", {"group_id": group, "member_id": "member", "subscribed_topic_names": ["any"]})
+
+
 def commit(group: str, topic: str, offset: int = 0, note: str = "") -> Message:
     offsets = [{"partition_index": 0, "committed_offset": offset, "committed_metadata": note}]
     return Message("OffsetCommit", {"group_id": group, "generation_id_or_member_epoch": -1, "member_id": "",

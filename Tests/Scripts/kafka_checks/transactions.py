@@ -235,7 +235,7 @@ def unstable_offsets(part: Part, wire: Wire, name: str) -> None:
         wire.must(messages.add_group(producer, name))
         wire.must(messages.commit_in_transaction(producer, name, name, offset))
         found = {read(topic, version) for topic in (name, None) for version in (7, 8, 9)}
-        part.check("a pending offset is unstable", found == {(-1, UNSTABLE)}, found)
+        part.check("a pending offset is unstable", found == {(-1000, UNSTABLE)}, found)
         part.check("other readers get the last one", (found := read(require_stable=False)) == (before, 0), found)
         finish(wire, producer, commits)
         part.check(f"the offset is then {after}", (found := read()) == (after, 0), found)

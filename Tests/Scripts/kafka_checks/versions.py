@@ -160,6 +160,7 @@ def trials(wire: Wire, port: int, name: str, version: int) -> dict[str, Callable
         and not wire.settle(messages.describe_group(name)).groups[0].members,
         "ConsumerGroupHeartbeat": lambda: ask(messages.consumer_heartbeat(name, consumer(), -1)).member_epoch == -1,
         "ConsumerGroupDescribe": consumers,
+        "ShareGroupHeartbeat": lambda: "no share groups" in wire.ask(messages.share_join(name), version).error_message,
         "OffsetCommit": lambda: ask(messages.commit(name, "fixed", 1)) and offset() == 1,
         "OffsetFetch": lambda: first_partition(ask(messages.committed(with_offset(wire, name),
                                                                       "fixed"))).metadata == "note",

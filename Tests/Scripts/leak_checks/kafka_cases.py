@@ -31,7 +31,7 @@ REFUSED: list[Message] = [
     messages.delete_acls(), messages.add_to_transaction(STRANGER, VALUE), messages.add_group(STRANGER, GROUP),
     messages.commit_in_transaction(STRANGER, GROUP, TOPIC), messages.end_transaction(STRANGER),
     messages.describe_transaction(VALUE), messages.reassign(TOPIC, [9]), messages.describe_consumer_group("missing"),
-    messages.consumer_heartbeat(GROUP, "missing", 1),
+    messages.consumer_heartbeat(GROUP, "missing", 1), messages.share_join(GROUP),
     messages.consumer_join(GROUP, "member", subscribed_topic_regex=f"({VALUE}")]
 
 

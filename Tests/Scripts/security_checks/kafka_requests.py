@@ -64,7 +64,7 @@ def joins(group: str, topic: str) -> list[Kafka]:
 
 def stays(group: str) -> list[Kafka]:
     return _requests(messages.sync(group, "stranger", 1), messages.heartbeat(group, "stranger", 1),
-                     messages.leave(group, "stranger"))
+                     messages.leave(group, "stranger"), messages.share_join(group))
 
 
 def describes_group(group: str) -> list[Kafka]:

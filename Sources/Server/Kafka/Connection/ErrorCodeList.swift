@@ -13,7 +13,8 @@ extension KafkaAPIKey {
 
     private var errorCodes: [Int: [KafkaErrorCode]] {
         switch self {
-        case .apiVersions, .shareGroupHeartbeat: [0: [.unsupportedVersion]]
+        case .apiVersions: [0: [.unsupportedVersion]]
+        case .shareGroupHeartbeat: [0: .reading + [.unsupportedVersion]]
         case .saslHandshake: [0: [.unsupportedSaslMechanism]]
         case .saslAuthenticate: [0: [.illegalSaslState, .saslAuthenticationFailed]]
         case .describeCluster: [0: [.mismatchedEndpointType, .unsupportedEndpointType]]

@@ -77,10 +77,12 @@ enum ConsumerGroupHandlers {
     static func declineShareGroup(
         _ request: ShareGroupHeartbeatRequest, _ context: KafkaContext
     ) async -> ShareGroupHeartbeatResponse {
+        let failure =
+            KafkaCalls(context, .groups).refusal(of: .heartbeat(group: request.groupID, topics: []))
+            ?? KafkaFailure(.unsupportedVersion, "Strata has no share groups; use a consumer group")
         context.note(RequestOutcome.rejected)
         var response = ShareGroupHeartbeatResponse()
-        response.errorCode = .unsupportedVersion
-        response.errorMessage = "Strata has no share groups; use a consumer group"
+        (response.errorCode, response.errorMessage) = (failure.code, failure.message)
         return response
     }
 

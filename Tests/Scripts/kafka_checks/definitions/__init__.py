@@ -1,4 +1,4 @@
-"""The messages of KIP-848, which kafka-python lacks. It reads the files in this folder like Apache Kafka's own."""
+"""The messages of KIP-848 and KIP-932, which kafka-python lacks. It reads these files like Apache Kafka's own."""
 from kafka.protocol.api_message import ApiMessage
 
 
@@ -15,4 +15,12 @@ class ConsumerGroupDescribeRequest(ApiMessage, load_json=__name__):
 
 
 class ConsumerGroupDescribeResponse(ApiMessage, load_json=__name__):
+    pass
+
+
+class ShareGroupHeartbeatRequest(ApiMessage, load_json=__name__):
+    pass
+
+
+class ShareGroupHeartbeatResponse(ApiMessage, load_json=__name__):
     pass
