@@ -16,6 +16,7 @@ from .stage import Reader, Stage
 from .wire import Closed, Message, Wire, codes
 
 TIMED_OUT: int = 7
+UNSTABLE: int = 88
 # How long a node waits for a first leader, less its last pause. Only a slower election may leave an answer without one.
 LEADER_WAIT_SECONDS: float = 1.8
 # Several election timeouts. On a slower machine the node notices the failure later, and the part only shows less.
@@ -114,6 +115,14 @@ def cut_off(part: Part) -> None:
         faults.run(part, stage, stage.settings.but(bootstrap=stage.node.address("grpc")), disturb)
 
 
+def failed_offsets(part: Part, node: Node, version: int, code: int) -> None:
+    """aiokafka reads only the codes of partitions, and librdkafka asks again only after UNSTABLE_OFFSET_COMMIT."""
+    with Wire(node) as wire:
+        answer = wire.ask(messages.committed("keeper", "kept"), version)
+    found = (answer.error_code, [each.error_code for topic in answer.topics for each in topic.partitions])
+    part.check(f"a failed OffsetFetch v{version} fails its partitions", found == (NOT_COORDINATOR, [code]), answer)
+
+
 def stale_metadata(part: Part) -> None:
     """If a topic has an error or no partitions, aiokafka takes it for deleted and forgets its position."""
     def write_round() -> None:
@@ -137,6 +146,7 @@ def stale_metadata(part: Part) -> None:
         stage = Stage(cluster)
         stage.add_topic("kept", 3)
         write_round()
+        stage.persist(messages.commit("keeper", "kept", 1))
         controller = wait("a controller", lambda: max(ask(stage.node, messages.describe_cluster()).controller_id, 0))
         node = cluster.nodes[controller % 3]
         wait(f"{node.name} to know the topic", lambda: not codes(ask(node, messages.metadata(["kept"]))))
@@ -149,6 +159,7 @@ def stale_metadata(part: Part) -> None:
                 each.kill()
             wait("the loss of the majority", lambda: node.call("GET", "/readyz").status != 200)
             watch("a node that is alone")
+            part.side_by_side([(failed_offsets, node, 3, NOT_COORDINATOR), (failed_offsets, node, 7, UNSTABLE)])
             relays.heal()
             for each in node.peers:
                 each.start()
