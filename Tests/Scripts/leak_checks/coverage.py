@@ -7,7 +7,8 @@ from security_checks.etcd_requests import OWN_METHODS, PATHS
 
 # A single node serves these once or never, so it is enough that they are sent.
 ONLY_REFUSED: tuple[str, ...] = ("CONFIG SET", "/bootstrap POST", "/cluster/members/* DELETE", "strata.v1.Peer/",
-                                 "SCRIPT KILL", "Kafka's API 30", "Kafka's API 31")  # CreateAcls and DeleteAcls
+                                 "SCRIPT KILL", "Kafka's API 30", "Kafka's API 31",  # CreateAcls and DeleteAcls
+                                 "Kafka's API 76")  # ShareGroupHeartbeat
 
 
 def listed(name: str) -> list[str]:

@@ -68,8 +68,8 @@ def stays(group: str) -> list[Kafka]:
 
 
 def describes_group(group: str) -> list[Kafka]:
-    return _requests(messages.find_coordinator(group), messages.describe_group(group), messages.committed(group, None),
-                     messages.describe_consumer_group(group))
+    return _requests(messages.find_coordinator(group), messages.describe_group(group),
+                     messages.describe_consumer_group(group), messages.committed(group, None))
 
 
 def deletes_group(group: str) -> list[Kafka]:

@@ -268,7 +268,7 @@ def check_lists(part, node, callers):
         part.eventually(f"{name} is a transactional id", lambda: "producer" in init(node, admin).text)
     for requests, shown, hidden in (
             ([RPC("Transactions.ListTransactions")], "billing", "payroll"),
-            (TOPIC_LISTS + on_group("billing", "DescribeGroup", "FetchOffsets") + kafka.describes_group("billing")[2:],
+            (TOPIC_LISTS + on_group("billing", "DescribeGroup", "FetchOffsets") + kafka.describes_group("billing")[3:],
              "orders", "salaries"),
             (GROUP_LISTS, "billing", "payroll"), ([Curl("GET", "/console/keys?prefix=exact")], "exact", "exactly")):
         for request in requests:
