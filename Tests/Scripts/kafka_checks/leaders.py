@@ -159,6 +159,9 @@ def stale_metadata(part: Part) -> None:
                 each.kill()
             wait("the loss of the majority", lambda: node.call("GET", "/readyz").status != 200)
             watch("a node that is alone")
+            with contextlib.suppress(Closed), Wire(node) as wire:
+                found = wire.ask(messages.metadata(["kept"]), 5)
+                part.check("aiokafka's version gets no old list of partitions", False, found)
             part.side_by_side([(failed_offsets, node, 3, NOT_COORDINATOR), (failed_offsets, node, 7, UNSTABLE)])
             relays.heal()
             for each in node.peers:

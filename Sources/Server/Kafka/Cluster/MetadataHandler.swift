@@ -74,9 +74,7 @@ struct MetadataHandler {
         var (view, isCurrent) = await describe(ids.isEmpty ? allowed : [])
         let missing = allowed.filter { view.topic(named: $0) == nil && !Self.internalTopics.contains($0) }
         let isComplete = missing.isEmpty && Set(ids).isSubset(of: view.cluster.topics.lazy.map(view.id(of:)))
-        guard isCurrent || isComplete && context.session.server.hasKnownTopics.load(ordering: .relaxed) else {
-            return withoutAnswer()
-        }
+        guard isCurrent || isComplete && mayAnswerFromOldView else { return withoutAnswer() }
         if !missing.isEmpty, request.allowAutoTopicCreation, context.services.settings.createsTopics {
             refusals.merge(await create(missing)) { first, _ in first }
             (view, isCurrent) = await describe(ids.isEmpty ? allowed : [], areNew: true)
@@ -96,6 +94,12 @@ struct MetadataHandler {
             context.closeConnection(because: "this node's metadata may be outdated", sendingAnswer: true)
         }
         return response(view, topics)
+    }
+
+    /// Java's client learns the other brokers only by this answer, if its first one is cut off. But it may lack new
+    /// partitions. aiokafka, which asks with a version before leader epochs, would forget its positions in those.
+    private var mayAnswerFromOldView: Bool {
+        context.version >= 7 && context.session.server.hasKnownTopics.load(ordering: .relaxed)
     }
 
     /// The client then asks another node.
