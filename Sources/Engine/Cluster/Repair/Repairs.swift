@@ -182,11 +182,17 @@ final class Repairs: HostPart {
         guard group.core.leader == nil, since > 0 else { return self[group].leaderlessSince = now }
         guard now >= since + Self.leaderlessTime else { return }
         self[group].leaderlessSince = now
+        let name = context.callbacks.nameOfGroup(group.id)
+        // This replica votes for each whole one that has its entries, so to accept a loss would change nothing.
+        let hasNothingToAccept = group.core.lastEverHeld?.index == group.core.lastIndex
         context.diagnostics.report(
             .damagedReplica,
-            "\(context.callbacks.nameOfGroup(group.id)) has no leader, and this replica may have lost entries that the "
-                + "others lack. Start all nodes with a replica. If it then has no leader either, those entries are "
-                + "gone: " + context.callbacks.remedy(group.id, .acceptLoss(.log)))
+            hasNothingToAccept
+                ? "\(name) waits for a whole replica to lead it. Start all nodes with a replica, and read their logs. If "
+                    + "all of them say this, no whole replica is left: restore a backup"
+                : "\(name) has no leader, and this replica may have lost entries that the others lack. Start all nodes "
+                    + "with a replica. If it then has no leader either, those entries are gone: "
+                    + context.callbacks.remedy(group.id, .acceptLoss(.log)))
     }
 
     private func watchVoters(of group: Group) {

@@ -19,6 +19,8 @@ final class SimulatedOperator {
     /// Goes on beside the planned step, and in every phase.
     private var replacements: [Task] = []
     private var nextLook: UInt64 = 0
+    /// The nodes that have said so, by group.
+    private var withoutWholeReplica: [String: Set<NodeID>] = [:]
     private var addedCount: Int = 0
     /// Whether the operator knows that no node with a replica is away, and so may accept a loss.
     var mayAcceptLoss: Bool = false
@@ -104,8 +106,14 @@ final class SimulatedOperator {
         }
     }
 
+    /// Whether all replicas of some group have asked for a backup. That takes damage to a majority of three.
+    var needsBackup: Bool { site.plan.damagesMajority && withoutWholeReplica.values.contains { $0.count == 3 } }
+
     /// Reads a message in a node's log.
     func read(_ message: String, of server: SimulatedServer) throws {
+        if message.contains("no whole replica is left"), let name = message.split(separator: " ").first {
+            withoutWholeReplica[String(name), default: []].insert(server.id)
+        }
         guard try !giveUpReplica(namedIn: message, at: server), message.contains("has no leader"),
             let name = decide(on: "--accept-loss", in: message, at: server)
         else { return }

@@ -157,6 +157,7 @@ final class WholeClusterRun {
             return waiting.isEmpty && !health.hasDoubts
         }
         guard !waiting.isEmpty else { return true }
+        guard !keeper.needsBackup else { return false }
         let state = "\(site.describe(.keyValue)) | \(site.describe(.firstPartition))"
         story.fail("each client makes progress with a majority", "\(waiting.keys.sorted()) made none: \(state)")
         return false
@@ -172,7 +173,7 @@ final class WholeClusterRun {
             nextLook = world.now + 200 * SimulatedTime.millisecond
             return last == nil
         }
-        if !isKept { story.fail(promise, last ?? "") }
+        if !isKept, !keeper.needsBackup { story.fail(promise, last ?? "") }
         return isKept
     }
 
