@@ -105,7 +105,9 @@ struct ClusterPlan: CustomStringConvertible {
         settings.logRetainedBytes = logRetainedBytes
         settings.logRetainedForLiveBytes = logRetainedBytes * 3 / 2
         if diskBytes != nil {
-            (settings.chunkBytes, settings.windowBytes) = (64 << 10, 256 << 10)
+            // A server's window is a twentieth of its least memory.
+            settings.windowBytes = min(256 << 10, (memoryBytes ?? .max) / 8)
+            settings.chunkBytes = settings.windowBytes / 4
             settings.bytesPerSecond.value = 8 << 20
         }
         return settings

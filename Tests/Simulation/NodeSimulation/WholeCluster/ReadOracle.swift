@@ -1,9 +1,10 @@
 // Clients that count one key up, and read it with every consistency at every node. The key only grows, so each answer
 // has a least value, which follows from the answers that came before the read began.
-import Cluster
 import KeyValue
 import Raft
 import StrataNode
+
+@testable import Cluster
 
 final class ReadOracle: SimulatedLoad {
     private enum Reply {
@@ -29,8 +30,11 @@ final class ReadOracle: SimulatedLoad {
     init(_ site: ClusterSite) { (self.site, mailbox) = (site, Mailbox(site.world)) }
 
     func advance() {
-        for server in site.running where server.status?.status().disk != .enough {
-            lastFull[server.id] = site.world.now
+        for server in site.running {
+            // A disk that is nearly full may also be too small for one large entry.
+            let host = server.node.node?.host
+            let dropsEntries = host?.groups[.keyValue].map { host?.disks.lacksEntries($0) == true } ?? false
+            if dropsEntries || server.status?.status().disk != .enough { lastFull[server.id] = site.world.now }
         }
         for (reply, time) in mailbox.drain() { take(reply, at: time) }
         if let server = site.pick(site.running) {
