@@ -232,7 +232,7 @@ struct SnapshotReceiver {
             leftoversSince = now
         } else if now >= since + source.settings.checkpointLifetime {
             leftoversSince = nil
-            effects.tasks.append(.removal(of: source.store.incomingFolder, source))
+            effects.tasks.append(.removal(of: source.store.incomingFolder, source, closing: files.take()))
         }
     }
 

@@ -297,9 +297,13 @@ struct SnapshotSender {
 
 extension SnapshotTask {
     /// Removes a folder. A failure is reported and not retried.
-    static func removal(of folder: String, _ source: SnapshotSource) -> SnapshotTask {
+    /// - Parameter files: those of its files that may be open. An open file keeps its space after it is removed.
+    static func removal(of folder: String, _ source: SnapshotSource, closing files: IncomingFiles? = nil)
+        -> SnapshotTask
+    {
         let (fileSystem, group) = (source.store.fileSystem, source.group)
         return SnapshotTask(group: group) {
+            files?.close()
             do throws(FileIOError) {
                 try fileSystem.removeTree(folder)
                 return SnapshotOutcome(content: .removed(nil))
