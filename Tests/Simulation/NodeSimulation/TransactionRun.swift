@@ -182,7 +182,9 @@ final class TransactionRun {
         return switch call.target {
         case .leader(let partition): findLeader(of: partition, mayStray: mayStray)
         case .coordinator(let name): findLeader(of: coordinator(of: name), mayStray: mayStray)
-        case .anyReplica(let partition): holders(of: partition).randomElement(using: &world.random)
+        case .anyReplica(let partition):
+            holders(of: partition).filter { mayStray || $0.pausedUntil <= world.now }.randomElement(
+                using: &world.random)
         }
     }
 
