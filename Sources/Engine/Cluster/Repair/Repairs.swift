@@ -188,8 +188,8 @@ final class Repairs: HostPart {
         context.diagnostics.report(
             .damagedReplica,
             hasNothingToAccept
-                ? "\(name) waits for a whole replica to lead it. Start all nodes with a replica, and read their logs. If "
-                    + "all of them say this, no whole replica is left: restore a backup"
+                ? "\(name) waits for a whole replica to lead it. Start all nodes with a replica, and read their logs. "
+                    + "If all of them say this, no whole replica is left: restore a backup"
                 : "\(name) has no leader, and this replica may have lost entries that the others lack. Start all nodes "
                     + "with a replica. If it then has no leader either, those entries are gone: "
                     + context.callbacks.remedy(group.id, .acceptLoss(.log)))
