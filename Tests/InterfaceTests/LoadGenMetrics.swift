@@ -52,12 +52,3 @@ enum StandInBuild {
         return folder.path + "/LoadGen"
     }
 }
-
-extension TemporaryFolder {
-    /// Writes an executable shell script. A child writes it: a descriptor of this process could leak into a program
-    /// that another test starts, and Linux refuses to run a file that is open for writing.
-    func writeScript(_ name: String, _ body: String) throws {
-        try Program.output(
-            of: "/bin/bash", ["-c", #"printf '#!/bin/sh\n%s\n' "$1" >"$0" && chmod +x "$0""#, name, body], in: self)
-    }
-}

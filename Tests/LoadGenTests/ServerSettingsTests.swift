@@ -3,6 +3,7 @@ import ArgumentParser
 import Foundation
 import LabKit
 import SuiteTraits
+import TestSupport
 import Testing
 
 @testable import LabCluster
@@ -71,11 +72,11 @@ func labReport(_ line: [String], name: String? = nil, settings: [ServerSetting]?
     }
 
     @Test func aRefusalHasTheServersWords() throws {
-        let path = FileManager.default.temporaryDirectory.path + "/refusing-server-\(getpid())"
-        let script =
-            "#!/bin/sh\n[ \"$3\" = --help ] && echo config show && exit\necho 'Error: no tcmalloc' >&2; exit 1\n"
-        #expect(FileManager.default.createFile(atPath: path, contents: Data(script.utf8)) && chmod(path, 0o700) == 0)
-        defer { unlink(path) }
+        let folder = try TemporaryFolder()
+        defer { withExtendedLifetime(folder) {} }
+        try folder.writeScript(
+            "server", "[ \"$3\" = --help ] && echo config show && exit; echo 'Error: no tcmalloc' >&2; exit 1")
+        let path = folder.path + "/server"
         #expect(throws: LoadGenError.usage("the server refuses its settings: no tcmalloc")) {
             try ServerProgram(path: path).settings(["--allocator", "tcmalloc"])
         }
