@@ -83,6 +83,12 @@ func labReport(_ line: [String], name: String? = nil, settings: [ServerSetting]?
         #expect(try ServerProgram(path: "/bin/false").settings([]) == nil, "a build without `config show`")
     }
 
+    @Test(arguments: ["/dev/null", "/no/such/server"])
+    func aProgramThatCannotStartIsNoOldBuild(path: String) {
+        let error = #expect(throws: LoadGenError.self) { try ServerProgram(path: path).settings([]) }
+        #expect("\(error as Any)".contains("\(path) can't be started"))
+    }
+
     @Test func reproduceRepeatsTheSettingsInAnyEnvironment() throws {
         let line = ["run", "kv_a", "--server-options", "--config a.yaml --threads 2"]
         let report = try JSONReport.decode(JSONReport.encode(labReport(line, settings: Self.inherited)))

@@ -25,6 +25,8 @@ package struct ServerProgram: Hashable, Sendable {
     package func settings(_ arguments: [String]) throws(LoadGenError) -> [ServerSetting]? {
         guard let shown = ask(["config", "show"] + arguments) else { throw .cluster("\(path) does not answer") }
         if shown.status == 0 { return Self.settings(in: shown.text, environment: ProcessInfo.processInfo.environment) }
+        // The shell and the dynamic loader end with these statuses when they can't run a program.
+        if [126, 127].contains(shown.status) { throw .cluster("\(path) can't be started: \(shown.text)") }
         guard ask(["config", "show", "--help"])?.text.contains("config show") == true else { return nil }
         let line = shown.text.split(separator: "\n").first ?? "it ended with status \(shown.status)"
         let reason = line.trimmingPrefix(#/\S+: /#)
