@@ -405,7 +405,7 @@ let package = Package(
         tests(
             "ServerTests",
             node + [
-                "BuildInfo", "CommandOptions", "DocumentInput", "EtcdFrontEnd", "FaultyIO", "FrontEndKit",
+                "BuildInfo", "CJemalloc", "CommandOptions", "DocumentInput", "EtcdFrontEnd", "FaultyIO", "FrontEndKit",
                 "GRPCFrontEnd", "HTTPFrontEnd", "KafkaFrontEnd", "KafkaProtocol", "PeerNetworking", "PosixIO",
                 "ProcessLimits", "RESPFrontEnd", "ServerCommands", "ServerConfig", "ServerProgram", "ServerRuntime",
                 "SimulatedIO", "SteppedNodes", "StrataClient", "StrataProtocol", "Telemetry", "TestSupport",
