@@ -242,8 +242,9 @@ let package = Package(
             [
                 "AccessControl", "Base", "Broker", "BuildInfo", "CJemalloc", "CSwiftRuntime", "Cluster",
                 "ConsumerGroups", "FileIO", "FrontEndKit", "GroupService", "KeyValue", "Memory", "PeerNetworking",
-                "PosixIO", "Raft", "ReplicatedStore", "SegmentedLog", "ServerConfig", "Storage", "StrataClient",
-                "StrataNode", "StrataProtocol", "Telemetry", "UserInput", grpcTransport, lifecycle, logging, signals,
+                "PosixIO", "ProcessLimits", "Raft", "ReplicatedStore", "SegmentedLog", "ServerConfig", "Storage",
+                "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", "UserInput", grpcTransport, lifecycle,
+                logging, signals,
             ] + grpc),
         part(
             "RESPFrontEnd", in: "Server/RESP",

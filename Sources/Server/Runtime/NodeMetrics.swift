@@ -77,6 +77,7 @@ package final class NodeMetrics: Sendable {
         writeBudget(of: gate, to: &text)
         Self.writeMemory(gate.current?.store?.memory, groups: groups, to: &text)
         ProcessMetrics.write(to: &text)
+        Self.writeProcessors(to: &text)
         host.write(to: &text)
         diagnostics.write(to: &text)
         text.family("strata_evictions_total", .counter, "Idle things that this node has dropped at their bound.")
