@@ -384,10 +384,11 @@ package struct WorkloadOptions: ParsableArguments {
         return threshold
     }
 
-    private func refuseUseless(_ options: LabOptions, variesRate: Bool) throws(LoadGenError) {
+    /// The options that only some workloads can use. The refusal and the help both follow this table.
+    private func uses(_ options: LabOptions, variesRate: Bool) -> [(name: String, isGiven: Bool, isOfUse: Bool)] {
         let (hasKeys, hasTopics) = (workload.mix != nil, workload.isAboutTopics)
-        let (hasServers, isOpen) = (workload != .skiplist, rate != nil || workload.needsRate)
-        var given: [(name: String, isGiven: Bool, isOfUse: Bool)] = [
+        let hasServers = workload != .skiplist
+        return [
             ("mix", mix != nil, hasKeys), ("distribution", distribution != nil, hasKeys),
             ("keys", keys != nil, hasKeys), ("key-size", keySize != nil, hasKeys),
             ("connections", connections != nil, hasKeys || workload == .backlog), ("ttl", ttl != nil, hasKeys),
@@ -407,17 +408,26 @@ package struct WorkloadOptions: ParsableArguments {
             ("meet", meet != nil, hasServers && !variesRate),
             ("data-set", dataSet != nil, hasKeys && !variesRate),
             ("profile", profile, hasServers && !variesRate && workers == 1),
+            ("batch", batch != nil, hasTopics), ("value-size", options.valueSize != nil, hasKeys),
+            ("partitions", options.partitions != nil, hasTopics),
+            ("clients", options.clients != nil, hasKeys || hasTopics),
+            ("trials", options.trials != nil, false), ("no-failover", options.noFailover, false),
         ]
+    }
+
+    /// The names of the options that a workload has no use for.
+    package func unusedOptions(_ options: LabOptions, of workload: Workload, variesRate: Bool) -> Set<String> {
+        var asked = self
+        asked.workload = workload
+        return Set(asked.uses(options, variesRate: variesRate).filter { !$0.isOfUse }.map(\.name))
+    }
+
+    private func refuseUseless(_ options: LabOptions, variesRate: Bool) throws(LoadGenError) {
+        let (hasTopics, isOpen) = (workload.isAboutTopics, rate != nil || workload.needsRate)
         // A released search or sweep takes these with any workload.
-        if !variesRate {
-            given += [
-                ("batch", batch != nil, hasTopics), ("value-size", options.valueSize != nil, hasKeys),
-                ("partitions", options.partitions != nil, hasTopics),
-                ("clients", options.clients != nil, hasKeys || hasTopics),
-                ("trials", options.trials != nil, false), ("no-failover", options.noFailover, false),
-            ]
-        }
-        for option in given where option.isGiven && !option.isOfUse {
+        let tolerated = variesRate ? ["batch", "value-size", "partitions", "clients", "trials", "no-failover"] : []
+        for option in uses(options, variesRate: variesRate) where option.isGiven && !option.isOfUse {
+            guard !tolerated.contains(option.name) else { continue }
             var hint = option.name == "compression" ? ", or give it to the servers in --server-options" : ""
             if option.name == "keys", hasTopics { hint = ", or use --record-keys" }
             throw .usage(
