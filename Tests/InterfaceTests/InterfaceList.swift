@@ -53,15 +53,3 @@ struct InterfaceList {
         return Set(try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n").map(String.init))
     }
 }
-
-extension Program {
-    /// Runs a program to its end and returns its output. Throws unless it succeeds.
-    @discardableResult
-    static func output(of executable: String, _ arguments: [String], in folder: TemporaryFolder) throws -> String {
-        let result = try run(executable, arguments, folder: folder.path, seconds: 300)
-        guard result.status == 0 else {
-            throw TestFailure("\(executable) \(arguments) ended with \(result.status): \(result.errors.suffix(2000))")
-        }
-        return result.output
-    }
-}

@@ -116,3 +116,17 @@ public final class Program: @unchecked Sendable {
     public static var server: String { productsFolder + "/Server" }
     public static var loadGen: String { productsFolder + "/LoadGen" }
 }
+
+extension Program {
+    /// Runs a program to its end and returns its output. Throws unless it succeeds.
+    @discardableResult
+    package static func output(of executable: String, _ arguments: [String], in folder: TemporaryFolder) throws
+        -> String
+    {
+        let result = try run(executable, arguments, folder: folder.path, seconds: 300)
+        guard result.status == 0 else {
+            throw TestFailure("\(executable) \(arguments) ended with \(result.status): \(result.errors.suffix(2000))")
+        }
+        return result.output
+    }
+}
