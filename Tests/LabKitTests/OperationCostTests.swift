@@ -26,6 +26,31 @@ import Testing
         #expect(OperationCost(from: [before], to: [after], operations: 0) == nil)
     }
 
+    @Test func aFewTicksAreNotCompared() {
+        var counts = KernelCounts()
+        (counts.userSeconds, counts.kernelSeconds) = (0.002, 0.0003)
+        let cost = OperationCost(operations: 100, kernel: counts)
+        #expect(cost.comparableSeconds(\.userSeconds) == 0.002 && cost.comparableSeconds(\.kernelSeconds) == nil)
+    }
+
+    /// The server 10 has forked 11, which has forked 12. It has also started 20, which has started the observer 21.
+    @Test func aServersDescendantsCountOnceAndLoadGenDoesNot() {
+        func stat(parent: Int, own: Int, ended: Int = 0) -> String {
+            "1 (a) b) S \(parent) 1 1 0 -1 0 \(own) \(ended) 0 0 \(own) \(2 * own) \(ended) \(2 * ended) 20 0"
+        }
+        let family = ProcessFamily(
+            stats: [
+                10: stat(parent: 1, own: 9000, ended: 100), 11: stat(parent: 10, own: 200),
+                12: stat(parent: 11, own: 400, ended: 800), 20: stat(parent: 10, own: 7000),
+                21: stat(parent: 20, own: 7000), 22: stat(parent: 20, own: 7000), 30: stat(parent: 1, own: 7000),
+                31: "damaged",
+            ], observer: 21)
+        #expect(
+            family.descendants(of: 10, without: [])
+                == ProcessFamily.Usage(userSeconds: 15, kernelSeconds: 30, pageFaults: 1500, running: [11, 12]))
+        #expect([10, 11].map { family.descendants(of: $0, without: [10, 11]).userSeconds } == [1, 12])
+    }
+
     @Test func generatorsShareOneCost() {
         let parts = [OperationCost(operations: 2, cpuSeconds: 6), OperationCost(operations: 4, cpuSeconds: 3)]
         #expect(OperationCost.merged(parts) == OperationCost(operations: 6, cpuSeconds: 2))

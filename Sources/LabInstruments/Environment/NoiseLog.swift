@@ -145,7 +145,7 @@ public struct NoiseLog: Sendable {
             voidsRun: value > rule.voiding)
     }
 
-    /// User time of this process, of its reaped children, and of `processes`.
+    /// User time of this process, of its reaped children, and of `processes` with all that they forked.
     private static func userSeconds(of processes: [Int32]) -> Double {
         var total = 0.0
         for who in [RUSAGE_SELF, RUSAGE_CHILDREN] {
@@ -160,7 +160,7 @@ public struct NoiseLog: Sendable {
             let fields = String(decoding: stat, as: UTF8.self).split(separator: ")").last?.split(separator: " ") ?? []
             if fields.count > 11 { total += (Double(fields[11]) ?? 0) / ticks }
         }
-        return total
+        return ProcessFamily.descendants(of: processes).reduce(total) { $0 + $1.userSeconds }
     }
 
     /// Times a fixed computation, so that any difference comes from the CPU.

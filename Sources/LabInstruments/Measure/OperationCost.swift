@@ -122,6 +122,14 @@ extension OperationCost {
         kernel = KernelCounts { count in each { $0.kernel?[keyPath: count] } }
     }
 
+    /// The kernel splits processor time in ticks of 10 ms. Below ten of them, one tick more is a large difference.
+    private static let splitSecondsMin: Double = 0.1
+
+    /// The user or kernel time of one operation; nil if all operations together took too few ticks to compare it.
+    package func comparableSeconds(_ part: KeyPath<KernelCounts, Double?>) -> Double? {
+        kernel?[keyPath: part].flatMap { $0 * Double(operations) >= Self.splitSecondsMin ? $0 : nil }
+    }
+
     /// Combines generators that began together. Each saw the servers work for all of them, so the largest total counts
     /// once and the operations are added.
     package static func merged(_ parts: [OperationCost?]) -> OperationCost? {

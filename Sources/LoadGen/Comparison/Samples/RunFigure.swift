@@ -40,8 +40,8 @@ enum RunFigure: Equatable, Sendable {
         case .p999: return Self.milliseconds(at: 0.999, of: latency)
         case .meanLatency: return latency.map { $0.mean * 1000 }
         case .processor: return cost?.cpuSeconds.map { $0 * 1e6 }
-        case .userTime: return cost?.kernel?.userSeconds.map { $0 * 1e6 }
-        case .kernelTime: return cost?.kernel?.kernelSeconds.map { $0 * 1e6 }
+        case .userTime: return cost?.comparableSeconds(\.userSeconds).map { $0 * 1e6 }
+        case .kernelTime: return cost?.comparableSeconds(\.kernelSeconds).map { $0 * 1e6 }
         case .contextSwitches: return cost?.kernel?.contextSwitches
         case .pageFaults: return cost?.kernel?.pageFaults
         case .systemCalls: return cost?.kernel?.systemCalls

@@ -1,0 +1,85 @@
+// What the processes that a server forks have used, such as the child that rewrites Valkey's log. It only reads /proc.
+// LoadGen never counts as a server's child, even if that server started it.
+internal import Foundation
+internal import Glibc
+
+/// The processes of this machine at one moment.
+package struct ProcessFamily {
+    /// The work of a process's descendants, running or ended.
+    package struct Usage: Hashable, Sendable {
+        package var userSeconds: Double = 0
+        package var kernelSeconds: Double = 0
+        package var pageFaults: Double = 0
+        /// The descendants that nobody has waited for yet.
+        package var running: [Int32] = []
+    }
+
+    /// The fields of proc(5)'s `stat` that follow the name.
+    private let fields: [Int32: [Double]]
+    private let children: [Int32: [Int32]]
+    /// This process and its ancestors.
+    private let observers: Set<Int32>
+
+    private static let readingsMax: Int = 3
+
+    /// - Parameter stats: the text of each process's `stat`. Its name may hold any character, so fields count from the
+    ///   last `)`.
+    init(stats: [Int32: String], observer: Int32) {
+        let fields = stats.mapValues { stat in
+            (stat.utf8.split(separator: UInt8(ascii: ")")).last.map(Array.init) ?? [])
+                .split(separator: UInt8(ascii: " "), maxSplits: 15).map {
+                    Double(UInt64(String(decoding: $0, as: UTF8.self)) ?? 0)
+                }
+        }.filter { $0.value.count > 14 }
+        let parents = fields.compactMapValues { Int32(exactly: $0[1]) }
+        var (observers, next): (Set<Int32>, Int32?) = ([], observer)
+        while let pid = next, observers.insert(pid).inserted { next = parents[pid] }
+        (self.fields, self.observers) = (fields, observers)
+        children = Dictionary(grouping: parents.keys.sorted()) { parents[$0] ?? 0 }
+    }
+
+    /// The usage of each server's descendants. A descendant that is one of `servers` counts only for itself.
+    package static func descendants(of servers: [Int32]) -> [Usage] {
+        guard !servers.isEmpty else { return [] }
+        var found: [Usage] = []
+        for _ in 0..<readingsMax {
+            let all = ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap { Int32($0) }
+            let family = ProcessFamily(of: all)
+            found = servers.map { family.descendants(of: $0, without: servers) }
+            // A child that ends meanwhile moves its time to its parent, so it may be counted twice or not at all.
+            let members = servers + found.flatMap(\.running)
+            let again = ProcessFamily(of: members)
+            if members.allSatisfy({ again.fields[$0]?[13...14] == family.fields[$0]?[13...14] }) { break }
+        }
+        return found
+    }
+
+    private init(of processes: [Int32]) {
+        var stats: [Int32: String] = [:]
+        for pid in processes {
+            stats[pid] = FileManager.default.contents(atPath: "/proc/\(pid)/stat").map {
+                String(decoding: $0, as: UTF8.self)
+            }
+        }
+        self.init(stats: stats, observer: getpid())
+    }
+
+    func descendants(of server: Int32, without others: [Int32]) -> Usage {
+        let ticks = Double(max(1, sysconf(Int32(_SC_CLK_TCK))))
+        var (usage, waiting, seen) = (Usage(), [server], observers.union(others + [server]))
+        while let pid = waiting.popLast() {
+            guard let counts = fields[pid] else { continue }
+            // Linux adds the counts of a child to these fields when its parent has waited for it.
+            usage.userSeconds += counts[13] / ticks
+            usage.kernelSeconds += counts[14] / ticks
+            usage.pageFaults += counts[8] + counts[10]
+            waiting += (children[pid] ?? []).filter { seen.insert($0).inserted }
+            guard pid != server else { continue }
+            usage.userSeconds += counts[11] / ticks
+            usage.kernelSeconds += counts[12] / ticks
+            usage.pageFaults += counts[7] + counts[9]
+            usage.running.append(pid)
+        }
+        return usage
+    }
+}
