@@ -13,7 +13,9 @@ import Testing
         #expect(figures.map(\.value) == [12_140, 0.391] && figures.allSatisfy(\.met))
         #expect(figures.map(\.floor) == [0.000115, 0.00023], "one sync and two; no round trip was measured")
         let text = ConsoleReport.summary(ReportFixture.report())
-        #expect(text.contains(/Writes +12 100 +writes.s, p99 9.90 ms, 64 clients +≥ 2 960 +met +0.115 ms .1 sync/))
+        #expect(
+            text.contains(/Writes +12 100 +writes.s, p99 9.90 ms, 64 clients +≥ 2 960 +met +557 000.s .each client/))
+        #expect(text.contains("(each client waits for 1 sync: 0.115 ms)") && text.contains("0.230 ms (2 syncs)"))
         #expect(text.contains(/Ingest +– +not measured/), "\(text)")
         #expect(text.hasSuffix("\nValid: none of 6 204 331 writes read back was lost; all 2 checks passed\n"))
         let json = try JSONReport.encode(ReportFixture.report())

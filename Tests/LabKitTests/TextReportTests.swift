@@ -24,7 +24,7 @@ import Testing
         #expect(text.contains("**INVALID**: 2 of 3 checks passed"))
         #expect(text.contains("| kv_write | closed c=64 | service | 12 140 |"))
         #expect(text.contains("\n    failover kill ×2"))
-        #expect(text.hasSuffix("| odd | FAILED | a\\|b \\<c> |\n"))
+        #expect(text.contains("| odd | FAILED | a\\|b \\<c> |\n\n</details>"))
     }
 
     @Test func junitFailsOnThresholdsAndNotOnWarnings() {

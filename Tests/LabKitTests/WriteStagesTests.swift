@@ -64,6 +64,10 @@ extension WriteStages {
             #expect(text.contains(/in kv_write +0.100 \(0.1\) +1.50 \(2\) .* 0.950 +3.00\n/), "\(text)")
         }
         #expect(RunPage.render(stored).contains("<h3>kv_write: 3.00 ms</h3>"))
+        // A server that is stopped times nothing, so the rest is not known to be another's fault.
+        for text in [RunPage.render(stored), ConsoleReport.brief(stored)] {
+            #expect(text.contains("a server that is busy or stopped") && !text.contains("outside the servers"))
+        }
         #expect(PrometheusReport.render(stored).contains(/_stage_mean_seconds\{.*stage="log"\} 0.0015\n/))
     }
 }

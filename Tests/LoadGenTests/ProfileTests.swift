@@ -38,6 +38,7 @@ import Testing
         #expect(
             page.contains(#/width: 75.00%[^>]*><[^>]*main: 75.0 %.*width: 100.00%.*width: 33.33%.*copy&lt;a,b&gt;/#))
         #expect(!page.contains("copy<"))
+        #expect(page.ranges(of: "name=\"zoom\"").count == 5, "each function and the whole can be zoomed to")
     }
 
     @Test(arguments: [

@@ -47,8 +47,12 @@ package struct WriteStages: Codable, Hashable, Sendable {
     package static let names: [(stage: String, place: String)] = [
         ("queue", "in the queue before the log"), ("log", "in the log's write and sync"),
         ("replication", "in replication"), ("apply", "in apply"), ("forward", "on the way to the leader and back"),
-        ("answer", "in the answer"), ("outside", "outside the servers"),
+        ("answer", "in the answer"), (untimed, "in no timed stage"),
     ]
+    /// The stage that is the rest of the client's time. No server measures it, so it does not tell who was slow.
+    package static let untimed: String = "outside"
+    package static let untimedPlaces: String =
+        "in the client, in the network, or waiting for a server that is busy or stopped"
 
     /// The writes of keys, or the batches of records, that the leaders counted.
     package var writes: UInt64
@@ -84,7 +88,7 @@ package struct WriteStages: Codable, Hashable, Sendable {
             )
         }
         guard let clientSeconds else { return }
-        parts.append(Part(stage: "outside", meanSeconds: max(0, clientSeconds - totalSeconds)))
+        parts.append(Part(stage: Self.untimed, meanSeconds: max(0, clientSeconds - totalSeconds)))
     }
 
     /// A warning if the servers' stages are longer than the client's whole time, as when they count other writes too.

@@ -113,6 +113,18 @@ public enum Page {
         return "<figure>\(heading)\(drawing.inline)<figcaption>\(escaped(caption))</figcaption></figure>\n"
     }
 
+    /// A part of a page that opens with a click on its plain text `title`; empty if `html` is.
+    package static func folded(_ title: String, _ html: String, isOpen: Bool = false) -> String {
+        guard !html.isEmpty else { return "" }
+        return "<details class=\"section\"\(isOpen ? " open" : "")><summary><h2>\(escaped(title))</h2></summary>\n"
+            + html + "</details>\n"
+    }
+
+    /// A paragraph for each plain text.
+    package static func paragraphs(_ texts: [String], style: String? = nil) -> String {
+        texts.map { "<p\(style.map { " class=\"\($0)\"" } ?? "")>\(escaped($0))</p>\n" }.joined()
+    }
+
     private static let layout = """
         body { background: var(--paper); color: var(--ink); font: 15px/1.5 system-ui, sans-serif; margin: 1.5em auto;
           max-width: 72em; padding: 0 1em; overflow-wrap: break-word; }
@@ -121,6 +133,10 @@ public enum Page {
         p { color: var(--faint); max-width: 60em; margin: .4em 0; } code { font-size: .9em; }
         .summary { color: var(--ink); font-size: 1.15em; }
         .verdict.conclusion { border-color: var(--c1); font-size: 1.1em; }
+        .answer { color: var(--ink); font-size: 1.3em; font-weight: 600; line-height: 1.35; margin: .5em 0; }
+        .section { border-top: 1px solid var(--rule); padding: .45em 0; } .section[open] { padding-bottom: 1.2em; }
+        .section > summary h2 { display: inline; font-size: 1em; color: var(--ink); }
+        @media print { .section::details-content { content-visibility: visible; } }
         h3 { font-size: 1em; margin: 0 0 .3em; }
         .headline { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 15em), 1fr)); gap: .8em;
           margin: 1em 0; } .headline section { border: 1px solid var(--rule); border-radius: .4em; padding: .7em .9em;

@@ -44,7 +44,9 @@ public enum ConsoleReport {
 
     /// Returns the whole closing text, followed by the paths in `files`.
     public static func render(_ report: RunReport, files: [String]) -> String {
-        var text = summary(report) + "\n" + verdict(report) + "\n" + surroundings(report) + "\n\n"
+        var text = RunAnswer(report).lines.map { "\n" + $0.printable }.joined()
+        text +=
+            (text.isEmpty ? "" : "\n") + summary(report) + "\n" + verdict(report) + "\n" + surroundings(report) + "\n\n"
         text += scenarios(report) + details(report)
         text += "\n" + caveats(report)
         if !files.isEmpty {

@@ -79,6 +79,8 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
     /// For people: how the value was measured, and what the floor consists of.
     private(set) var note: String = ""
     private var floorNote: String = ""
+    /// For writes, whose floor is the time of one: how many are under way at once.
+    private var clients: Int?
 
     private enum CodingKeys: String, CodingKey {
         case figure, value, unit, target, met, p99Seconds, randomValue, pacedP99Seconds, stallSeconds, floor, floorUnit
@@ -150,6 +152,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
             figure.stallSeconds.map { "longest stall " + milliseconds($0) }, result.clientsText, result.frontEnd,
         ]
         figure.note = parts.compactMap(\.self).joined(separator: ", ")
+        figure.clients = result.clients
         figure.setFloor(syncs: 1, roundTrips: report.nodes > 1 ? 2 : 1, report)
         return figure
     }
@@ -205,9 +208,13 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         unit == .seconds ? "< " + Self.milliseconds(target) : "≥ " + NumberText.threeDigits(target)
     }
 
-    /// `0.160 ms (1 sync + 2 round trips)`.
+    /// In the unit of the value: `0.320 ms (2 syncs)`, `400 000/s (each client waits for 1 sync: 0.160 ms)`.
     var floorText: String? {
         guard let floor else { return nil }
+        if let clients {
+            return "\(NumberText.threeDigits(Double(clients) / floor))/s "
+                + "(each client waits for \(floorNote): \(Self.milliseconds(floor)))"
+        }
         return (floorUnit == .seconds ? Self.milliseconds(floor) : NumberText.threeDigits(floor) + "/s")
             + " (\(floorNote))"
     }

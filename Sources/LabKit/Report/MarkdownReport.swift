@@ -1,28 +1,34 @@
-// report.md: a run for a pull request or the summary of a CI job. It says what the closing text says, verdict first,
-// and lists all checks.
+// report.md: a run for a pull request or the summary of a CI job. It says what the closing text says, answer first,
+// and folds the tables away.
 
 /// Rendering of report.md.
 public enum MarkdownReport {
     /// Returns the run as GitHub's Markdown.
     public static func render(_ report: RunReport) -> String {
-        var text = "# \(escaped(report.run))\n\n**\(ConsoleReport.word(for: report))**: "
+        let answer = RunAnswer(report)
+        var text = "# \(escaped(answer.title)) · \(escaped(report.run))\n\n"
+        text += answer.lines.map { escaped($0) + "\n\n" }.joined() + "**\(ConsoleReport.word(for: report))**: "
         text += "\(report.checks.count(where: \.passed)) of \(report.checks.count) checks passed\n\n"
         if !report.headline.isEmpty { text += block(ConsoleReport.summary(report)) }
         if let failure = report.failure { text += block(failure) }
         text += list(ConsoleReport.surroundings(report))
         if !report.scenarios.isEmpty {
-            text += "## Results\n\n"
             let results = ScenarioTable.rows(report).map(\.result)
-            text += table(ScenarioTable.columns, results.map(ScenarioTable.cells), ScenarioTable.numbers)
+            let rows = table(ScenarioTable.columns, results.map(ScenarioTable.cells), ScenarioTable.numbers)
             let titles = results.map { "\($0.scenario): \($0.caption)\n" }.joined()
-            text += "\n" + list(titles + ConsoleReport.caveats(report))
+            text += folded("Results", rows + "\n" + list(titles + ConsoleReport.caveats(report)))
         }
         let details = ConsoleReport.details(report)
-        if !details.isEmpty { text += "## Details\n\n" + block(details) }
+        if !details.isEmpty { text += folded("Details", block(details)) }
         let checks = report.checks.map { check in
             [check.check, check.passed ? "passed" : check.isFailure ? "FAILED" : "warning", check.detail]
         }
-        return text + "## Checks\n\n" + table(["check", "result", "detail"], checks, [])
+        return text + folded("Checks", table(["check", "result", "detail"], checks, []))
+    }
+
+    /// A part that opens with a click. `title` is not escaped, so it must not be a user's text.
+    package static func folded(_ title: String, _ markdown: String) -> String {
+        "<details><summary>\(title)</summary>\n\n\(markdown)\n</details>\n\n"
     }
 
     private static func table(_ columns: [String], _ rows: [[String]], _ rightAligned: Set<Int>) -> String {

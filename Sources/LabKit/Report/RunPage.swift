@@ -1,38 +1,58 @@
-// report.html: a run for people. The headline figures and the verdict come first; then the faults, all numbers, the
-// course of each scenario, and where all this was measured. A figure is drawn from run.json alone.
+// report.html: a run for people. The first screen has the workload, the answer and the verdict. All else is in sections
+// that fold away. A figure is drawn from run.json alone.
 import Base
 
 /// Rendering of report.html.
 public enum RunPage {
     /// Returns the run as a self-contained HTML page.
     public static func render(_ report: RunReport) -> String {
-        var text = "<h1>\(Page.escaped(report.name ?? report.suite)) · \(Page.escaped(report.started.day))</h1>\n"
+        let title = "\(RunAnswer(report).title) · \(report.started.day)"
+        let body = "<h1>\(Page.escaped(title))</h1>\n" + firstScreen(report) + sections(report)
+        return Page.html(title: "\(title): \(word(report))", body: body)
+    }
+
+    private static func firstScreen(_ report: RunReport) -> String {
+        let answer = RunAnswer(report)
+        var text = Page.paragraphs([answer.sentence].compactMap(\.self), style: "answer")
+        text += Page.paragraphs([answer.workload].compactMap(\.self))
         text += headline(report) + verdict(report)
-        text += "<p>\(Page.escaped(machine(report)))</p>\n"
-        text += faults(report)
-        if !report.scenarios.isEmpty { text += "<h2>Results</h2>\n" + scenarios(report) }
-        text += figures([RunFigures.latencies(report), RunFigures.curve(report)].compactMap(\.self))
-        if let curve = report.curve, !curve.points.isEmpty { text += points(curve, isSearch: report.isSearch) }
-        text += stages(report)
-        if let profile = report.profile { text += FlameGraph.section(profile) }
-        let course = RunFigures.scenarios(report)
-        if !course.isEmpty {
-            text += "<h2>Over time</h2>\n<p>Each figure is one scenario, warm-up included: operations per second, and "
-            text += "all latencies of each interval (the darker, the larger its share). Orange bands: a fault was on. "
-            text += "Orange dots: operations failed.</p>\n" + figures(course)
+        return text + Page.paragraphs([machine(report)])
+    }
+
+    /// Only the section that shows the answer is open. For a suite, the headline figures do that.
+    private static func sections(_ report: RunReport) -> String {
+        let hasOtherAnswer = report.isSuite || report.failover != nil || report.curve != nil
+        var text = Page.folded("Failover", failover(report), isOpen: !report.isSuite)
+        text += Page.folded("Without an answer under chaos", chaos(report), isOpen: true)
+        if let curve = report.curve, !curve.points.isEmpty {
+            let chart = figures([RunFigures.curve(report)].compactMap(\.self))
+            text += Page.folded("Each rate", chart + points(curve, isSearch: report.isSearch), isOpen: true)
         }
-        if let processes = RunFigures.processes(report) { text += "<h2>Resources</h2>\n" + figures([processes]) }
-        text += "<h2>Checks</h2>\n" + readBack(report) + checks(report)
-        text += "<h2>Environment</h2>\n" + environment(report)
-        return Page.html(title: "\(report.run): \(word(report))", body: text)
+        if !report.scenarios.isEmpty {
+            let chart = figures([RunFigures.latencies(report)].compactMap(\.self))
+            text += Page.folded("Results", scenarios(report) + chart, isOpen: !hasOtherAnswer)
+        }
+        text += Page.folded("Where one write's time goes", stages(report))
+        text += Page.folded("Where the processor time goes", report.profile.map(FlameGraph.section) ?? "")
+        text += Page.folded("Over time", course(report))
+        text += Page.folded("Resources", figures([RunFigures.processes(report)].compactMap(\.self)))
+        text += Page.folded("Checks", readBack(report) + checks(report))
+        return text + Page.folded("Environment", environment(report))
+    }
+
+    private static func course(_ report: RunReport) -> String {
+        let charts = RunFigures.scenarios(report)
+        guard !charts.isEmpty else { return "" }
+        return "<p>Each figure is one scenario, warm-up included: operations per second, and all latencies of each "
+            + "interval (the darker, the larger its share). Orange bands: a fault was on. Orange dots: operations "
+            + "failed.</p>\n" + figures(charts)
     }
 
     private static func stages(_ report: RunReport) -> String {
         let bars = StageFigure.all(of: report.scenarios).map(\.figure)
         guard !bars.isEmpty else { return "" }
-        return "<h2>Where one write's time goes</h2>\n<p>A write is one key, or one batch of records. The servers time "
-            + "their stages. The rest of the client's time is outside: in the client, the network and the sockets' "
-            + "buffers.</p>\n" + figures(bars)
+        return "<p>A write is one key, or one batch of records. The servers time their stages. The rest of the "
+            + "client's time is in no timed stage: \(WriteStages.untimedPlaces).</p>\n" + figures(bars)
     }
 
     static func figures(_ figures: [RunFigure]) -> String {
@@ -66,7 +86,7 @@ public enum RunPage {
                 text += outcome(figure.met ? "met" : "missed", style, isBad: !figure.met) + "</span></p>"
             }
             if let floor = first.floorText {
-                let limit = first.floorUnit == .seconds ? "Least time" : "Upper limit"
+                let limit = first.figure == .failover ? "Least time" : "Upper limit"
                 text += "<p class=\"floor\">\(limit) on this machine: \(Page.escaped(floor))</p>"
             }
             return text + "</section>\n"
@@ -164,26 +184,24 @@ public enum RunPage {
             return [point.offeredPerSecond, point.achievedPerSecond].map(NumberText.rate) + quantiles
                 + [NumberText.grouped(point.counts.error &+ point.counts.unknown), result]
         }
-        return "<h2>Each rate</h2>\n<p>Response times under the objective \(Page.escaped(curve.objective)).</p>\n"
+        return "<p>Response times under the objective \(Page.escaped(curve.objective)).</p>\n"
             + Page.table(columns, rows)
     }
 
-    private static func faults(_ report: RunReport) -> String {
-        var text = ""
-        if let failover = report.failover {
-            let gaps = failover.gaps
-            text += "<h2>Failover</h2>\n"
-            text +=
-                "<p>Time without an acknowledged write, \(failover.trials.count) × \(Page.escaped(failover.fault)): "
-            text += "median \(NumberText.milliseconds(gaps.median)) ms, "
-            text += "longest \(NumberText.milliseconds(gaps.maximum)) ms."
-            if let wait = report.longestFailoverWaitSeconds {
-                text += " The longest wait of one write was \(NumberText.milliseconds(wait)) ms."
-            }
-            text += "</p>\n"
-            text += figures([RunFigures.gap(report), RunFigures.failover(report)].compactMap(\.self))
+    private static func failover(_ report: RunReport) -> String {
+        guard let failover = report.failover else { return "" }
+        let gaps = failover.gaps
+        var text = "<p>Time without an acknowledged write, \(failover.trials.count) × \(Page.escaped(failover.fault)): "
+        text += "median \(NumberText.milliseconds(gaps.median)) ms, "
+        text += "longest \(NumberText.milliseconds(gaps.maximum)) ms."
+        if let wait = report.longestFailoverWaitSeconds {
+            text += " The longest wait of one write was \(NumberText.milliseconds(wait)) ms."
         }
-        guard let kinds = report.chaos?.unavailability, !kinds.isEmpty else { return text }
+        return text + "</p>\n" + figures([RunFigures.gap(report), RunFigures.failover(report)].compactMap(\.self))
+    }
+
+    private static func chaos(_ report: RunReport) -> String {
+        guard let kinds = report.chaos?.unavailability, !kinds.isEmpty else { return "" }
         let columns = [
             Page.Column("fault", isText: true), Page.Column("of", isText: true), Page.Column("times"),
             Page.Column("p50 s", isExtra: true), Page.Column("max s"), Page.Column("bound s"),
@@ -196,7 +214,7 @@ public enum RunPage {
                 NumberText.fixed(kind.boundSeconds, 2),
             ]
         }
-        return text + "<h2>Without an answer under chaos</h2>\n" + Page.table(columns, rows)
+        return Page.table(columns, rows)
     }
 
     private static func checks(_ report: RunReport) -> String {

@@ -1,5 +1,5 @@
-// A comparison as one HTML file that loads nothing from elsewhere: the conclusion, then each row's samples and its
-// interval. It is light or dark, and readable on paper and on a phone.
+// A comparison as one HTML file that loads nothing from elsewhere. The first screen has the answer, and all else folds
+// away. It is light or dark, and readable on paper and on a phone.
 import Foundation
 import LabKit
 
@@ -14,7 +14,7 @@ package enum ComparisonPage {
         .pair .unclear, .pair .none { color: var(--faint); } .pair .reason { grid-column: 2 / -1; color: var(--faint); }
         .medians { font-size: 13px; font-variant-numeric: tabular-nums; }
         .medians div { display: flex; gap: .4em; } .medians span:last-child { margin-left: auto; white-space: nowrap; }
-        .medians span { min-width: 0; } svg .sample { fill-opacity: .55; stroke: none; } details { margin: .6em 0; }
+        .medians span { min-width: 0; } svg .sample { fill-opacity: .55; stroke: none; }
         @media (max-width: 50em) { .pair { grid-template-columns: 1fr 1fr; }
           .pair > :nth-child(-n+2), .pair .reason { grid-column: 1 / -1; }
           .pair.heads > :nth-child(-n+2) { display: none; } .pair.detail > :first-child { padding-left: 0; } }
@@ -24,35 +24,40 @@ package enum ComparisonPage {
 
     package static func render(_ result: ComparisonReport) -> String {
         let title = result.rows.isEmpty ? "Compared: \(result.kind.rawValue)" : "Compared: \(result.sidesText)"
-        var text = style + "<h1>\(Page.escaped(title))</h1>\n"
-        text += "<div class=\"verdict \(result.isValid ? "conclusion" : "bad")\">"
+        let body = style + "<h1>\(Page.escaped(title))</h1>\n" + firstScreen(result) + sections(result)
+        return Page.html(title: title, body: body)
+    }
+
+    private static func firstScreen(_ result: ComparisonReport) -> String {
+        var text = "<div class=\"verdict \(result.isValid ? "conclusion" : "bad")\">"
         text += "\(Page.escaped(result.conclusion))</div>\n"
-        text += paragraphs([RegressionGate(result)?.summary].compactMap(\.self) + ComparisonText.remarks(result))
-        text += paragraphs(result.loadAdvice.map(\.text)) + samples(result)
-        if result.kind == .matrix { text += matrix(result.rows) }
+        text += Page.paragraphs([RegressionGate(result)?.summary].compactMap(\.self) + ComparisonText.remarks(result))
+        return text + Page.paragraphs(result.failures.map { "Not measured: \($0)" } + result.notes)
+    }
+
+    private static func sections(_ result: ComparisonReport) -> String {
+        var text = result.kind == .matrix ? matrix(result.rows) : ""
+        text += Page.folded("Each load in detail", Page.paragraphs(result.loadAdvice.map(\.text)))
+        text += Page.folded("Each row and each run", samples(result))
         if let differences = result.profileDifferences, !differences.isEmpty {
-            text += "<h2>\(ProfileDifference.heading)</h2>\n" + paragraphs([ProfileDifference.explanation])
             let columns = [Page.Column("change")] + ["function", "µs"].map { Page.Column($0, isText: true) }
-            text += Page.table(columns, differences.map { $0.cells.map(Page.escaped) })
+            let table = Page.table(columns, differences.map { $0.cells.map(Page.escaped) })
+            text += Page.folded(ProfileDifference.heading, Page.paragraphs([ProfileDifference.explanation]) + table)
         }
-        text += paragraphs(result.failures.map { "Not measured: \($0)" } + result.notes)
-        text += "<h2>What was run</h2>\n" + paragraphs([ComparisonText.surroundings(result)])
-        if let command = ComparisonText.command(result) { text += "<p><code>\(Page.escaped(command))</code></p>\n" }
-        text += paragraphs((result.loads ?? []).map { "\($0.name): LoadGen \($0.command)" }) + settings(result)
-        if !result.rows.isEmpty { text += folded("All figures", figures(result)) }
+        text += Page.folded("What was run", origin(result))
+        if !result.rows.isEmpty { text += Page.folded("All figures", figures(result)) }
         if let checks = result.checks, !checks.isEmpty {
-            text += folded("Checks", table(checks), isOpen: !result.isValid)
+            text += Page.folded("Checks", table(checks), isOpen: !result.isValid)
         }
-        if result.isInterleaved { text += folded("Method", paragraphs(ComparisonText.method(result))) }
-        return Page.html(title: title, body: text)
+        if result.isInterleaved { text += Page.folded("Method", Page.paragraphs(ComparisonText.method(result))) }
+        return text
     }
 
-    private static func paragraphs(_ texts: [String]) -> String {
-        texts.map { "<p>\(Page.escaped($0))</p>\n" }.joined()
-    }
-
-    private static func folded(_ title: String, _ html: String, isOpen: Bool = false) -> String {
-        "<details\(isOpen ? " open" : "")><summary>\(title)</summary>\n\(html)</details>\n"
+    private static func origin(_ result: ComparisonReport) -> String {
+        var text = Page.paragraphs([ComparisonText.surroundings(result)])
+        if let command = ComparisonText.command(result) { text += "<p><code>\(Page.escaped(command))</code></p>\n" }
+        return text + Page.paragraphs((result.loads ?? []).map { "\($0.name): LoadGen \($0.command)" })
+            + settings(result)
     }
 
     private static func samples(_ result: ComparisonReport) -> String {
@@ -92,7 +97,8 @@ package enum ComparisonPage {
                 names.map { name in ([name] + sides.map { $0.settings[name] ?? "–" }).map(Page.escaped) })
         }
         let others = Set(sides.flatMap(\.settings.keys)).subtracting(notable).sorted()
-        return (notable.isEmpty ? "" : table(notable)) + (others.isEmpty ? "" : folded("Other settings", table(others)))
+        return (notable.isEmpty ? "" : table(notable))
+            + (others.isEmpty ? "" : Page.folded("Other settings", table(others)))
     }
 
     private static func table(_ checks: [Check]) -> String {
@@ -136,7 +142,7 @@ package enum ComparisonPage {
                         + "\(NumberText.fixed(row.ratio, 2)) \(Page.escaped(row.word))</span>"
                 }
         }
-        return "<h2>Ratios to \(Page.escaped(baseline))</h2>\n"
-            + Page.table([Page.Column("row", isText: true)] + grid.sides.map { Page.Column($0) }, cells)
+        let table = Page.table([Page.Column("row", isText: true)] + grid.sides.map { Page.Column($0) }, cells)
+        return Page.folded("Ratios to \(baseline)", table, isOpen: true)
     }
 }

@@ -110,7 +110,7 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
         #expect(page.contains("&lt;io1&gt;") && page.contains("LoadGen compare --side '--io &lt;x&gt;'"))
         #expect(!page.contains("<x>") && !page.contains("a|<b>"))
         #expect(!page.contains("http"), "a page loads nothing from elsewhere")
-        #expect(page.contains(#/class="verdict conclusion"(?s:.*)does not touch(?s:.*)<summary>Method/#))
+        #expect(page.contains(#/class="verdict conclusion"(?s:.*)does not touch(?s:.*)<h2>Method/#))
         #expect(markdown.contains(#/\| skip list .* does not touch the skip list *\|\n\| a\\\|\\<b> /#))
         #expect(markdown.split(separator: "\n").allSatisfy { $0.hasPrefix("    ") || !$0.contains(#/[^\\]</#) })
         #expect(markdown.hasSuffix(MarkdownReport.escaped(result.conclusion) + "\n"))

@@ -73,5 +73,7 @@ struct StageFigure {
         }
         return "\nWhere one write's time goes: mean ms (and within how many ms 99 % pass the stage)\n"
             + table.lines.map { $0 + "\n" }.joined()
+            + (names.contains(WriteStages.untimed)
+                ? "The untimed rest, outside, is \(WriteStages.untimedPlaces).\n" : "")
     }
 }

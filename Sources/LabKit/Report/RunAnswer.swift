@@ -1,0 +1,73 @@
+// What a run measured and what it found, in the plain words with which every form of its report begins. No line begins
+// with a scenario's name, because scripts look for its row that way.
+
+struct RunAnswer {
+    private let report: RunReport
+
+    init(_ report: RunReport) { self.report = report }
+
+    /// `ycsb-a`, `kv_write`, `search of kv_write`, `main suite`.
+    var title: String {
+        if let name = report.name { return name }
+        if report.isSuite { return "\(report.suite) suite" }
+        if let curve = report.curve { return "\(report.suite) of \(curve.workload)" }
+        return report.suite == "run" ? report.scenarios.first?.scenario ?? report.suite : report.suite
+    }
+
+    /// The scenario that stands for the run; nil if it has several of equal rank.
+    private var main: ScenarioResult? {
+        let whole = ScenarioTable.rows(report).filter { !$0.isPart }.map(\.result)
+        let isOneLoad = whole.count == 1 || report.suite == "run" && whole.first?.loop != .inProcess
+        return isOneLoad && !report.isSuite ? whole.first : nil
+    }
+
+    /// Describes the load; nil for a run of several.
+    var workload: String? { main.map { "Workload \($0.scenario): \($0.caption)." } }
+
+    /// Nil for a suite, whose answer is its headline figures, and for a run that measured nothing.
+    var sentence: String? {
+        guard !report.isSuite, let found = curve ?? failover ?? chaos ?? main.map(Self.rate) else { return nil }
+        return report.valid ? found : "These figures are not valid. " + found
+    }
+
+    var lines: [String] { [sentence, workload].compactMap(\.self) }
+
+    private var curve: String? {
+        guard let curve = report.curve, !curve.points.isEmpty else { return nil }
+        guard let point = curve.answer(isSearch: report.isSearch) else {
+            return "No rate was found that keeps \(curve.objective)."
+        }
+        let rate = "\(NumberText.threeDigits(point.offeredPerSecond)) operations a second"
+        guard curve.sustained == nil else { return "The servers keep \(curve.objective) at up to \(rate)." }
+        return curve.points.contains { $0.offeredPerSecond > point.offeredPerSecond }
+            ? "Offer up to \(rate): higher rates miss \(curve.objective), or add more latency than throughput."
+            : "The servers keep \(curve.objective) at \(rate), the highest rate that was tried."
+    }
+
+    private var failover: String? {
+        guard let result = report.failover, !result.trials.isEmpty else { return nil }
+        let (median, longest) = (result.gaps.median, result.gaps.maximum)
+        return "In \(NumberText.counted(result.trials.count, "trial")) of the fault “\(result.fault)”, writes stopped "
+            + "for a median of \(NumberText.milliseconds(median)) ms. The longest stop was "
+            + "\(result.isCensored ? "at least " : "")\(NumberText.milliseconds(longest)) ms."
+    }
+
+    private var chaos: String? {
+        guard let result = report.chaos else { return nil }
+        let longest = (result.unavailability ?? []).map(\.maxSeconds).max()
+        return "The cluster went through \(NumberText.counted(result.events.count, "fault"))."
+            + (longest.map { " The longest stop of writes that counts was \(NumberText.fixed($0, 2)) s." } ?? "")
+    }
+
+    private static func rate(of result: ScenarioResult) -> String {
+        let rate = NumberText.threeDigits(result.operationsPerSecond)
+        var text =
+            result.offeredPerSecond.map { "Of \(NumberText.threeDigits($0)) operations a second, \(rate) were done" }
+            ?? "With \(result.clientsText), \(rate) operations a second were done"
+        if let p99 = (result.response ?? result.service)?.value(at: 0.99) {
+            text += ", and 99 % of the answers came within \(NumberText.milliseconds(p99)) ms"
+        }
+        let failed = result.counts.error &+ result.counts.unknown
+        return text + (failed > 0 ? ". \(NumberText.grouped(failed)) failed or had an unknown outcome." : ".")
+    }
+}
