@@ -323,8 +323,8 @@ let package = Package(
         part(
             "LabScenarios", in: "LoadGen/Scenarios",
             [
-                "Base", "CommandOptions", "LabCluster", "LabKit", "LoadCore", "Memory", "Records", "Storage",
-                "StrataClient", "StrataProtocol", "UserInput", arguments, http1, protobuf,
+                "Base", "CommandOptions", "LabCluster", "LabKit", "LoadCore", "Memory", "ProcessLimits", "Records",
+                "Storage", "StrataClient", "StrataProtocol", "UserInput", arguments, http1, protobuf,
             ] + nio + httpClient),
         part(
             "LabComparison", in: "LoadGen/Comparison",

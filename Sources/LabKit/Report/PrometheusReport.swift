@@ -17,6 +17,7 @@ public enum PrometheusReport {
         latencies(report, identity, &text)
         costs(report, identity, &text)
         stages(report, identity, &text)
+        bottlenecks(report, identity, &text)
         if let failover = report.failover {
             self.failover(failover, identity, &text)
         }
@@ -191,6 +192,21 @@ public enum PrometheusReport {
         }
         gauge("loadgen_write_stage_mean_seconds", "Mean time of one write in a stage.", \.meanSeconds)
         gauge("loadgen_write_stage_p99_bound_seconds", "99 % of the writes pass a stage within it.", \.p99BoundSeconds)
+    }
+
+    private static func bottlenecks(_ report: RunReport, _ identity: Labels, _ text: inout PrometheusText) {
+        for result in report.scenarios {
+            for use in result.bottleneck?.uses ?? [] {
+                text.family("loadgen_busy_ratio", .gauge, "The share of the window for which a resource was busy.")
+                text.sample(
+                    "loadgen_busy_ratio", labels(result, identity) + [("resource", use.resource.rawValue)], use.busy)
+            }
+        }
+        for result in report.scenarios {
+            guard let limit = result.bottleneck?.limit else { continue }
+            text.family("loadgen_limit_info", .gauge, "The resource that limited a scenario; always 1.")
+            text.sample("loadgen_limit_info", labels(result, identity) + [("resource", limit.rawValue)], 1)
+        }
     }
 
     private static func failover(_ result: FailoverResult, _ identity: Labels, _ text: inout PrometheusText) {

@@ -243,6 +243,8 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
     package var reads: ReadCounts?
     /// Where the time of one write went; nil without writes, and for servers that don't tell.
     package var stages: WriteStages?
+    /// What limited the load; of a search or a sweep, at the lowest rate that failed. Nil for a very short window.
+    package var bottleneck: Bottleneck?
     /// The resident memory that one full memtable added to the process; only in `skiplist_free`.
     package var residentBytes: UInt64?
 

@@ -26,12 +26,15 @@ extension Suite {
         var rows: [Double: [ScenarioResult]] = [:]
         var firstError: String?
         var clientChecks: [Double: Check] = [:]
+        var bottlenecks: [Double: Bottleneck] = [:]
         try measureRates(rates) { rate, seconds throws(LoadGenError) in
+            meter.beginWindow(warmupSeconds: plan.warmupSeconds)
             let result = try load.run(rate: rate, seconds: seconds, live: live)
             firstError = firstError ?? result.firstError
             clientChecks[rate] = result.clientCheck(rate: rate)
             let row = "\(name)_\(rates.isSearch ? "sustained" : "knee")"
             rows[rate] = load.rows(result, named: row, of: workload, rate: rate)
+            bottlenecks[rate] = rows[rate]?.first.flatMap { meter.endWindow(clients: $0.clients) }
             if result.unconnected > 0, !report.checks.contains(where: { $0.check == "\(name)_connections" }) {
                 record.checkConnections(name, result)
             }
@@ -40,7 +43,9 @@ extension Suite {
         if let firstError { progress.say("the first error: \(firstError)") }
         // The lowest rate that failed bounds the answer. Far higher ones are beyond the server anyway.
         let last = Dictionary((report.curve?.points ?? []).map { ($0.offeredPerSecond, $0.isSustained) }) { $1 }
-        if let rate = last.filter({ !$0.value }).keys.min(), var check = clientChecks[rate] {
+        let failed = last.filter { !$0.value }.keys.min()
+        for rate in rows.keys { rows[rate]?[0].bottleneck = failed.flatMap { bottlenecks[$0] } }
+        if let rate = failed, var check = clientChecks[rate] {
             check.detail = "at \(NumberText.rate(rate))/s, \(check.detail)"
             record.add(check)
         }

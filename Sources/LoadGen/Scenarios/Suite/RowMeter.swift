@@ -1,4 +1,4 @@
-// Measures the servers while the load of one row runs: their costs, the stages of their writes, and their profile.
+// Measures the servers while the load of one row runs: their costs, their limit, their writes and their profile.
 import LabCluster
 import LabKit
 import LoadCore
@@ -8,14 +8,17 @@ final class RowMeter {
     private let record: RunRecord
     private var costs: CostMeter
     /// This and the profiler run from the beginning of a load until its row is added.
-    private var stages: StageMeter?
+    private var window: WindowMeter?
     private var profiler: Profiler?
+    private var written: WrittenKind?
 
     /// A time without any answer is a warning if it is longer than this share of the window, and than this.
     private static let stallShareMax: Double = 0.1
     private static let stallSecondsMin: Double = 0.2
     /// More misses than this share of the reads are a warning.
     private static let missedShareMax: Double = 0.1
+    /// Random arrivals stray from their rate by a few per cent in a short window.
+    private static let keptRateShare: Double = 0.95
 
     init(_ target: Target, record: RunRecord) {
         (self.target, self.record) = (target, record)
@@ -26,8 +29,19 @@ final class RowMeter {
     /// - Parameter kind: nil for a load whose writes are not timed by stage.
     func begin(_ live: LiveCounters, writing kind: WrittenKind? = nil, warmupSeconds: Double = 0) {
         costs.begin(live)
-        guard let kind, target.foreign == nil else { return }
-        stages = StageMeter(kind: kind, probes: target.probes, warmupSeconds: warmupSeconds)
+        written = kind
+        beginWindow(warmupSeconds: warmupSeconds)
+    }
+
+    /// Starts the next window of a load that has several.
+    func beginWindow(warmupSeconds: Double) {
+        _ = window.take()?.finish()
+        window = WindowMeter(probes: target.foreign == nil ? target.probes : [], warmupSeconds: warmupSeconds)
+    }
+
+    /// Ends such a window, and returns what would limit a higher rate.
+    func endWindow(clients: Int) -> Bottleneck? {
+        window.take()?.finish()?.bottleneck(clients: clients, keptRate: false)
     }
 
     /// Samples the servers until the next row is added. Without perf or the permission, the run goes on and warns.
@@ -45,8 +59,11 @@ final class RowMeter {
     func add(_ result: ScenarioResult, firstError: String? = nil, writeSeconds: Double? = nil) {
         var result = result
         result.generatorSecondsPerOperation = costs.generatorSecondsPerOperation
+        let reading = window.take()?.finish()
         result.cost = costs.lap()
-        result.stages = stages.take()?.finish(clientSeconds: writeSeconds)
+        result.stages = written.flatMap { reading?.stages(of: $0, clientSeconds: writeSeconds) }
+        let keptRate = result.offeredPerSecond.map { result.operationsPerSecond >= Self.keptRateShare * $0 }
+        result.bottleneck = reading?.bottleneck(clients: result.clients, keptRate: keptRate ?? false)
         record.add(rows: [result])
         record.checkOutcomes(result, firstError)
         record.add(result.stages?.check(scenario: result.scenario))
@@ -75,7 +92,7 @@ final class RowMeter {
     /// Ends the meters of a load that has failed before it had a row.
     func stop() {
         profiler = nil
-        _ = stages.take()?.finish(clientSeconds: nil)
+        _ = window.take()?.finish()
     }
 
     private func profiled<Value>(_ step: @autoclosure () throws -> Value) -> Value? {
