@@ -12,10 +12,10 @@ public enum ConsoleReport {
     /// Headings are capitalised, so that a script that looks for a scenario's row finds only that row.
     public static func summary(_ report: RunReport) -> String { summary(report, adding: "") }
 
-    /// The summary of a suite, with the stages of its main writes.
+    /// The summary of a suite, with the stages and the limits of its main writes.
     package static func brief(_ report: RunReport) -> String {
         let main = report.scenarios.filter { ["ingest", "kv_write"].contains($0.scenario) }
-        return summary(report, adding: StageFigure.text(of: main))
+        return summary(report, adding: StageFigure.text(of: main) + BottleneckText.text(of: main))
     }
 
     private static func summary(_ report: RunReport, adding stages: String) -> String {
@@ -55,9 +55,9 @@ public enum ConsoleReport {
         return text
     }
 
-    /// The stages, the curve, the faults and the check of the data, as far as the run has them.
+    /// The stages, the limits, the curve, the faults and the check of the data, as far as the run has them.
     static func details(_ report: RunReport) -> String {
-        var text = StageFigure.text(of: report.scenarios)
+        var text = StageFigure.text(of: report.scenarios) + BottleneckText.text(of: report.scenarios)
         if let curve = report.curve { text += "\n" + curve.text(isSearch: report.isSearch) }
         if let profile = report.profile {
             text += "\nthe servers' hottest functions, without what they call:\n"

@@ -15,6 +15,7 @@ public enum RunPage {
         let answer = RunAnswer(report)
         var text = Page.paragraphs([answer.sentence].compactMap(\.self), style: "answer")
         text += Page.paragraphs([answer.workload].compactMap(\.self))
+        if !report.isSuite { text += BottleneckText.paragraphs(of: report.scenarios) }
         text += headline(report) + verdict(report)
         return text + Page.paragraphs([machine(report)])
     }
@@ -31,6 +32,9 @@ public enum RunPage {
         if !report.scenarios.isEmpty {
             let chart = figures([RunFigures.latencies(report)].compactMap(\.self))
             text += Page.folded("Results", scenarios(report) + chart, isOpen: !hasOtherAnswer)
+        }
+        if report.isSuite {
+            text += Page.folded("What limits the rate", BottleneckText.paragraphs(of: report.scenarios))
         }
         text += Page.folded("Where one write's time goes", stages(report))
         text += Page.folded("Where the processor time goes", report.profile.map(FlameGraph.section) ?? "")
