@@ -62,7 +62,7 @@ def section(published: Published) -> list[str]:
 
 def choice(heading: str, result: Result) -> list[str]:
     """LoadGen's choices, and for each load the rate and every other proven difference."""
-    choices: list[str] = re.findall(r"Choose .*?\.(?= |$)", result.document["conclusion"])
+    choices: list[str] = re.findall(r"(?:Use|But|Choose) .*?\.(?= |$)", result.document["conclusion"])
     rows: list[Document] = comparisons.main_rows(comparisons.side_rows(result))
     sides: dict[str, list[Document]] = comparisons.by_side(rows)
 

@@ -13,7 +13,7 @@ import Testing
     }
 
     @Test func everyFormBeginsWithTheAnswerAndTheWorkload() {
-        let sentence = "With 64 clients, 12 100 operations a second were done, and 99 % of the answers came within 9.90"
+        let sentence = "The rate was 12 100 operations a second with 64 clients, and 99 % of the answers came within"
         let (page, markdown) = (RunPage.render(run), MarkdownReport.render(run))
         #expect(page.contains("<h1>kv_write · ") && markdown.hasPrefix("# kv_write · "))
         for text in [page, markdown, ConsoleReport.render(run, files: [])] {

@@ -61,9 +61,9 @@ struct RunAnswer {
 
     private static func rate(of result: ScenarioResult) -> String {
         let rate = NumberText.threeDigits(result.operationsPerSecond)
-        var text =
-            result.offeredPerSecond.map { "Of \(NumberText.threeDigits($0)) operations a second, \(rate) were done" }
-            ?? "With \(result.clientsText), \(rate) operations a second were done"
+        var text = "The rate was \(rate) operations a second "
+        text +=
+            result.offeredPerSecond.map { "of \(NumberText.threeDigits($0)) offered" } ?? "with \(result.clientsText)"
         if let p99 = (result.response ?? result.service)?.value(at: 0.99) {
             text += ", and 99 % of the answers came within \(NumberText.milliseconds(p99)) ms"
         }

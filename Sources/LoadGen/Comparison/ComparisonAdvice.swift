@@ -27,44 +27,61 @@ struct AdvisedLoad: Codable, Hashable, Sendable {
 struct LoadAdvice {
     let load: AdvisedLoad
     /// The comparison with only this load's rows; there is at least one.
-    fileprivate let part: ComparisonReport
+    let part: ComparisonReport
+    /// Nil if no difference matters.
+    let choice: ComparisonChoice?
 
-    /// The sides to choose. It is empty if nothing differs, and nil if every gain comes with a loss.
-    fileprivate var choice: [String]? {
-        let gaining = part.pairs.filter { !$0.rows(.better).isEmpty }.sorted { $0.score > $1.score }
-        guard gaining.isEmpty else {
-            let winners = gaining.filter { $0.rows(.worse).isEmpty }
-            return winners.isEmpty ? nil : winners.map(\.side)
-        }
-        let equals = part.pairs.filter { $0.rows(.worse).isEmpty }
-        return equals.count == part.pairs.count ? [] : [part.baselineName] + equals.map(\.side)
+    /// Ends the name of the row with a write's mean time.
+    static let wholeWrite: String = "mean latency"
+
+    fileprivate init(load: AdvisedLoad, part: ComparisonReport) {
+        (self.load, self.part, choice) = (load, part, ComparisonChoice(among: part.pairs))
     }
 
+    /// The choice, every difference that matters, each side's primary row, and what the counters and the design tell.
     var text: String {
-        let sentences = [Self.sentence(choice, for: [load])] + part.pairs.flatMap(findings)
-        return (sentences + [stage, part.causes, load.mechanism].compactMap(\.self)).joined(separator: " ")
+        var sentences = choice?.sentences(for: load.purpose, within: load.name, reason: reason) ?? [Self.tie([load])]
+        sentences += choice?.remarks(within: load.name) ?? []
+        let further = causes.filter { $0 != reason }
+        if let side = choice?.pair.side, !further.isEmpty {
+            sentences.append("With \(side), \(further.joined(separator: ", and ")).")
+        }
+        for pair in part.pairs {
+            if pair.side != choice?.pair.side {
+                sentences += pair.findings(within: load.name)
+                sentences += [ComparisonChoice.smallDifference(in: pair.rows, within: load.name)].compactMap(\.self)
+            }
+            sentences += [interval(of: pair)].compactMap(\.self)
+        }
+        return (sentences + [stage, load.mechanism].compactMap(\.self)).joined(separator: " ")
     }
 
-    fileprivate static func sentence(_ choice: [String]?, for loads: [AdvisedLoad]) -> String {
-        let purposes = ComparisonText.listed(loads.map { "for " + $0.purpose })
-        guard let choice else { return "Each gain comes with a loss \(purposes)." }
-        return choice.isEmpty
-            ? "No side was clearly better \(purposes)." : "Choose \(choice.joined(separator: " or ")) \(purposes)."
+    fileprivate static func tie(_ loads: [AdvisedLoad]) -> String {
+        "No difference that matters was found \(ComparisonText.listed(loads.map { "for " + $0.purpose }))."
     }
 
-    /// The primary row with its interval, whatever its verdict; then every other proven difference.
-    private func findings(of pair: SidePair) -> [String] {
-        guard let main = pair.rows.first(where: \.leads) else { return [] }
+    private var causes: [String] { choice.map { ComparisonCause(of: $0.lead, among: part.rows).clauses } ?? [] }
+
+    /// What the winning option does under this load, if that is known. Otherwise what the counters show.
+    fileprivate var reason: String? {
+        guard let choice, choice.lead.verdict == .better else { return causes.first }
+        switch (part.kind, choice.side, load.name) {
+        case (.backends, "uring", "cold reads"), (.backends, "uring", "catch-up"):
+            return "it hands many reads to the disk at once, while posix waits for each"
+        case (.allocators, "arena", _):
+            return "it takes and frees a memtable's memory in one piece, not entry by entry"
+        default: return causes.first
+        }
+    }
+
+    /// The primary row with its interval, whatever its verdict.
+    private func interval(of pair: SidePair) -> String? {
+        guard let main = pair.rows.first(where: \.leads) else { return nil }
         let speed =
             main.differs
             ? "is \(main.findingText)"
             : main.intervalEnds.map { "may be from \($0.low) to \($0.high)" } ?? "needs more blocks for a verdict"
-        let others = [Verdict.better, .worse].compactMap { verdict -> String? in
-            let rows = pair.rows(verdict).filter { !$0.leads }
-            let parts = rows.map { "\($0.row.dropFirst(load.name.count + 1)) (\($0.size(of: $0.ratio)))" }
-            return parts.isEmpty ? nil : "It is \(verdict.rawValue) in \(ComparisonText.listed(parts))."
-        }
-        return ["Against \(pair.baseline), \(pair.side) \(speed)."] + others
+        return "Against \(pair.baseline), \(pair.side) \(speed)."
     }
 
     /// The medians of the one stage that the option changes, beside the whole time of a write.
@@ -78,9 +95,6 @@ struct LoadAdvice {
             + "\(NumberText.threeDigits(whole.baseline)) ms \(place). "
             + "That stage takes \(ComparisonText.listed(others))."
     }
-
-    /// Ends the name of the row with a write's mean time.
-    static let wholeWrite: String = "mean latency"
 }
 
 extension ComparisonReport {
@@ -94,16 +108,28 @@ extension ComparisonReport {
         }
     }
 
-    /// The choices for all loads, then what differs in the other rows; nil without advice for a load.
-    var choicesByLoad: String? {
-        let advice = loadAdvice.sorted { $0.choice != [] && $1.choice == [] }
+    /// The choices for all loads, the weightiest first, then what differs in other rows; nil without advice for a load.
+    var choicesByLoad: [String]? {
+        let advice = loadAdvice
         guard !advice.isEmpty else { return nil }
-        var sentences = Self.distinct(advice.map(\.choice)).map { choice in
-            LoadAdvice.sentence(choice, for: advice.filter { $0.choice == choice }.map(\.load))
+        let chosen = advice.compactMap { each in each.choice.map { (advice: each, choice: $0) } }
+            .sorted { ComparisonRow.byWeight($0.choice.lead, $1.choice.lead) }
+        var (sentences, reasons): ([String], Set<String?>) = ([], [])
+        for (each, choice) in chosen {
+            let reason = reasons.insert(each.reason).inserted ? each.reason : nil
+            sentences += choice.sentences(for: each.load.purpose, within: each.load.name, reason: reason)
+        }
+        let ties = advice.filter { $0.choice == nil }.map(\.load)
+        if !ties.isEmpty { sentences.append(LoadAdvice.tie(ties)) }
+        let winners = Self.distinct(chosen.map(\.choice.side))
+        if advice.count > 1, winners.count == 1, winners[0] != baselineName,
+            !sideRows.contains(where: { $0.otherSide == winners[0] && $0.verdict == .worse })
+        {
+            sentences.append("For a mix of loads, use \(winners[0]): none was clearly worse with it.")
         }
         var rest = self
         rest.rows = rows.filter { $0.load == nil }
-        if rest.rows.contains(where: \.differs) { sentences += ["Other rows differ too.", rest.findings] }
-        return sentences.joined(separator: " ")
+        return rest.sideRows.contains(where: \.matters)
+            ? sentences + ["Other rows differ too."] + rest.findings : sentences
     }
 }

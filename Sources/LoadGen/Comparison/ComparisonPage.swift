@@ -12,6 +12,7 @@ package enum ComparisonPage {
         .pair.detail > :first-child { padding-left: 1em; } .pair.detail b { font-weight: 400; }
         .pair.heads { color: var(--faint); font-size: 13px; border-color: var(--faint); align-items: end; }
         .pair .unclear, .pair .none { color: var(--faint); } .pair .reason { grid-column: 2 / -1; color: var(--faint); }
+        .verdict p { color: var(--ink); font-size: 15px; } .verdict .answer { font-size: 20px; margin-bottom: .3em; }
         .medians { font-size: 13px; font-variant-numeric: tabular-nums; }
         .medians div { display: flex; gap: .4em; } .medians span:last-child { margin-left: auto; white-space: nowrap; }
         .medians span { min-width: 0; } svg .sample { fill-opacity: .55; stroke: none; }
@@ -23,16 +24,25 @@ package enum ComparisonPage {
         """
 
     package static func render(_ result: ComparisonReport) -> String {
-        let title = result.rows.isEmpty ? "Compared: \(result.kind.rawValue)" : "Compared: \(result.sidesText)"
-        let body = style + "<h1>\(Page.escaped(title))</h1>\n" + firstScreen(result) + sections(result)
-        return Page.html(title: title, body: body)
+        let overview = ComparisonOverview(result)
+        let body = "<h1>\(Page.escaped(overview.title))</h1>\n" + firstScreen(result, overview) + sections(result)
+        return Page.html(title: overview.title, body: style + body)
     }
 
-    private static func firstScreen(_ result: ComparisonReport) -> String {
-        var text = "<div class=\"verdict \(result.isValid ? "conclusion" : "bad")\">"
-        text += "\(Page.escaped(result.conclusion))</div>\n"
-        text += Page.paragraphs([RegressionGate(result)?.summary].compactMap(\.self) + ComparisonText.remarks(result))
-        return text + Page.paragraphs(result.failures.map { "Not measured: \($0)" } + result.notes)
+    private static func firstScreen(_ result: ComparisonReport, _ overview: ComparisonOverview) -> String {
+        let answer = result.answer
+        var text = Page.paragraphs([overview.subject].compactMap(\.self))
+        text += "<div class=\"verdict \(result.isValid ? "conclusion" : "bad")\">"
+        text += Page.paragraphs(Array(answer.prefix(1)), style: "answer")
+        if answer.count > 1 { text += Page.paragraphs([answer.dropFirst().joined(separator: " ")]) }
+        text += "</div>\n" + Page.paragraphs([RegressionGate(result)?.summary].compactMap(\.self), style: "summary")
+        if !overview.rows.isEmpty {
+            let columns = overview.head.map { Page.Column($0, isText: true) }
+            text += Page.table(columns, overview.rows.map { $0.map(Page.escaped) })
+        }
+        let remarks =
+            [overview.caption] + ComparisonText.remarks(result) + result.failures.map { "Not measured: \($0)" }
+        return text + Page.paragraphs(remarks + result.notes, style: "aside") + "<br/>\n"
     }
 
     private static func sections(_ result: ComparisonReport) -> String {
@@ -78,7 +88,7 @@ package enum ComparisonPage {
                     "<div><span style=\"color: var(--c\(colour))\">●</span><span>\(Page.escaped(side))</span>"
                         + "<span>\(ComparisonText.figure(value, of: row))</span></div>"
                 }
-                let finding = (result.isOnePair ? "" : "\(row.otherSide): ") + row.findingText
+                let finding = (result.isOnePair ? "" : "\(row.otherSide): ") + row.shownFinding
                 return "<div class=\"pair\(row.leads ? "" : " detail")\"><div><b>\(Page.escaped(row.row))</b>"
                     + "<span class=\"\(row.verdict.rawValue)\">\(Page.escaped(finding))</span></div>"
                     + "<div class=\"medians\">\(medians.joined())</div>"

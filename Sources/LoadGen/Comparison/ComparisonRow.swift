@@ -57,8 +57,6 @@ extension ComparisonRow {
 
     var leads: Bool { isPrimary ?? (quantity == .rate) }
     var differs: Bool { verdict == .better || verdict == .worse }
-    /// Whether this is a cost that is large enough to matter: a rare event can double without any effect.
-    var canBeCause: Bool { detail?.cause != nil && !isStage && change >= (quantity == .count ? 0.01 : 1) }
     /// Whether this is the time of one write in one of its stages.
     var isStage: Bool { detail?.cause != nil && quantity == .latency }
     /// How far the medians are apart.

@@ -18,6 +18,9 @@ enum ComparisonText {
         parts.dropLast().joined(separator: ", ") + (parts.count > 1 ? " and " : "") + (parts.last ?? "")
     }
 
+    /// A side's name for a sentence. One such as `16` or `--io uring` would not read as a name without quotes.
+    static func named(_ side: String) -> String { side.first?.isLetter == true ? side : "“\(side)”" }
+
     static func interval(_ row: ComparisonRow) -> String {
         guard let low = row.low, let high = row.high else { return "–" }
         return "\(NumberText.fixed(low, 3)) … \(NumberText.fixed(high, 3))"
@@ -86,6 +89,7 @@ enum ComparisonText {
         ]
     }
 
+    /// A file begins with the answer and folds the rest away. A terminal shows the last lines, so there it comes last.
     /// - Parameter isForTerminal: nothing renders the text, so markup in a name needs no escape.
     static func markdown(_ result: ComparisonReport, isForTerminal: Bool = false) -> String {
         func plain(_ text: String) -> String { isForTerminal ? cell(text) : MarkdownReport.escaped(text) }
@@ -98,22 +102,33 @@ enum ComparisonText {
             return values.isEmpty ? nil : "- \(side.name) ran with " + values.joined(separator: ", ")
         }
         let line = command(result).map { "    " + $0.split(whereSeparator: \.isNewline).joined(separator: " ") }
-        var parts = ["# Compared: \(plain(result.sidesText))", line ?? "", plain(surroundings(result))]
-        parts += [settings.map(plain).joined(separator: "\n")] + result.notes.map(plain) + [table(result, plain)]
+        var parts = [line ?? "", plain(surroundings(result))]
+        parts +=
+            [settings.map(plain).joined(separator: "\n")] + (isForTerminal ? result.notes.map(plain) : []) + [
+                table(result, plain)
+            ]
         if result.kind == .matrix { parts.append(matrix(result.rows)) }
         if let differences = result.profileDifferences, !differences.isEmpty {
             parts.append("\(ProfileDifference.heading). \(ProfileDifference.explanation)")
             let lines = differences.map(\.cells).map { plain("- \($0[0]) in \($0[1]) (\($0[2]))") }
             parts.append(lines.joined(separator: "\n"))
         }
-        parts += (result.failures.map { "Not measured: \($0)" } + remarks(result)).map(plain)
         parts.append(failed.map(plain).joined(separator: "\n"))
-        parts += (result.loadAdvice.map(\.text) + [result.conclusion]).map(plain)
-        if let gate = RegressionGate(result) { parts.append(plain(gate.summary)) }
-        return parts.filter { !$0.isEmpty }.joined(separator: "\n\n") + "\n"
+        parts += result.loadAdvice.map { plain($0.text) }
+        let overview = ComparisonOverview(result)
+        let title = "# \(plain(overview.title))"
+        let caveats = (result.failures.map { "Not measured: \($0)" } + remarks(result)).map(plain)
+        let gate = RegressionGate(result).map { plain($0.summary) } ?? ""
+        func joined(_ parts: [String]) -> String { parts.filter { !$0.isEmpty }.joined(separator: "\n\n") + "\n" }
+        guard !isForTerminal else {
+            return joined([title] + parts + caveats + [result.answer.map(plain).joined(separator: "\n"), gate])
+        }
+        let summary = padded(overview.head, overview.rows, numbers: 0..<0, plain)
+        let first = [title, plain(overview.subject ?? ""), plain(result.conclusion), gate, summary, overview.caption]
+        return joined(first + caveats + result.notes.map(plain)) + "\n"
+            + MarkdownReport.folded("All rows, and what was run", joined(parts))
     }
 
-    /// Its columns are padded, because it is read on a terminal too.
     private static func table(_ result: ComparisonReport, _ plain: (String) -> String) -> String {
         let head = ["row", result.baselineName, result.otherName, "ratio", "blocks", "\(result.otherName) is"]
         let rows = result.lines.map { line -> [String] in
@@ -125,14 +140,20 @@ enum ComparisonText {
                 return [
                     row.row, names[0] + figure(row.baseline, of: row), names[1] + figure(row.other, of: row),
                     NumberText.fixed(row.ratio, 3), String(row.samples.side.count),
-                    row.findingText + (hasOnlyInterval ? " (ratio \(interval(row)))" : ""),
+                    row.shownFinding + (hasOnlyInterval ? " (ratio \(interval(row)))" : ""),
                 ]
             }
         }
+        return padded(head, rows, numbers: 1..<head.count - 1, plain)
+    }
+
+    /// A table whose columns are padded, because it is read on a terminal too.
+    private static func padded(
+        _ head: [String], _ rows: [[String]], numbers: Range<Int>, _ plain: (String) -> String
+    ) -> String {
         guard !rows.isEmpty else { return "" }
         let cells = ([head] + rows).map { $0.map(plain) }
         let widths = head.indices.map { column in cells.map { $0[column].count }.max() ?? 0 }
-        let numbers = 1..<head.count - 1
         var lines = cells.map { line in
             line.enumerated().map { column, text in
                 let padding = String(repeating: " ", count: widths[column] - text.count)

@@ -39,44 +39,110 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
     }
 
     @Test func adviceNamesWhatMayBeWorse() {
-        #expect(conclusion(win) == "Against posix, uring is faster by 20 % (10 … 30 %) in “reads”. Choose uring.")
-        #expect(conclusion(win, open).hasSuffix("Choose uring, but it may be worse by up to 12 % in “scans”."))
-        #expect(conclusion(win, row("scans", .unclear, 0.97, 1.1, 1.2)).hasSuffix("Choose uring."))
-        #expect(conclusion(win, loss).hasSuffix("Choose uring only if “reads” matters more to you than “writes”."))
-        #expect(conclusion(loss, open).hasSuffix("Choose posix, but it may be worse by up to 7 % in “scans”."))
+        #expect(conclusion(win) == "Use uring: it is 20 % faster than posix in “reads”.")
+        #expect(conclusion(win, open) == conclusion(win) + " A loss of up to 12 % in “scans” is not ruled out.")
+        #expect(conclusion(win, row("scans", .unclear, 0.97, 1.1, 1.2)) == conclusion(win))
         #expect(
-            conclusion(open, kind: .commits).hasSuffix("no regression, but it may be worse by up to 12 % in “scans”."))
-        #expect(conclusion(win, loss, row("reads", .better, 1.05, 1.1, 1.2, side: "auto")).hasSuffix("Choose auto."))
-        #expect(conclusion(open).hasPrefix("No difference was found between posix and uring, but one of up to 12 %"))
+            conclusion(win, loss) == "Use posix, unless “reads” matters most: uring is 23 % slower in “writes”. "
+                + "But uring is 20 % faster in “reads”.")
+        #expect(conclusion(loss, open).contains(#/^Use posix: .* A loss of up to 7 % in “scans” is not ruled out/#))
+        #expect(conclusion(open, kind: .commits).contains(#/^uring shows no regression.* A loss of up to 12 %/#))
+        #expect(conclusion(loss, kind: .commits).hasPrefix("Find out why uring is worse"))
+        #expect(conclusion(win, loss, row("reads", .better, 1.05, 1.1, 1.2, side: "auto")).hasPrefix("Use auto:"))
+        #expect(conclusion(open).contains(#/^No difference that matters .* One of up to 12 % in “scans”/#))
         #expect(conclusion(row("reads", .none, 2, 2, 2)).hasPrefix("There are too few blocks for a verdict."))
     }
 
-    @Test func costsExplainADifferenceAndGiveNoAdvice() {
-        func cost(_ name: String, _ verdict: Verdict, from: Double, to: Double) -> ComparisonRow {
-            var cost = row(name, verdict, 0.9 * from / to, from / to, 1.1 * from / to, .count)
-            (cost.baseline, cost.other, cost.detail) = (from, to, RowDetail(cause: name))
-            return cost
+    @Test func onlyADifferenceThatMattersChoosesASide() {
+        let (slight, memory) = (row("reads", .better, 1.02, 1.04, 1.06), row("peak", .worse, 0.9, 0.93, 0.96, .memory))
+        for small in [slight, memory] {
+            #expect(!conclusion(small).contains("Use ") && conclusion(small).contains("proven but small"))
         }
-        let text = conclusion(
-            loss, cost("syncs", .worse, from: 1, to: 1.5), cost("context switches", .worse, from: 2, to: 6),
-            cost("page faults", .worse, from: 0.0001, to: 0.001), cost("disk bytes", .better, from: 9, to: 1))
         #expect(
-            text == "Against posix, uring is slower by 23 % (10 … 34 %) in “writes”. For one operation, uring raises "
-                + "context switches from 2.00 to 6.00, and syncs from 1.00 to 1.50. Choose posix.")
-        #expect(conclusion(open, cost("syncs", .worse, from: 1, to: 2)) == conclusion(open))
+            conclusion(win, memory) == conclusion(win)
+                + " One difference is proven but small: uring needs 8 % more memory than posix in “peak”.")
+    }
+
+    @Test func aSmallGainDoesNotHideASmallLoss() {
+        let text = conclusion(
+            row("reads", .better, 1.02, 1.045, 1.06), row("writes", .worse, 0.95, 0.96, 0.98), kind: .commits)
+        #expect(text.contains("4 % slower than posix in “writes”") && text.contains("faster than posix in “reads”"))
+    }
+
+    @Test func aNameThatIsNoWordStandsInQuotes() {
+        #expect(conclusion(row("reads", .better, 1.1, 1.2, 1.3, side: "--io uring")).hasPrefix("Use “--io uring”: "))
+    }
+
+    /// The rate falls from 10 000 to 5 000 a second, so an operation takes 100 µs more.
+    private func slowdown(_ details: ComparisonRow..., isValid: Bool = true) -> String {
+        var main = row("kv_write", .worse, 0.45, 0.5, 0.55)
+        (main.baseline, main.other) = (10_000, 5000)
+        var result = SimulatedMachine().compare([], .blocks(3))
+        (result.rows, result.kind) = ([main] + details, .run)
+        result.checks = [Check("release_build", passed: isValid, detail: "debug")]
+        return result.conclusion
+    }
+
+    private func grown(_ name: String, _ quantity: Quantity, _ from: Double, _ to: Double) -> ComparisonRow {
+        var grown = row("kv_write " + name, .worse, 0.9 * from / to, from / to, 1.1 * from / to, quantity)
+        let place = WriteStages.names.first { "stage " + $0.stage == name }?.place
+        (grown.baseline, grown.other, grown.detail) = (from, to, RowDetail(cause: place ?? name))
+        return grown
+    }
+
+    private let slower = "Use posix for kv_write: uring is 2.0 times slower"
+    private let unexplained = ". The servers' own counters don't show why."
+
+    @Test func aCostIsACauseOnlyIfItCanAccountForTheDifference() {
+        #expect(
+            slowdown(grown("context switches", .count, 2, 6), grown("user time", .cost, 30, 70))
+                == slower + ", because an operation takes 70.0 µs of user time instead of 30.0. "
+                + "Also, with uring an operation takes 6.00 context switches instead of 2.00.")
+        #expect(
+            slowdown(grown("kernel time", .cost, 2, 7), grown("syncs", .count, 0.001, 0.01)) == slower + unexplained)
+        #expect(conclusion(open, grown("syncs", .count, 1, 2)) == conclusion(open))
+        let memory = row("kv_write", .worse, 0.4, 0.5, 0.6, .memory)
+        #expect(!conclusion(memory, grown("user time", .cost, 30, 70)).contains("because"))
+        #expect(!conclusion(loss, grown("user time", .cost, 1, 1e9)).contains("because"), "another measurement's")
+    }
+
+    /// Stored results call these counters causes.
+    @Test func theMachinesCountersAreNoCause() {
+        let (network, flushes) = (grown("network bytes", .bytes, 1e3, 1e9), grown("disk flushes", .count, 1, 900))
+        #expect(slowdown(network, flushes) == slower + unexplained)
+        #expect(network.shownFinding.hasSuffix("; of the whole machine"))
     }
 
     @Test func theConclusionNamesTheStagesThatAccountForTheDifference() {
-        func stage(_ place: String, _ verdict: Verdict, from: Double, to: Double) -> ComparisonRow {
-            var stage = loss
-            (stage.row, stage.quantity, stage.isPrimary, stage.verdict) = (place, .latency, false, verdict)
-            (stage.baseline, stage.other, stage.detail) = (from, to, RowDetail(cause: place))
-            return stage
+        let (tripled, log) = (grown("stage apply", .latency, 0.01, 0.03), grown("stage log", .latency, 1, 1.4))
+        let reason = ", because a write spends 0.400 ms more in the log's write and sync."
+        #expect(slowdown(tripled, log) == slower + reason)
+        #expect(slowdown(log, isValid: false).contains(#/^Not valid.* than posix, because a write spends 0.400 ms/#))
+        #expect(!slowdown(log, isValid: false).contains("Use "))
+        let frozen = grown("stage outside", .latency, 1, 9)
+        #expect(slowdown(log, frozen, grown("syncs", .count, 0.1, 0.3)) == slower + unexplained)
+    }
+
+    @Test(arguments: [
+        ("backends", "Use uring for pipelined reads that miss every cache: it is 2.3 times as fast as posix, because"),
+        ("allocators", "Use arena for a memtable without a server: it is 36 % faster than system in “put”, because"),
+    ])
+    func theFirstScreenIsShortAndHasTheAnswer(name: String, answer: String) throws {
+        let file = URL(fileURLWithPath: #filePath + "/../../../Fixtures/Results/\(name)-0.18.json").standardized
+        let stored = try #require(ComparisonReport.decoded(Data(contentsOf: file)))
+        #expect(stored.conclusion.hasPrefix(answer) && !stored.conclusion.contains("jemalloc"))
+        for form in [ComparisonPage.render(stored), ComparisonText.markdown(stored)] {
+            let start = String(form.split(separator: "<details")[0].split(separator: "</style>").last ?? "")
+            #expect(
+                start.contains(answer) && start.split(separator: " ").count { $0.contains(where: \.isLetter) } < 400)
         }
-        let tripled = stage("in apply", .worse, from: 0.01, to: 0.03)
-        let text = conclusion(loss, tripled, stage("in the log's write and sync", .worse, from: 1, to: 1.4))
-        #expect(text.contains(". With uring, a write spends 0.400 ms more in the log's write and sync. Choose"))
-        #expect(conclusion(loss, tripled, stage("in replication", .unclear, from: 1, to: 2)) == conclusion(loss))
+    }
+
+    @Test func theWorkloadHasTheNameOfItsFile() {
+        var result = SimulatedMachine().compare([], .blocks(3))
+        (result.rows, result.kind, result.command) = ([win], .run, ["compare", "run", "reads", "--name=ycsb-c"])
+        #expect(result.conclusion == "Use uring for ycsb-c: it is 20 % faster than posix.")
+        #expect(ComparisonPage.render(result).contains("<h1>ycsb-c: uring against posix</h1>"))
     }
 
     @Test func oneHugeRatioDoesNotSqueezeTheOtherRows() {
@@ -89,12 +155,12 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
     @Test func noiseDoesNotChooseAmongBetterSides() {
         let smaller = row("reads", .better, 1.05, 1.1, 1.2, side: "auto")
         let lucky = row("scans", .unclear, 0.98, 1.5, 2.2, side: "auto")
-        #expect(conclusion(win, smaller, lucky).hasSuffix("Choose uring."))
+        #expect(conclusion(win, smaller, lucky).hasPrefix("Use uring:"))
     }
 
     @Test func aSideWithoutAProvenDifferenceIsNamed() {
         let third = row("reads", .unclear, 0.9, 1, 1.1, side: "auto")
-        #expect(conclusion(win, third).contains("in “reads”; no difference was found for auto. Choose uring."))
+        #expect(conclusion(win, third).hasSuffix("No difference that matters was found for auto against posix."))
     }
 
     @Test func thePageShowsSamplesSettingsAndUntouchedRows() throws {
@@ -112,8 +178,10 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
         #expect(!page.contains("http"), "a page loads nothing from elsewhere")
         #expect(page.contains(#/class="verdict conclusion"(?s:.*)does not touch(?s:.*)<h2>Method/#))
         #expect(markdown.contains(#/\| skip list .* does not touch the skip list *\|\n\| a\\\|\\<b> /#))
-        #expect(markdown.split(separator: "\n").allSatisfy { $0.hasPrefix("    ") || !$0.contains(#/[^\\]</#) })
-        #expect(markdown.hasSuffix(MarkdownReport.escaped(result.conclusion) + "\n"))
+        let lines = markdown.split(separator: "\n").filter { !$0.hasPrefix("    ") && !$0.hasPrefix("<details>") }
+        #expect(lines.allSatisfy { !$0.contains(#/[^\\]</#) })
+        #expect(markdown.split(separator: "<details>")[0].contains(MarkdownReport.escaped(result.conclusion)))
+        #expect(ComparisonText.markdown(result, isForTerminal: true).contains(#/\n\nUse y: .*\n$/#))
         #expect(ComparisonText.prometheus(result).contains("verdict=\"faster\"} 1"))
         let stored = try #require(ComparisonReport.decoded(Data(result.encoded().utf8)))
         #expect(stored.sides == result.sides && ComparisonPage.render(stored) == page)
@@ -133,9 +201,9 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
             try ReportCommand.parse([folder.path] + words).write()
             return try String(contentsOfFile: folder.path + "/index.html", encoding: .utf8)
         }
-        #expect(try page().contains("Choose hashlog, but it may be worse by up to 34 % in “store fillrandom”"))
+        #expect(try page().contains("A loss of up to 34 % in “store fillrandom” is not ruled out"))
         #expect(try Data(contentsOf: file) == Data(contentsOf: fixture))
-        #expect(try page("--judge-again").contains("hashlog is slower by 22 %"))
+        #expect(try page("--judge-again").contains("hashlog is 22 % slower"))
         let judged = try #require(ComparisonReport.decoded(Data(contentsOf: file)))
         #expect(judged.rows.map(\.verdict) == [.worse, .worse, .better])
         #expect(judged.rows.allSatisfy { $0.samples.again.count == 7 })

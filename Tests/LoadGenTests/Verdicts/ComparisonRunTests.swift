@@ -90,7 +90,7 @@ private func work(_ outcome: @escaping (Int, Int) throws(LoadGenError) -> SideOu
         let machine = SimulatedMachine()
         machine.checks = { [Check("no_other_load", passed: $0 >= busyBlocks, detail: "73 % other load")] }
         let result = machine.compare([machine.work("writes", ratios: [2])], .blocks(8))
-        #expect(result.conclusion.hasPrefix("Not valid") != isValid && result.conclusion.contains("Choose") == isValid)
+        #expect(result.conclusion.hasPrefix("Not valid") != isValid && result.conclusion.contains("Use ") == isValid)
         for text in [ComparisonText.markdown(result), ComparisonPage.render(result), try result.encoded()] {
             #expect(text.contains("73 % other load, in \(busyBlocks) of 8 blocks of writes"))
         }

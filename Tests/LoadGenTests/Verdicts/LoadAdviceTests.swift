@@ -34,34 +34,44 @@ private func result(_ words: String..., factors: [String: [Double]], blocks: Int
             ])
         #expect(
             found.conclusion.hasPrefix(
-                "Choose uring for pipelined reads that miss every cache. Choose posix for a consumer that catches up "
-                    + "from the disk. No side was clearly better for "))
+                "Use uring for pipelined reads that miss every cache: it is 2.5 times as fast as posix, because it hands "
+                    + "many reads to the disk at once, while posix waits for each. Use posix for a consumer that "
+                    + "catches up from the disk: uring is 40 % slower. No difference that matters was found for "))
         let advice = Dictionary(uniqueKeysWithValues: found.loadAdvice.map { ($0.load.name, $0.text) })
         let (reads, writes) = (try #require(advice["cold reads"]), try #require(advice["kv_write"]))
-        #expect(reads.contains("uring is 2.5× faster (") && reads.contains("It is better in server CPU (40 %)."))
-        #expect(reads.contains("uring lowers context switches from 10.0 to 1.00. The ring"))
-        #expect(writes.contains(#/^No side .* uring may be from \d+ % slower to \d+ % faster\./#))
+        #expect(reads.contains("uring is 2.5× faster (") && reads.contains("is also better in processor time (40 %)."))
+        #expect(!reads.contains("context switches"), "nine switches can't account for 60 ms")
+        #expect(writes.contains(#/^No difference .* uring may be from \d+ % slower to \d+ % faster\./#))
         #expect(writes.contains("a write spends 3.00 of its 10.0 ms in the log's write and sync"))
     }
 
     @Test(arguments: [
-        (["small entries": [1, 1.5, 2.5]], "Choose jemalloc or arena for"),
-        (["small entries": [1, 1.5, 2.5], "small entries peak memory": [1, 1, 3]], "Choose arena for"),
-        (["small entries": [1, 1.5, 1], "small entries p99.9": [1, 3, 1]], "Each gain comes with a loss for"),
-        (["small entries peak memory": [1.0, 1, 3]], "Choose system or arena for"),
+        (["small entries": [1, 1.5, 2.5]], "Use jemalloc for small values through many flushes:"),
+        (
+            ["small entries": [1, 1.5, 2.5], "small entries peak memory": [1, 1, 3]],
+            "Use arena for small values through many flushes:"
+        ),
+        (
+            ["small entries": [1, 1.5, 1], "small entries p99.9": [1, 3, 1]],
+            "Use arena for small values through many flushes, unless “p99.9” matters most:"
+        ),
+        (
+            ["small entries peak memory": [1.0, 1, 3]],
+            "Use system for small values through many flushes: jemalloc needs 3.0 times more peak memory."
+        ),
     ])
-    func aSideWithAProvenLossIsNotChosen(factors: [String: [Double]], choice: String) throws {
-        #expect(try result("allocators", factors: factors).conclusion.hasPrefix(choice + " small values"))
+    func aSideWithoutALossGoesFirst(factors: [String: [Double]], choice: String) throws {
+        #expect(try result("allocators", factors: factors).conclusion.hasPrefix(choice))
     }
 
     @Test(arguments: [29, 30]) func aTailCountsOnlyWithEnoughTime(blocks: Int) throws {
         let found = try result("backends", "--rows", "kv_write", factors: ["kv_write p99": [1, 3]], blocks: blocks)
-        #expect(found.conclusion.hasPrefix("Choose posix") == (blocks == 30))
+        #expect(found.conclusion.hasPrefix("Use posix") == (blocks == 30))
     }
 
     @Test func aDifferenceOutsideTheLoadsIsNamed() throws {
         let found = try result("backends", "--rows", "cold reads;failover", factors: ["failover": [1, 3]])
-        #expect(found.conclusion.contains(#/uring is 3.0× slower .* in “failover”/#))
+        #expect(found.conclusion.contains(#/uring is 3.0 times slower than posix in “failover”/#))
     }
 
     @Test func everyFormHasTheAdviceUnlessTheComparisonIsUnsound() throws {
@@ -72,9 +82,9 @@ private func result(_ words: String..., factors: [String: [Double]], blocks: Int
             #expect(form.contains(text))
         }
         found.failures = ["catch-up: no result"]
-        #expect(found.loadAdvice.isEmpty && !found.conclusion.contains("Choose"))
+        #expect(found.loadAdvice.isEmpty && !found.conclusion.contains("Use "))
         (found.failures, found.checks) = ([], [Check("no_steal", passed: false, detail: "")])
-        #expect(found.loadAdvice.isEmpty && !found.conclusion.contains("Choose"))
+        #expect(found.loadAdvice.isEmpty && !found.conclusion.contains("Use "))
         #expect(try result("backends", factors: [:], blocks: 2).conclusion.hasPrefix("There are too few blocks"))
     }
 }

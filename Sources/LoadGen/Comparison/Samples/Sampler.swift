@@ -112,7 +112,9 @@ struct Sampler {
             "disk bytes": .diskBytes, "network bytes": .networkBytes,
         ]
         // Most page faults of a young server don't depend on its load, so any slower side has more for an operation.
-        rows += costs.map { row($0, $1, cause: $1 == .pageFaults ? nil : $0) }
+        rows += costs.map {
+            row($0, $1, cause: $1 == .pageFaults || ComparisonRow.machineCounters.contains($0) ? nil : $0)
+        }
         return rows + [row("resident memory", .residentMemory)]
     }
 

@@ -1,0 +1,101 @@
+// Why a row differs, as far as the servers' own counters tell. It never names a counter of the whole machine, the time
+// that no server measures, or a change that is too small to account for the difference.
+import LabKit
+
+struct ComparisonCause {
+    /// What one of each may cost, in microseconds and at a generous price. Only these counters are a side's own. Page
+    /// faults are missing, because most of a young server's don't depend on its load.
+    private static let processorPrices: [String: Double] = [
+        "user time": 1, "kernel time": 1, "context switches": 10, "system calls": 2,
+    ]
+    private static let diskPrices: [String: Double] = ["syncs": 1000, "disk bytes": 0.01]
+    /// The share of the difference that a cause must be able to account for. Timers and heartbeats cost the same in
+    /// each second, so any slower side has a little more of every cost for one operation.
+    private static let shareMin: Double = 0.25
+    private static let namedMax: Int = 2
+
+    private let main: ComparisonRow
+    /// The details of the same sides and the same measurement.
+    private let stages: [ComparisonRow]
+    private let costs: [ComparisonRow]
+    /// How much the whole time of a write changed, in milliseconds.
+    private let writeChange: Double
+
+    init(of main: ComparisonRow, among rows: [ComparisonRow]) {
+        let pair = rows.filter { $0.otherSide == main.otherSide && $0.baselineSide == main.baselineSide }
+        func details(_ suffix: (ComparisonRow) -> String?) -> [ComparisonRow] {
+            pair.filter { row in
+                guard row.detail != nil, let end = suffix(row), let place = row.row.ranges(of: end).last else {
+                    return false
+                }
+                return main.belongs(to: String(row.row[..<place.lowerBound]))
+            }
+        }
+        let stages = details { $0.isStage ? " stage " : nil }.sorted { $0.change > $1.change }
+        (self.main, self.stages) = (main, stages)
+        costs = details { row in row.isStage ? nil : row.detail?.cause.map { " " + $0 } }
+        writeChange =
+            details { _ in " " + LoadAdvice.wholeWrite }.first?.change ?? stages.reduce(0) { $0 + $1.change }
+    }
+
+    /// Whether counters were compared, so that it means something if none explains the difference.
+    var hasCounters: Bool { !stages.isEmpty || !costs.isEmpty }
+
+    /// Each can follow "because", and tells of the side that is not the baseline. Stages come first.
+    var clauses: [String] {
+        let stages = causingStages.prefix(Self.namedMax).map { row in
+            "a write spends \(NumberText.milliseconds(row.change / 1000)) ms "
+                + "\(main.verdict == .worse ? "more" : "less") \(row.detail?.cause ?? "")"
+        }
+        let costs = causingCosts.prefix(Self.namedMax).map { row in
+            "an operation takes \(NumberText.threeDigits(row.other))\(row.quantity == .cost ? " µs of" : "") "
+                + "\(row.detail?.cause ?? "") instead of \(NumberText.threeDigits(row.baseline))"
+        }
+        return stages + costs
+    }
+
+    private static func isUntimed(_ stage: ComparisonRow) -> Bool { stage.row.hasSuffix(" " + WriteStages.untimed) }
+
+    private var causingStages: [ComparisonRow] {
+        guard main.quantity.isSpeed else { return [] }
+        return stages.filter {
+            $0.verdict == main.verdict && !Self.isUntimed($0) && $0.change >= Self.shareMin * writeChange
+        }
+    }
+
+    /// Processor time comes before counts, whose price is only a guess.
+    private var causingCosts: [ComparisonRow] {
+        guard let difference = microseconds else { return [] }
+        let prices = main.quantity.isSpeed ? Self.processorPrices.merging(Self.diskPrices) { $1 } : Self.processorPrices
+        func weight(_ row: ComparisonRow) -> Double { row.change * (row.detail?.cause.flatMap { prices[$0] } ?? 0) }
+        // If writes mostly wait for the server to read them, batches change, and with them every count.
+        let countsTell = !main.quantity.isSpeed || stages.first.map(Self.isUntimed) != true
+        return costs.filter { row in
+            row.verdict == main.verdict && weight(row) > Self.shareMin * difference
+                && (countsTell || row.quantity == .cost)
+        }.sorted { $0.quantity == $1.quantity ? weight($0) > weight($1) : Self.rank($0) < Self.rank($1) }
+    }
+
+    private static func rank(_ row: ComparisonRow) -> Int { row.quantity == .cost ? 0 : row.quantity == .count ? 1 : 2 }
+
+    /// The difference in the time of one operation; nil if the row is no time, as memory is not.
+    private var microseconds: Double? {
+        switch main.quantity {
+        case .rate: abs(1e6 / main.baseline - 1e6 / main.other)
+        case .latency: 1000 * main.change
+        case .cost: main.change
+        default: nil
+        }
+    }
+}
+
+extension ComparisonRow {
+    /// Linux counts these for no process, so their rows show other programs' work too.
+    static let machineCounters: [String] = ["disk flushes", "network bytes"]
+
+    /// The finding, with a warning if it is not about the side alone.
+    var shownFinding: String {
+        let isMachines = detail != nil && Self.machineCounters.contains { row.hasSuffix(" " + $0) }
+        return findingText + (isMachines ? "; of the whole machine" : "")
+    }
+}
