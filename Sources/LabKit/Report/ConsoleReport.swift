@@ -58,6 +58,7 @@ public enum ConsoleReport {
     /// The stages, the limits, the curve, the faults and the check of the data, as far as the run has them.
     static func details(_ report: RunReport) -> String {
         var text = StageFigure.text(of: report.scenarios) + BottleneckText.text(of: report.scenarios)
+        text += CourseReport.text(report)
         if let curve = report.curve { text += "\n" + curve.text(isSearch: report.isSearch) }
         if let profile = report.profile {
             text += "\nthe servers' hottest functions, without what they call:\n"

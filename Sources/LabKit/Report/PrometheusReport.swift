@@ -17,6 +17,7 @@ public enum PrometheusReport {
         latencies(report, identity, &text)
         costs(report, identity, &text)
         stages(report, identity, &text)
+        CourseReport.render(report, identity, &text)
         bottlenecks(report, identity, &text)
         if let failover = report.failover {
             self.failover(failover, identity, &text)

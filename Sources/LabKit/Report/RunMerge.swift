@@ -129,6 +129,7 @@ public enum RunMerge {
         if row.offeredPerSecond != nil { row.offeredPerSecond = rows.reduce(0) { $0 + ($1.offeredPerSecond ?? 0) } }
         if row.response != nil { row.response = try LatencySummary.merged(rows.compactMap(\.response)) }
         if row.service != nil { row.service = try LatencySummary.merged(rows.compactMap(\.service)) }
+        if row.course != nil { row.course = LoadCourse(merging: rows.compactMap(\.course)) }
         row.title = "\(rows.count) generators, each: \(row.title)"
         return row
     }

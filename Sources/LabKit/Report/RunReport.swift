@@ -247,6 +247,10 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
     package var bottleneck: Bottleneck?
     /// The resident memory that one full memtable added to the process; only in `skiplist_free`.
     package var residentBytes: UInt64?
+    /// The load over time; nil unless its rate changes.
+    package var course: LoadCourse?
+    /// How the load differs from its trace; nil unless it is a replay.
+    package var replay: ReplaySummary?
 
     /// The title, and the share of misses if there were any.
     var caption: String { title + (reads.flatMap { $0.misses > 0 ? "; \($0.text)" : nil } ?? "") }

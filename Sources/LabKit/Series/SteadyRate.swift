@@ -20,14 +20,14 @@ extension RunSeries {
         return rates
     }
 
-    /// Checks the rates of closed and open loops for drift.
+    /// Checks the rates of closed and open loops for drift, unless they are meant to change.
     /// - Parameters:
     ///   - scenarios: the measured scenarios.
     ///   - warmupSeconds: the time to ignore at the start of each scenario.
     /// - Returns: nil if no such scenario has enough intervals and a median rate above zero.
     public func steadyRate(of scenarios: [ScenarioResult], after warmupSeconds: Double) -> Check? {
         var worst: (scenario: String, share: Double)?
-        for result in scenarios where result.loop != .inProcess {
+        for result in scenarios where result.loop != .inProcess && result.course == nil && result.replay == nil {
             guard let course = self.scenarios.last(where: { $0.scenario == result.scenario }),
                 let start = course.points.first?.fromSeconds
             else { continue }

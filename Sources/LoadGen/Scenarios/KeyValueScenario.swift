@@ -15,6 +15,8 @@ package struct KeyValuePlan: Sendable {
     package var seed: UInt64
     /// Operations due per second, at random; nil for a closed loop.
     package var rate: Double?
+    /// How that rate changes; nil for a steady one.
+    var profile: RateProfile?
     var giveUpSeconds: Double = LoopPlan.giveUpSecondsUsual
     var silenceSeconds: Double = .infinity
     var onInterruption: InterruptionRule = .fail
@@ -61,7 +63,9 @@ package struct KeyValuePlan: Sendable {
             (loop.giveUpSeconds, loop.silenceSeconds) = (giveUpSeconds, silenceSeconds)
             loop.onInterruption = onInterruption
             loop.pace = rate.map {
-                Pace(arrivals: .poisson(seed: seed ^ UInt64(index)), perSecond: $0 / Double(shares.count))
+                Pace(
+                    arrivals: .poisson(seed: seed ^ UInt64(index)), perSecond: $0 / Double(shares.count),
+                    profile: profile)
             }
             var (workload, route) = (given[index], route)
             route.connections = route.connections.map { $0 * (index + 1) / shares.count - $0 * index / shares.count }

@@ -151,7 +151,8 @@ public enum RunFigures {
 
     /// Returns all figures, in page order.
     public static func all(_ report: RunReport) -> [RunFigure] {
-        [latencies(report), curve(report), gap(report), failover(report)].compactMap(\.self) + scenarios(report)
+        [CourseReport.figure(report), latencies(report), curve(report), gap(report), failover(report)].compactMap(
+            \.self) + scenarios(report)
             + [processes(report)].compactMap(\.self)
     }
 }

@@ -2,49 +2,112 @@
 // earlier ones have ended or not.
 import Base
 import Glibc
+import LabKit
 
-/// How operations of a steady rate are spread over time.
+/// How operations are spread over time.
 package enum Arrivals: Hashable, Sendable {
     /// At equal intervals.
     case uniform
     /// At exponential intervals (a Poisson process), as from independent users. This causes bursts.
     case poisson(seed: UInt64)
+    /// At the times that the workload gives, as a trace has them.
+    case recorded
 }
 
 /// When the operations of an open loop are due, one after the other.
 package struct ArrivalSchedule: Sendable {
     /// When the next operation is due, in nanoseconds of the clock that gave `start`.
-    package var due: UInt64 { start + UInt64(offset) }
+    package private(set) var due: UInt64
     private let start: UInt64
     private let spacing: Double
+    /// When it would be due at the mean rate, in nanoseconds since `start`.
     private var offset = 0.0
     private var random: SeededRandom?
+    /// Nil at a steady rate.
+    private var cursor: PhaseCursor?
 
     /// - Parameter perSecond: above zero.
     package init(_ arrivals: Arrivals, perSecond: Double, start: UInt64) {
-        precondition(perSecond > 0, "a schedule needs a rate")
-        self.start = start
-        spacing = 1e9 / perSecond
-        if case .poisson(let seed) = arrivals {
+        self.init(Pace(arrivals: arrivals, perSecond: perSecond), warmupSeconds: 0, start: start)
+    }
+
+    /// A changing rate begins after the warm-up, which has its first rate.
+    package init(_ pace: Pace, warmupSeconds: Double, start: UInt64) {
+        precondition(pace.perSecond > 0, "a schedule needs a rate")
+        (self.start, due) = (start, start)
+        spacing = 1e9 / pace.perSecond
+        if let profile = pace.profile {
+            let own = profile.scaled(by: pace.perSecond / profile.meanPerSecond)
+            let warmup = RatePhase(seconds: warmupSeconds, from: own.firstPerSecond, to: own.firstPerSecond)
+            cursor = PhaseCursor(phases: [warmup] + own.phases)
+        }
+        if case .poisson(let seed) = pace.arrivals {
             random = SeededRandom(seed: seed, stream: 41)
             advance()
+        } else {
+            move(by: 0)
         }
     }
 
     /// Passes the next operation, and at a high rate all that are due with it within a millisecond and before `limit`.
     /// - Returns: how many it has passed.
     package mutating func skip(before limit: UInt64) -> Int {
-        let count = Int(min(Double(limit - min(due, limit)), 1e6) / spacing)
-        if count > 1 { offset += Double(count) * spacing } else { advance() }
+        let nanoseconds = min(Double(limit - min(due, limit)), 1e6)
+        let count = Int(cursor?.operations(within: nanoseconds / 1e9) ?? nanoseconds / spacing)
+        if count > 1 { move(by: Double(count) * spacing) } else { advance() }
         return max(count, 1)
     }
 
     package mutating func advance() {
-        guard let word = random?.next() else {
-            offset += spacing
-            return
-        }
+        guard let word = random?.next() else { return move(by: spacing) }
         // 53 random bits, never zero.
-        offset -= log((Double(word >> 11) + 1) / 0x1p53) * spacing
+        move(by: -log((Double(word >> 11) + 1) / 0x1p53) * spacing)
     }
+
+    /// Takes the time of a recorded arrival.
+    /// - Parameter nanoseconds: since the start; nil if no operation can begin.
+    mutating func follow(_ nanoseconds: UInt64?) { due = nanoseconds.map { start + $0 } ?? .max }
+
+    /// The nanoseconds from the start until `time`.
+    func elapsed(at time: UInt64) -> UInt64 { time - min(start, time) }
+
+    private mutating func move(by nanoseconds: Double) {
+        offset += nanoseconds
+        let operations = offset / spacing
+        let time = (cursor?.seconds(after: operations)).map { $0 * 1e9 } ?? offset
+        due = time < 0x1p62 ? start + UInt64(time) : .max
+    }
+}
+
+/// Turns a growing number of operations into the time by which so many are due. Arrivals that are spread like this keep
+/// their kind: random ones become a Poisson process with a changing rate.
+private struct PhaseCursor {
+    let phases: [RatePhase]
+    var index: Int = 0
+    /// Of the phases before the current one.
+    var passed: (operations: Double, seconds: Double) = (0, 0)
+    /// The current rate, and the operations that are left in the current phase.
+    var current: (perSecond: Double, left: Double) = (0, 0)
+
+    /// Infinite after the last phase.
+    mutating func seconds(after operations: Double) -> Double {
+        while index < phases.count {
+            let phase = phases[index]
+            let (from, to) = (phase.fromPerSecond, phase.toPerSecond)
+            let (all, own) = ((from + to) / 2 * phase.seconds, max(0, operations - passed.operations))
+            if own < all {
+                // On a ramp, the square of the rate grows evenly with the operations.
+                let rate = (from * from + (to * to - from * from) * own / all).squareRoot()
+                current = (rate, all - own)
+                return passed.seconds + (own > 0 ? 2 * own / (from + rate) : 0)
+            }
+            passed = (passed.operations + all, passed.seconds + phase.seconds)
+            index += 1
+        }
+        current = (0, 0)
+        return .infinity
+    }
+
+    /// About how many operations of the current phase are due in the next short while.
+    func operations(within seconds: Double) -> Double { min(current.perSecond * seconds, current.left) }
 }

@@ -29,6 +29,8 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
     private let live: LiveCounters
     private let giveUp: UInt64
     private let weight: Int
+    /// The workload says when its operations are due.
+    private let isRecorded: Bool
     /// Unsafe: owned by `run`, and used only while a request is handed to the wire.
     private let scratch: UnsafeMutableRawBufferPointer
     private var workload: Workload
@@ -92,19 +94,21 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
         self.scratch = scratch
         giveUp = Self.nanoseconds(plan.giveUpSeconds)
         weight = workload.weight
+        isRecorded = plan.pace?.arrivals == .recorded
         let now = wire.now()
         let start = now + Self.nanoseconds(plan.warmupSeconds)
         let window = start..<start + Self.nanoseconds(plan.windowSeconds)
         let tally = LoopTally(window: window, isPaced: plan.pace != nil, weight: workload.weight)
         result = LoopResult(
-            all: tally, kinds: Array(repeating: tally, count: workload.kinds),
+            all: plan.pace?.profile.map(tally.following) ?? tally,
+            kinds: Array(repeating: tally, count: workload.kinds),
             beside: plan.besidePerSecond.map { _ in LoopTally(window: window, isPaced: false) },
             clientUse: ClientUse(clients: plan.clients))
         end = window.upperBound
         lastProgress = now
         clients = Array(repeating: LoopClient(), count: plan.clients + 1)
         idle = Array((0..<plan.clients).reversed())
-        schedule = plan.pace.map { ArrivalSchedule($0.arrivals, perSecond: $0.perSecond, start: now) }
+        schedule = plan.pace.map { ArrivalSchedule($0, warmupSeconds: plan.warmupSeconds, start: now) }
         besideSchedule = plan.besidePerSecond.map { ArrivalSchedule(.uniform, perSecond: $0, start: now) }
     }
 
@@ -147,6 +151,15 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
 
     private var hasArrivals: Bool { schedule.map { $0.due < end } ?? false }
 
+    /// Lets the schedule follow a workload that brings its own times.
+    /// - Returns: whether the next operation has waited for another one.
+    private mutating func followWorkload(_ now: UInt64) -> Bool {
+        let arrival = workload.nextArrival(after: schedule?.elapsed(at: now) ?? 0)
+        schedule?.follow(arrival?.nanoseconds)
+        if arrival == nil { isAhead = false }
+        return arrival?.wasHeld ?? false
+    }
+
     /// - Returns: when the next operation is due, if only that is waited for.
     private mutating func beginOperations(_ now: UInt64) throws -> UInt64 {
         if let due = besideSchedule?.due, due <= now, now < end, clients[plan.clients].due == 0 {
@@ -154,6 +167,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
             try begin(plan.clients, due: nil)
         }
         while let client = idle.last, wire.hasCapacity, workload.isReady, !workload.isExhausted {
+            let wasHeld = isRecorded && followWorkload(now)
             if busy == 0, !workload.awaitsEvents, schedule?.due ?? 0 > now { lastProgress = now }
             let due = schedule?.due
             guard due ?? now < end else { return .max }
@@ -166,9 +180,9 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
                     try dropArrivals(before: now - giveUp, at: now)
                     continue
                 }
-                if isAhead { result.all.record(lateness: now - due) }
-                if due >= result.all.window.lowerBound { result.clientUse.begin(wasHeld: !isAhead) }
-                schedule?.advance()
+                if isAhead, !wasHeld { result.all.record(lateness: now - due) }
+                if due >= result.all.window.lowerBound { result.clientUse.begin(wasHeld: !isAhead && !wasHeld) }
+                if !isRecorded { schedule?.advance() }
             }
             idle.removeLast()
             try begin(client, due: due)
@@ -216,12 +230,21 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
 
     /// Counts the operations that were due before `limit` as failed.
     private mutating func dropArrivals(before limit: UInt64, at now: UInt64) throws(LoadGenError) {
-        while let due = schedule?.due, due < min(limit, end), let count = schedule?.skip(before: min(limit, end)) {
+        if isRecorded { _ = followWorkload(now) }
+        while let due = schedule?.due, due < min(limit, end), let count = skipArrivals(before: limit, at: now) {
             if plan.onInterruption != .ignore { try Interruption.check() }
             result.all.fail(from: due, at: now, mayBeApplied: false, times: count)
             live.add(error: UInt64(count * weight))
             note("never sent: no client was free for what was due")
         }
+    }
+
+    /// - Returns: how many operations it has passed.
+    private mutating func skipArrivals(before limit: UInt64, at now: UInt64) -> Int? {
+        guard isRecorded else { return schedule?.skip(before: min(limit, end)) }
+        workload.dropArrival()
+        _ = followWorkload(now)
+        return 1
     }
 
     // MARK: answers

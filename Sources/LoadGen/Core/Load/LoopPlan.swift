@@ -6,8 +6,11 @@ package struct Pace: Sendable {
     package var arrivals: Arrivals
     /// Operations per second of one thread.
     package var perSecond: Double
+    /// How the rate changes over the window; nil for a steady one. It is scaled so that its mean is `perSecond`.
+    package var profile: RateProfile?
 
-    package init(arrivals: Arrivals, perSecond: Double) {
+    package init(arrivals: Arrivals, perSecond: Double, profile: RateProfile? = nil) {
+        self.profile = profile
         self.arrivals = arrivals
         self.perSecond = perSecond
     }

@@ -24,6 +24,8 @@ package struct LoopTally: Sendable {
     package private(set) var latencies: LatencyHistogram = LatencyHistogram()
     /// The delay from an operation's due time until an idle client began it.
     package private(set) var lateness: LatencyHistogram = LatencyHistogram()
+    /// Nil unless the rate changes.
+    package private(set) var course: CourseTally?
     /// For each sample, the operations that became due since the one before, less those that ended.
     private var backlogChanges: [Int] = Array(repeating: 0, count: backlogSamples + 1)
     private var lastSuccess: UInt64
@@ -34,6 +36,13 @@ package struct LoopTally: Sendable {
         self.isPaced = isPaced
         self.weight = weight
         lastSuccess = window.lowerBound
+    }
+
+    /// An empty tally that also follows a changing rate over time.
+    func following(_ profile: RateProfile) -> LoopTally {
+        var tally = self
+        tally.course = CourseTally(profile, start: window.lowerBound)
+        return tally
     }
 
     /// - Parameters:
@@ -48,6 +57,7 @@ package struct LoopTally: Sendable {
             lastSuccess = max(lastSuccess, time)
         }
         record(from: from, at: time, times: 1)
+        if isPaced { course?.record(due: from, ended: time, times: 1, weight: weight, isSuccess: true) }
         guard window.contains(isPaced ? from : time) else { return }
         counts.ok += UInt64(weight)
         if isHit == true { reads.hits += 1 } else if isHit == false { reads.misses += 1 }
@@ -55,6 +65,7 @@ package struct LoopTally: Sendable {
 
     package mutating func fail(from: UInt64, at time: UInt64, mayBeApplied: Bool, times: Int = 1) {
         record(from: from, at: time, times: times)
+        course?.record(due: from, ended: time, times: times, weight: weight, isSuccess: false)
         guard !isPaced || window.contains(from) else { return }
         if mayBeApplied { counts.unknown += UInt64(weight * times) } else { counts.error += UInt64(weight * times) }
     }
@@ -62,6 +73,7 @@ package struct LoopTally: Sendable {
     /// Shortens the window. The operations in flight are not counted, and `backlog` means nothing afterwards.
     mutating func endWindow(at time: UInt64) {
         window = window.lowerBound..<min(window.upperBound, max(time, lastSuccess))
+        course?.end(at: time)
     }
 
     mutating func countRetry() { counts.retries += 1 }
@@ -104,6 +116,7 @@ package struct LoopTally: Sendable {
         reads = reads + other.reads
         latencies.merge(other.latencies)
         lateness.merge(other.lateness)
+        if let more = other.course { course?.merge(more) }
         backlogChanges = zip(backlogChanges, other.backlogChanges).map(+)
         longestGap = UInt64(min(stallSeconds, other.stallSeconds) * 1e9)
         lastSuccess = window.upperBound
@@ -125,7 +138,7 @@ package struct LoopResult: Sendable {
     /// When the loop ended.
     package var ended: UInt64 = 0
 
-    mutating func endWindow(at time: UInt64) {
+    package mutating func endWindow(at time: UInt64) {
         all.endWindow(at: time)
         for kind in kinds.indices { kinds[kind].endWindow(at: time) }
         beside?.endWindow(at: time)
@@ -134,7 +147,10 @@ package struct LoopResult: Sendable {
 
     /// A failed check if an open loop had too few clients for `rate`, in which each record of a batch counts.
     package func clientCheck(rate: Double) -> Check? {
-        clientUse.check(perSecond: rate / Double(all.weight), windowSeconds: all.windowSeconds)
+        // A changing rate needs clients for its peak, so it is judged as if all its operations had come at that rate.
+        let peak = max(rate, all.course?.peakPerSecond ?? 0)
+        let seconds = all.windowSeconds * (peak > rate ? rate / peak : 1)
+        return clientUse.check(perSecond: peak / Double(all.weight), windowSeconds: seconds)
     }
 
     /// The result of several threads together.

@@ -58,6 +58,16 @@ package enum Completion: Hashable {
     case mismatch
 }
 
+/// The next operation of a workload that brings its own times.
+package struct RecordedArrival {
+    /// When it is due, since the loop began.
+    package var nanoseconds: UInt64
+    /// It has waited for another operation, so the loop is not to blame if it begins late.
+    package var wasHeld: Bool
+
+    package init(nanoseconds: UInt64, wasHeld: Bool) { (self.nanoseconds, self.wasHeld) = (nanoseconds, wasHeld) }
+}
+
 /// The operations of one thread's clients, which are numbered from 0. Each client has one operation at a time.
 package protocol LoopWorkload {
     /// The most bytes that `request(_:in:)` writes.
@@ -75,6 +85,11 @@ package protocol LoopWorkload {
     /// Whether events of finished operations are still to come.
     var awaitsEvents: Bool { get }
 
+    /// For ``Arrivals/recorded``: the operation that `begin` would choose; nil if none can begin.
+    /// - Parameter nanoseconds: the time since the loop began.
+    mutating func nextArrival(after nanoseconds: UInt64) -> RecordedArrival?
+    /// Gives that operation up.
+    mutating func dropArrival()
     /// Chooses the client's next operation.
     /// - Returns: its kind, below `kinds`.
     mutating func begin(_ client: Int, due: UInt64) -> Int
@@ -98,6 +113,8 @@ extension LoopWorkload {
     package var isReady: Bool { true }
     package var awaitsEvents: Bool { false }
     package func mayRepeat(_ client: Int) -> Bool { false }
+    package func nextArrival(after nanoseconds: UInt64) -> RecordedArrival? { nil }
+    package func dropArrival() {}
 
     package func observe(_ stream: Int, _ reply: Reply, at time: UInt64, window: Range<UInt64>) throws {
         throw LoadGenError.cluster("the server sent an answer that no request asked for")

@@ -16,7 +16,7 @@ package struct RateTrial: Sendable {
 
     /// Backlog growth is ignored up to this fraction of the due operations, or up to `growthMin` operations.
     private static let growthShareMax = 0.01
-    private static let growthMin = 16.0
+    static let growthMin = 16.0
     /// The fraction of due operations that must complete. Arrivals are random, so the nominal rate is not the base.
     private static let achievedShareMin = 0.95
 
@@ -39,6 +39,8 @@ package struct RateTrial: Sendable {
             point.misses.append(
                 "the generator itself came to only \(NumberText.rate(due * Double(weight) / seconds))/s")
         }
+        // Under a changing rate, a queue may come and go. The course judges that.
+        guard tally.course == nil else { return point }
         if growth > max(Self.growthMin, Self.growthShareMax * due) {
             point.misses.append("the queue grows by \(NumberText.rate(point.backlogPerSecond))/s")
         }
