@@ -16,6 +16,7 @@ final class SimulatedServers: LoopHost {
     struct Request {
         var server: Int
         var command: String
+        var words: [[UInt8]]
         /// Counts the requests to all servers, from 1.
         var number: Int
         /// Since `start`, as all times of a script are.
@@ -131,7 +132,7 @@ final class SimulatedServers: LoopHost {
             timeline.connections[place].received = []
             let request = store.withLock { [server = timeline.connections[place].server, timeline] store in
                 let request = Request(
-                    server: server, command: String(decoding: words[0], as: UTF8.self),
+                    server: server, command: String(decoding: words[0], as: UTF8.self), words: words,
                     number: store.requests.count + 1, time: timeline.time, previousAnswer: timeline.previousAnswer)
                 store.requests.append(request)
                 return request
@@ -150,6 +151,11 @@ final class SimulatedServers: LoopHost {
         case .honest where request.command == "SET":
             store.withLock { $0.values[words[1]] = words[2] }
             return Array("+OK\r\n".utf8)
+        case .honest where request.command == "DEL":
+            let count = store.withLock { store in
+                words.dropFirst().count { store.values.removeValue(forKey: $0) != nil }
+            }
+            return Array(":\(count)\r\n".utf8)
         case .honest:
             guard let value = store.withLock({ $0.values[words[1]] }) else { return Array("$-1\r\n".utf8) }
             return Array("$\(value.count)\r\n".utf8) + value + Array("\r\n".utf8)

@@ -16,6 +16,8 @@ package final class Footprint: Sendable {
         /// One past the last key of `search`, `sweep` or `failover`.
         package var offeredEnd = KeyValueCodec.firstOfferedKey
         package var keyBytes: Int = KeyValueCodec.keySizes.lowerBound
+        /// A replay may have written keys that begin with the tag and a colon.
+        package var hasNamedKeys: Bool = false
         /// The meeting of generators at which this run arrived first. The meeting's data is removed with this run's.
         package var meeting: String?
 
@@ -23,11 +25,12 @@ package final class Footprint: Sendable {
             [0..<written, KeyValueCodec.firstOfferedKey..<offeredEnd].filter { !$0.isEmpty }
         }
 
-        /// `<heartbeats>[/<key bytes>] <written> <offeredEnd>[ <meeting>]`, as the run's key holds it. Older versions
-        /// don't parse the first word.
+        /// `<heartbeats>[/<key bytes>][/named] <written> <offeredEnd>[ <meeting>]`, as the run's key holds it. Older
+        /// versions don't parse the first word.
         package func text(heartbeats: UInt64) -> String {
             let size = keyBytes > KeyValueCodec.keySizes.lowerBound ? "/\(keyBytes)" : ""
-            return "\(heartbeats)\(size) \(written) \(offeredEnd)" + (meeting.map { " \($0)" } ?? "")
+            return "\(heartbeats)\(size)\(hasNamedKeys ? "/named" : "") \(written) \(offeredEnd)"
+                + (meeting.map { " \($0)" } ?? "")
         }
 
         init(written: UInt32 = 0) { self.written = written }
@@ -42,6 +45,7 @@ package final class Footprint: Sendable {
             offeredEnd = end
             let size = words[0].split(separator: "/").dropFirst().first.flatMap { Int($0) }
             if let size, KeyValueCodec.keySizes.contains(size) { keyBytes = size }
+            hasNamedKeys = words[0].hasSuffix("/named")
             meeting = words.count > 3 ? String(words[3]) : nil
         }
     }
@@ -67,6 +71,7 @@ package final class Footprint: Sendable {
     /// Time limit for deleting a run's keys.
     static let removeSeconds = 120.0
     private static let deletesInFlight: Int = 256
+    private static let namedKeysPerRequest: Int = 16_000
 
     /// Starts this run's heartbeat and removes the data of dead runs. Blocks the main thread.
     package init(in cluster: RunningCluster, tag: String, say: (String) -> Void) throws(LoadGenError) {
@@ -196,6 +201,7 @@ package final class Footprint: Sendable {
             try KeyRemoval.run(tag: tag, ranges: keys.ranges, keyBytes: keys.keyBytes, by: Route(.resp, endpoints))
         }
         try Blocking.run { [client] in
+            if keys.hasNamedKeys { try await Self.deleteKeys(prefix: tag + ":", client) }
             let own = Self.prefix + tag
             let names = try await client.topics().map(\.name).filter { $0.hasSuffix("-" + tag) && $0 != own }
             for name in names { try await Self.delete(name, client) }
@@ -206,6 +212,16 @@ package final class Footprint: Sendable {
             // Deleted last, so that the next run can finish an incomplete cleanup.
             try await client.delete(Array(own.utf8), isIdempotent: true)
             try await Self.delete(own, client)
+        }
+    }
+
+    /// Deletes a page of keys at a time, because one request may remove only so many.
+    private static func deleteKeys(prefix: String, _ client: StrataClient) async throws {
+        var options = KeyReadOptions(limit: namedKeysPerRequest)
+        options.keysOnly = true
+        for try await page in client.pages(of: .prefix(prefix), options: options) {
+            guard let first = page.records.first?.key, let last = page.records.last?.key else { return }
+            try await client.deleteKeys(.range(from: first, to: last + [0]))
         }
     }
 

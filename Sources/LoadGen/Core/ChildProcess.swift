@@ -27,25 +27,44 @@ package final class ChildProcess: Sendable {
 
     /// Starts `executable` with its output appended to `logPath`, in a process group of its own (so that Ctrl-C in the
     /// terminal reaches LoadGen only).
-    package init(executable: String, arguments: [String], logPath: String) throws(LoadGenError) {
+    /// - Parameter output: a descriptor that gets the standard output, in place of the log.
+    package init(executable: String, arguments: [String], logPath: String, output: Int32? = nil) throws(LoadGenError) {
         var line = [executable] + arguments
         if access(ChildProcess.setpriv, X_OK) == 0 {
             line = [ChildProcess.setpriv, "--pdeathsig", "KILL"] + line
         }
         let padding = ChildProcess.padding.withLock { $0 }
         if !padding.isEmpty { line = ["/usr/bin/env", "LOADGEN_PADDING=" + padding] + line }
-        pid = try ChildProcess.spawn(line, logPath: logPath)
+        pid = try ChildProcess.spawn(line, logPath: logPath, output: output)
         let pid = pid
         ChildProcess.alive.withLock { $0.append(pid) }
     }
 
-    private static func spawn(_ line: [String], logPath: String) throws(LoadGenError) -> pid_t {
+    /// Starts a program of the PATH, which exits with 127 if there is none. The caller reads and closes `output`.
+    package static func reading(_ line: [String]) throws(LoadGenError) -> (process: ChildProcess, output: Int32) {
+        var ends: [Int32] = [-1, -1]
+        guard socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0 else {
+            throw .failed("can't start \(line[0]): \(String(cString: strerror(errno)))")
+        }
+        defer { close(ends[1]) }
+        do {
+            let child = try ChildProcess(
+                executable: "/usr/bin/env", arguments: line, logPath: "/dev/null", output: ends[1])
+            return (child, ends[0])
+        } catch {
+            close(ends[0])
+            throw error
+        }
+    }
+
+    private static func spawn(_ line: [String], logPath: String, output: Int32?) throws(LoadGenError) -> pid_t {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
         posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
         posix_spawn_file_actions_addopen(&actions, 1, logPath, O_WRONLY | O_CREAT | O_APPEND, 0o644)
         posix_spawn_file_actions_adddup2(&actions, 1, 2)
+        if let output { posix_spawn_file_actions_adddup2(&actions, output, 1) }
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }

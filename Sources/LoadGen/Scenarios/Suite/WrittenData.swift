@@ -12,6 +12,7 @@ final class WrittenData {
     private(set) var topics: (plan: IngestPlan, ledgers: [IngestLedger])?
     private var recordLog: RecordLogWorkload?
     private var transactions: (any TransactionalWorkload)?
+    private var replay: TraceReplay?
     /// Nil unless the target is a running cluster of Strata.
     private var footprint: Footprint?
     /// Nil unless the target is another system.
@@ -39,6 +40,12 @@ final class WrittenData {
 
     func add(_ ledgers: [KeyValueLedger]) { keys += ledgers }
 
+    /// Call it before the replay writes.
+    func add(_ replay: TraceReplay) throws(LoadGenError) {
+        try cover { $0.hasNamedKeys = true }
+        self.replay = replay
+    }
+
     func add(_ load: TopicLoad) {
         assert(topics == nil, "the earlier topics would not be read back")
         topics = (load.plan, load.ledgers)
@@ -60,16 +67,18 @@ final class WrittenData {
         var result = VerificationResult(afterRestart: target.cluster != nil)
         let begun = MonotonicClock.now()
         let keys = keys.filter { !$0.touched.isEmpty }
+        var findings: [ReadFindings] = []
         if !keys.isEmpty {
-            let findings = try KeyValueScenario.verify(
+            findings = try KeyValueScenario.verify(
                 reads(try target.keyRoute()), codec: codec, ledgers: keys, seconds: Self.verifySeconds, live: live)
-            for finding in findings {
-                result.keysChecked += finding.checked
-                result.keysLost += finding.lost
-                result.keysCorrupt += finding.corrupt
-                result.unknownFound += finding.unknownApplied
-                for example in finding.examples { result.note(example) }
-            }
+        }
+        if let replay { findings.append(try replay.readBack(by: try target.keyRoute(), live: live)) }
+        for finding in findings {
+            result.keysChecked += finding.checked
+            result.keysLost += finding.lost
+            result.keysCorrupt += finding.corrupt
+            result.unknownFound += finding.unknownApplied
+            for example in finding.examples { result.note(example) }
         }
         if let topics, topics.plan.isCompacted {
             let check = try IngestVerification.runCompacted(
@@ -92,6 +101,7 @@ final class WrittenData {
         let progress = record.progress
         do throws(LoadGenError) {
             try foreignData?.remove(from: target, codec: codec)
+            if target.foreign != nil { try replay?.remove(by: try target.keyRoute()) }
         } catch {
             progress.say("remove the keys that begin, or the topics that end, with \(codec.tagText) by hand: \(error)")
         }

@@ -1,0 +1,130 @@
+// The operations of a trace, in the order of its lines. It recognizes the format, and counts what it leaves out.
+import LabKit
+import LoadCore
+import UserInput
+
+final class TraceReader {
+    enum Format: String, Sendable {
+        case twitter, monitor, csv
+    }
+
+    /// How the operations differ from the lines that were read so far.
+    struct Findings: Hashable, Sendable {
+        var format: Format = .csv
+        var hasTimes: Bool = true
+        var commands: UInt64 = 0
+        var skipped: [String: UInt64] = [:]
+        var simplified: [String: UInt64] = [:]
+        /// Commands with an earlier time than one before them. They get that one's time.
+        var disordered: UInt64 = 0
+        var ignoredColumns: [String] = []
+        /// The last line, if the file ends in the middle of it.
+        var unfinishedLine: Int?
+        /// The trace goes on after the time limit.
+        var isCut: Bool = false
+    }
+
+    static let keyBytesMax: Int = 1024
+    /// A trace that goes back further is not sorted by time.
+    private static let disorderNanosecondsMax: UInt64 = 10_000_000_000
+    /// So many lines of a title may stand above a header.
+    private static let titleLinesMax: Int = 10
+    /// Further names are counted as `other`.
+    private static let namesMax: Int = 32
+
+    private(set) var findings: Findings = Findings()
+    private let path: String
+    private let lines: TraceLines
+    private let limit: UInt64
+    private var table: TraceTable?
+    /// Lines before the format was known: the first one's number, and how many.
+    private var title: (line: Int, count: Int)?
+    private var times: (first: UInt64, latest: UInt64)?
+    private var pending: ArraySlice<TraceOperation> = []
+
+    /// - Parameter limit: the reading ends so many nanoseconds after the first command.
+    init(path: String, limit: UInt64 = .max) throws(LoadGenError) {
+        (self.path, self.limit, lines) = (path, limit, try TraceLines(path: path))
+    }
+
+    /// Nil at the end.
+    /// - Throws: a usage error that begins with the path and the number of a bad line.
+    func next() throws(LoadGenError) -> TraceOperation? {
+        while pending.isEmpty, !findings.isCut {
+            let parsed = try lines.next { line in Result { () throws(InputError) in try command(line) } }
+            switch parsed {
+            case nil:
+                if let title, table == nil { throw unknownFormat(at: title.line) }
+                return nil
+            case .success(let command)?:
+                if let title, table == nil, title.count > Self.titleLinesMax { throw unknownFormat(at: title.line) }
+                if let command { try add(command) }
+            case .failure(let error)?:
+                // A recording often ends in the middle of a line.
+                guard lines.isUnfinished, findings.format == .monitor else { throw failure("\(error)") }
+                findings.unfinishedLine = lines.number
+            }
+        }
+        return pending.popFirst()
+    }
+
+    private func command(_ line: UnsafeRawBufferPointer) throws(InputError) -> TraceCommand? {
+        guard let first = line.first(where: { $0 != 32 && $0 != 9 }) else { return nil }
+        if table == nil, findings.format != .monitor {
+            if title == nil, MonitorLine.isOne(line) {
+                findings.format = .monitor
+            } else if let found = TraceTable(firstLine: line), found.hasHeader || title == nil {
+                table = found
+                (findings.format, findings.ignoredColumns) = (found.isTwitter ? .twitter : .csv, found.ignored)
+                if found.hasHeader { return nil }
+            } else {
+                // Excel names its separator in a first line.
+                let isRemark = first == UInt8(ascii: "#") || line.starts(with: "sep=".utf8)
+                if !isRemark { title = (title?.line ?? lines.number, (title?.count ?? 0) + 1) }
+                return nil
+            }
+        }
+        guard first != UInt8(ascii: "#") else { return nil }
+        return findings.format == .monitor ? try MonitorLine.command(line) : try table?.command(line)
+    }
+
+    private func add(_ command: TraceCommand) throws(LoadGenError) {
+        let time = command.time ?? 0
+        let (first, before) = times ?? (time, time)
+        guard before - min(time, before) <= Self.disorderNanosecondsMax else {
+            let seconds = NumberText.fixed(Double(before - time) / 1e9, 0)
+            throw failure("the time goes back by \(seconds) s; sort the trace by time")
+        }
+        let latest = max(time, before)
+        times = (first, latest)
+        guard latest - first < limit else { return findings.isCut = true }
+        findings.commands += 1
+        findings.hasTimes = command.time != nil
+        if time < before { findings.disordered += 1 }
+        var operations = command.operations
+        guard !operations.isEmpty else { return Self.count(command.name, in: &findings.skipped) }
+        for index in operations.indices {
+            guard max(operations[index].key.count, operations[index].keyBytes) <= Self.keyBytesMax else {
+                return Self.count("\(command.name) of a key over 1 KiB", in: &findings.skipped)
+            }
+            guard operations[index].valueBytes ?? 0 <= SuitePlan.valueBytesMax else {
+                return Self.count("\(command.name) of a value over 1 MiB", in: &findings.skipped)
+            }
+            operations[index].nanoseconds = latest - first
+        }
+        if command.isSimplified { Self.count(command.name, in: &findings.simplified) }
+        pending = operations[...]
+    }
+
+    private static func count(_ name: String, in counts: inout [String: UInt64]) {
+        counts[counts.count < namesMax || counts[name] != nil ? name : "other", default: 0] += 1
+    }
+
+    private func failure(_ reason: String) -> LoadGenError { .usage("\(path):\(lines.number): \(reason)") }
+
+    private func unknownFormat(at line: Int) -> LoadGenError {
+        .usage(
+            "\(path):\(line): this is not a line of Redis's MONITOR, of Twitter's cache traces, or of a CSV with the "
+                + "columns time,op,key,size,ttl")
+    }
+}

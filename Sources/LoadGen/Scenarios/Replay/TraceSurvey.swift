@@ -1,0 +1,87 @@
+// A first pass over a trace, before anything starts. It finds bad lines, and learns what a replay must know in advance.
+// It keeps nothing for each line or key.
+import LabKit
+import LoadCore
+
+struct TraceSurvey: Hashable, Sendable {
+    /// A replay looks so many operations ahead to count those of a second. The survey counts the fuller seconds.
+    static let lookAhead: Int = 4096
+    static let second: UInt64 = 1_000_000_000
+
+    private(set) var findings: TraceReader.Findings = TraceReader.Findings()
+    /// By the raw value of their kind.
+    private(set) var counts: [UInt64] = OperationKind.allCases.map { _ in 0 }
+    /// Keys that are read before they are written.
+    private(set) var unwrittenKeys: UInt64 = 0
+    /// The different keys, a few less than there are.
+    private(set) var keys: UInt64 = 0
+    private(set) var hasExpiry: Bool = false
+    /// All times are whole seconds, so a replay spreads each second's operations over it.
+    private(set) var hasWholeSeconds: Bool = true
+    /// The operations of each second that has more than `lookAhead`.
+    private(set) var fullSeconds: [UInt64: Int] = [:]
+    /// From the first command until after the last operation.
+    private(set) var nanoseconds: UInt64 = 0
+    private(set) var operations: UInt64 = 0
+
+    /// - Parameters:
+    ///   - limit: in nanoseconds of the trace.
+    ///   - operationsMax: ends the survey early, for a quick check of the file.
+    init(path: String, limit: UInt64, operationsMax: UInt64 = .max) throws(LoadGenError) {
+        let reader = try TraceReader(path: path, limit: limit)
+        var seen = KeyFilter()
+        var (last, inSecond): (UInt64, Int) = (0, 0)
+        while operations < operationsMax, let operation = try reader.next() {
+            operations += 1
+            counts[operation.kind.rawValue] += 1
+            if seen.isFirstUse(operation) {
+                keys += 1
+                if operation.kind == .read { unwrittenKeys += 1 }
+            }
+            hasExpiry = hasExpiry || (operation.kind == .update && operation.expirySeconds > 0)
+            hasWholeSeconds = hasWholeSeconds && operation.nanoseconds % Self.second == 0
+            inSecond = operation.nanoseconds == last ? inSecond + 1 : 1
+            last = operation.nanoseconds
+            if hasWholeSeconds, inSecond > Self.lookAhead { fullSeconds[last] = inSecond }
+        }
+        findings = reader.findings
+        hasWholeSeconds = hasWholeSeconds && findings.format != .monitor
+        // The last operation gets the mean time of the others.
+        let rest = hasWholeSeconds ? Self.second : last / max(operations, 1) + 1
+        nanoseconds = findings.isCut ? limit : min(last + rest, limit)
+        if hasWholeSeconds, nanoseconds - last < Self.second {
+            operations -= UInt64(Double(inSecond) * (1 - Double(nanoseconds - last) / 1e9))
+        }
+        guard operations > 0 else {
+            let names = findings.skipped.keys.sorted().joined(separator: ", ")
+            throw .usage(
+                "\(path) has no read, write or deletion of a key" + (names.isEmpty ? "" : ", only \(names)"))
+        }
+        guard findings.disordered <= findings.commands / 2 else {
+            throw .usage("\(path): most times are earlier than one before them; sort the trace by time")
+        }
+    }
+}
+
+/// Remembers keys in 32 MiB, however many there are: a Bloom filter. So it takes a few new keys for known ones.
+struct KeyFilter {
+    /// Up to so many keys, it is wrong about less than 2 % of the new ones.
+    static let keysUsualMax: UInt64 = 30_000_000
+    private static let bits: UInt64 = 1 << 28
+    private static let probes: UInt64 = 4
+
+    private var words: [UInt64] = Array(repeating: 0, count: Int(bits / 64))
+
+    /// Notes the operation's key, and returns whether it was new. A recorded miss needs no key, so it is no use.
+    mutating func isFirstUse(_ operation: TraceOperation) -> Bool {
+        guard !operation.wasMiss else { return false }
+        var isNew = false
+        for probe in 0..<Self.probes {
+            let bit = (operation.hash &+ probe &* (operation.hash >> 32 | 1)) % Self.bits
+            let (word, mask) = (Int(bit / 64), UInt64(1) << (bit % 64))
+            isNew = isNew || words[word] & mask == 0
+            words[word] |= mask
+        }
+        return isNew
+    }
+}
