@@ -104,6 +104,7 @@ struct TraceTable {
         if verb.kind == .read, operation.valueBytes == 0 {
             (operation.valueBytes, operation.wasMiss) = (nil, isTwitter)
         }
+        if verb.kind == .delete { operation.valueBytes = nil }
         operation.keyBytes = try count(field(.keySize), "a size in bytes") ?? 0
         let ttl = field(.ttl)
         // Redis says -1 for a key that stays.
