@@ -26,6 +26,8 @@ struct IngestPlan: Sendable {
     /// The timestamp of all records, in milliseconds since 1970.
     var timestamp: Int64
     var topicCount: Int = 1
+    /// Whether the topic is the user's, and is there already.
+    var isExisting: Bool = false
     var client: Client = .grpc
     /// Replicas per partition; nil for the cluster's default.
     var replicas: UInt32?
@@ -85,6 +87,7 @@ struct IngestPlan: Sendable {
             readers == 0 ? "it is acknowledged" : readers == 1 ? "a reader has it" : "\(readers) readers have it"
         var title = parts.joined(separator: ", ")
         title += isPaced ? "; latency is from when a batch is due until \(until)" : "; latency is a batch's"
+        if isExisting { title += "; to an existing topic, not read back" }
         if let replicas { title += "; replicas: \(replicas)" }
         for (name, value) in settings.sorted(by: { $0.key < $1.key }) { title += "; \(name)=\(value)" }
         return title
@@ -108,7 +111,7 @@ struct IngestPlan: Sendable {
 
     /// Returns when every partition has a leader.
     func createTopics() async throws {
-        for topic in topics {
+        for topic in topics where !isExisting {
             guard client != .foreignKafka else {
                 try await kafka().create(
                     topic, partitions: partitions, replicas: replicas.map(Int.init), settings: settings)

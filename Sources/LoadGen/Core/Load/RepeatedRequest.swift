@@ -16,7 +16,7 @@ package struct PeerRequest: Sendable {
     /// A command of Redis.
     package static func resp(_ words: String...) -> PeerRequest { resp(words: words) }
 
-    static func resp(words: [String]) -> PeerRequest {
+    package static func resp(words: [String]) -> PeerRequest {
         let text = "*\(words.count)\r\n" + words.map { "$\($0.utf8.count)\r\n\($0)\r\n" }.joined()
         return PeerRequest(bytes: Array(text.utf8))
     }

@@ -26,6 +26,7 @@ package struct ForeignFacts: Hashable, Sendable {
             // Its API does not tell whether it runs with --unsafe-no-fsync.
             return ForeignFacts(version: "etcd" + version, durability: "quorum-fsync")
         case .kafka: return ForeignFacts(version: "Kafka")
+        case .nats: return ForeignFacts(version: "NATS")
         }
     }
 }

@@ -4,7 +4,7 @@ import LoadCore
 
 /// The raw value is the scheme of its addresses.
 package enum ForeignSystem: String, CaseIterable, Sendable {
-    case redis, etcd, kafka
+    case redis, etcd, kafka, nats
 
     /// The system that the first address names, and the addresses without the schemes that only this type knows.
     static func named(in addresses: [String]) -> (ForeignSystem?, [String]) {

@@ -37,7 +37,8 @@ extension SuitePlan {
         var start: [Scenario] = isEmbedded ? [.start] : []
         if let dataSet, let workload { start.insert(.dataSet(dataSet, workload), at: 0) }
         // Several generators each read back their own writes. A comparison throws its samples' clusters away.
-        let verify: [Scenario] = workload?.generators ?? 1 > 1 || (isSample && isEmbedded) ? [] : [.verify]
+        let isUnread = workload?.generators ?? 1 > 1 || workload?.requests != nil || workload?.existingTopic != nil
+        let verify: [Scenario] = isUnread || (isSample && isEmbedded) ? [] : [.verify]
         switch kind {
         case .main, .quick:
             var list: [Scenario] = isHeadlineOnly ? [.ingest] : [.skipList, .ingest, .brokerRows]
@@ -73,7 +74,8 @@ extension Suite {
         case (.keyWrites, _): try writeKeys()
         case (.keyReads, _): try readKeys("kv_read", try leaderPlan(plan.readSeconds))
         case (.followerReads, _): try readFromFollowers()
-        case (.workload(let workload), _): try measure(workload)
+        case (.workload(let workload), _):
+            if let requests = workload.requests { try send(requests, of: workload) } else { try measure(workload) }
         case (.rates(let rates, let workload), _): try measureRates(rates, of: workload)
         case (.kubernetes(let workload), _): try measure(workload)
         case (.groups, _): try consumerGroups()

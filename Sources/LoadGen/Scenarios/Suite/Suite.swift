@@ -105,7 +105,7 @@ package final class Suite {
             }
             try written.register(in: cluster)
         }
-        if target.foreign != nil, plan.workload != nil {
+        if target.foreign != nil, let workload = plan.workload, workload.requests == nil {
             progress.say(
                 "this run writes keys that begin with \(codec.tagText) or topics that end with it, and removes them")
         }

@@ -57,7 +57,9 @@ package enum Target {
 
     /// Refuses a plan that this target can't run.
     package func check(_ plan: SuitePlan) throws(LoadGenError) {
+        if let requests = plan.workload?.requests { return try requests.check(on: foreign) }
         guard let foreign, plan.kubernetes == nil else { return }
+        guard foreign != .nats else { throw .usage("nats:// takes only the workload append") }
         guard let workload = plan.workload, workload.generators == 1, workload.meeting == nil else {
             throw .usage("another system takes only run, search and sweep, from one generator")
         }

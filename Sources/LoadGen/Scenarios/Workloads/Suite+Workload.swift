@@ -160,8 +160,13 @@ extension Suite {
     // MARK: topics
 
     private func createTopics(_ workload: WorkloadPlan) throws(LoadGenError) -> TopicLoad {
-        let ingest = ingestPlan(workload)
-        written.cover(ifForeign: .topics(ingest))
+        var ingest = ingestPlan(workload)
+        if let topic = workload.existingTopic {
+            progress.say("the records stay in \(topic.debugDescription), and are not read back")
+            (ingest.topic, ingest.isExisting) = (topic, true)
+        } else {
+            written.cover(ifForeign: .topics(ingest))
+        }
         return try TopicLoad(ingest)
     }
 

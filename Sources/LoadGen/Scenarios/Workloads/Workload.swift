@@ -17,17 +17,18 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
     case keyWrite = "kv_write"
     case keyRead = "kv_read"
     case keysE = "kv-e"
-    case ingest, skiplist, compact, transact
+    case ingest, skiplist, compact, transact, append, command
 
     /// Each workload once, under the name that help and documents use.
     package static let listed: [Workload] = [
         .produce, .ingest, .compact, .transact, .consume, .backlog, .deliver, .fanout, .keyWrite, .keyRead, .keysA,
-        .keysB, .keysC, .keysD, .keysE, .keysF, .skiplist,
+        .keysB, .keysC, .keysD, .keysE, .keysF, .skiplist, .append, .command,
     ]
     /// What `suite full` runs, under the names of its results. `suite main` has ingest and the skip list, scans
     /// need servers with history, compact waits for the cleaning, and transact needs servers with transactions.
     package static let distinct: [Workload] = allCases.filter {
         ![.deliver, .keyWrite, .keyRead, .keysE, .ingest, .skiplist, .compact, .transact].contains($0)
+            && !$0.isSingleRequests
     }
 
     package static var allValueStrings: [String] {
@@ -44,6 +45,7 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
     package var mix: KeyValueMix? {
         switch self {
         case .produce, .ingest, .compact, .transact, .consume, .e2e, .deliver, .backlog, .fanout, .skiplist: nil
+        case .append, .command: nil
         case .keysA: KeyValueMix(read: 50, update: 50)
         case .keysB: KeyValueMix(read: 95, update: 5)
         case .keysC, .get, .keyRead: KeyValueMix(read: 100)
@@ -67,8 +69,10 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
     package var needsRate: Bool { self == .e2e || self == .deliver || self == .fanout }
     /// Whether a topic is filled first and then read as fast as it comes.
     package var reads: Bool { self == .consume || self == .backlog }
-    package var takesRate: Bool { !reads && self != .skiplist && self != .transact }
-    var isAboutTopics: Bool { mix == nil && self != .skiplist }
+    package var takesRate: Bool { !reads && self != .skiplist && self != .transact && !isSingleRequests }
+    var isAboutTopics: Bool { mix == nil && self != .skiplist && !isSingleRequests }
+    /// Whether its clients repeat one kind of request, whose data is not read back.
+    var isSingleRequests: Bool { self == .append || self == .command }
 
     /// The workload's name in results.
     package var row: String { rawValue.replacing("-", with: "_") }
@@ -85,6 +89,8 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
         case .backlog: "a filled topic, read to its end in batches by a reader for each partition"
         case .fanout: "as deliver, until each of several readers has it"
         case .skiplist: "random puts and gets on the server's memtable, in this process"
+        case .append: "single records to one log: a partition, a Redis stream or a NATS subject"
+        case .command: "your own command of Redis's protocol, with random keys"
         default: (mix?.text ?? "") + "; keys: " + distribution.text
         }
     }

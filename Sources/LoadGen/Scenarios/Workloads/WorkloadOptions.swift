@@ -128,6 +128,8 @@ package struct WorkloadOptions: ParsableArguments {
     @Option(help: "For fanout: readers of each partition (default: 4).")
     var readers: Int?
 
+    @OptionGroup var requests: RequestOptions
+
     @Option(help: "Processes that load the cluster together, each with --clients clients; --rate is that of all.")
     var workers = 1
 
@@ -188,6 +190,9 @@ package struct WorkloadOptions: ParsableArguments {
         if workload.needsRate { plan.rate = plan.rate ?? WorkloadPlan.rateUsual }
         if workload.mix != nil { try describeKeys(&plan, suite, options) }
         if workload.isAboutTopics { try describeTopics(&plan, suite, options) }
+        if workload.isSingleRequests {
+            try requests.describe(&plan, suite, options, keys: keys, recordSize: recordSize, connections: connections)
+        }
         if workload == .compact { try describeCompaction(&plan, options) }
         if workload == .transact { try describeTransactions(&plan, &suite, options) }
         if workload.isAboutTopics, workload != .transact, options.clients == nil {
@@ -199,6 +204,7 @@ package struct WorkloadOptions: ParsableArguments {
         let longest = plan.thresholds.compactMap(\.objective.responseSecondsMax).max() ?? 0
         plan.giveUpSeconds = max(plan.giveUpSeconds, longest + 1)
         try describeGenerators(&plan, options)
+        if workload == .produce { try requests.describeTopic(&plan, options) }
         try describePageCache(&plan, &suite, options)
         if plan.wireProtocol == .etcd, options.endpoints == nil,
             !suite.serverArguments.contains(where: { $0.hasPrefix("--history") })
@@ -387,13 +393,16 @@ package struct WorkloadOptions: ParsableArguments {
     /// The options that only some workloads can use. The refusal and the help both follow this table.
     private func uses(_ options: LabOptions, variesRate: Bool) -> [(name: String, isGiven: Bool, isOfUse: Bool)] {
         let (hasKeys, hasTopics) = (workload.mix != nil, workload.isAboutTopics)
-        let hasServers = workload != .skiplist
+        let (hasServers, isSingle) = (workload != .skiplist, workload.isSingleRequests)
+        let isShared = hasServers && !variesRate && !isSingle
         return [
             ("mix", mix != nil, hasKeys), ("distribution", distribution != nil, hasKeys),
-            ("keys", keys != nil, hasKeys), ("key-size", keySize != nil, hasKeys),
-            ("connections", connections != nil, hasKeys || workload == .backlog), ("ttl", ttl != nil, hasKeys),
+            ("keys", keys != nil, hasKeys || workload == .command), ("key-size", keySize != nil, hasKeys),
+            ("connections", connections != nil, hasKeys || workload == .backlog || isSingle),
+            ("ttl", ttl != nil, hasKeys),
             ("scan-length", scanLength != nil, hasKeys), ("topics", topics != nil, hasTopics),
-            ("record-size", recordSize != nil, hasTopics), ("record-keys", recordKeys != nil, hasTopics),
+            ("record-size", recordSize != nil, hasTopics || workload == .append),
+            ("record-keys", recordKeys != nil, hasTopics),
             ("compression", compression != nil, hasTopics), ("replicas", replicas != nil, hasTopics),
             ("topic-setting", !topicSetting.isEmpty, hasTopics),
             ("tombstones", tombstones != nil, workload == .compact),
@@ -403,14 +412,18 @@ package struct WorkloadOptions: ParsableArguments {
             ("transactions", transactions != nil, workload == .transact),
             ("acks", acks != nil, workload == .produce || workload == .ingest),
             ("readers", readers != nil, workload == .fanout), ("rate", rate != nil, workload.takesRate),
-            ("protocol", wireProtocol != nil, hasServers), ("endpoints", options.endpoints != nil, hasServers),
-            ("threshold", !threshold.isEmpty, hasServers), ("workers", workers != 1, hasServers && !variesRate),
-            ("meet", meet != nil, hasServers && !variesRate),
+            ("protocol", wireProtocol != nil, hasServers && !isSingle),
+            ("endpoints", options.endpoints != nil, hasServers),
+            ("threshold", !threshold.isEmpty, hasServers), ("workers", workers != 1, isShared),
+            ("meet", meet != nil, isShared),
             ("data-set", dataSet != nil, hasKeys && !variesRate),
             ("profile", profile, hasServers && !variesRate && workers == 1),
             ("batch", batch != nil, hasTopics), ("value-size", options.valueSize != nil, hasKeys),
             ("partitions", options.partitions != nil, hasTopics),
-            ("clients", options.clients != nil, hasKeys || hasTopics),
+            ("clients", options.clients != nil, hasKeys || hasTopics || isSingle),
+            ("command", requests.command != nil, workload == .command),
+            ("stream", requests.stream != nil, workload == .append || workload == .produce),
+            ("page-cache", pageCache == "cold", hasKeys || workload.reads),
             ("trials", options.trials != nil, false), ("no-failover", options.noFailover, false),
         ]
     }

@@ -54,6 +54,10 @@ package struct WorkloadPlan: Hashable, Sendable {
     var readers = 0
     /// Set for `transact`.
     var transactions: TransactPlan?
+    /// Set for `append` and `command`.
+    var requests: RequestPlan?
+    /// A topic that the run neither makes, nor reads back, nor removes.
+    var existingTopic: String?
 
     static let keysMax: UInt32 = 10_000_000
     static let recordBytesMax = 1 << 20
@@ -102,6 +106,11 @@ package struct WorkloadPlan: Hashable, Sendable {
         var values: [(String, String?)] = [("workload", workload.row), ("protocol", wireProtocol?.rawValue)]
         func size(_ range: ClosedRange<Int>) -> String {
             range.count == 1 ? "\(range.lowerBound)" : "\(range.lowerBound)..\(range.upperBound)"
+        }
+        values.append(("stream", existingTopic))
+        if let requests {
+            values +=
+                requests.values + [("clients", "\(suite.clients)"), ("connections", connections.map(String.init))]
         }
         if let transactions {
             let hasInterval = transactions.records == nil && transactions.isTransactional
