@@ -200,7 +200,7 @@ private struct Talk {
     }
 
     @Test func pairsNameTheirProtocol() {
-        let load = PeerLoad(warmupSeconds: 0, windowSeconds: 1)
+        let load = PeerRuns(loadgen: "", warmupSeconds: 0, windowSeconds: 1)
         let works = ServerPair.keyValue.map { $0.measurement(load, program: "", server: "") }
         #expect(
             works.map { [$0.name] + $0.sides } == [

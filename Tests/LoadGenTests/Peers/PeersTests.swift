@@ -1,5 +1,5 @@
 // Tests `LoadGen peers` without the other systems: the protocols against bytes as the real programs write them, the
-// load against a fake server, and the children's command lines.
+// loads of both sides, and the children's command lines.
 import ArgumentParser
 import Foundation
 import LabKit
@@ -63,37 +63,49 @@ private func parse(_ text: String) -> RESPParse {
     }
 }
 
-@Suite(.shared) struct PeerLoadTests {
-    private func load(_ servers: SimulatedServers) -> PeerLoad {
-        var load = PeerLoad(warmupSeconds: 0.05, windowSeconds: 0.125)
-        load.host = servers
-        return load
+@Suite(.shared) struct PeerRunsTests {
+    private let runs = PeerRuns(loadgen: "", warmupSeconds: 0.05, windowSeconds: 0.125)
+
+    private func plan(_ command: SampleCommand) throws -> SuitePlan {
+        let run = try #require(try LoadGenCommand.parseSubcommand(command.arguments) as? RunCommand)
+        var plan = try run.options.plan(.run, command: [])
+        try run.adjust(&plan)
+        return plan
     }
 
-    private func target(_ servers: SimulatedServers) -> PeerLoad.Servers {
-        PeerLoad.Servers(address: servers.endpoints[0], processes: [])
+    /// Only the servers, and the protocol that the pair's name states, differ between the sides.
+    @Test(arguments: ServerPair.keyValue + ServerPair.log) func bothSidesGetTheSameLoad(pair: ServerPair) throws {
+        let address = try SocketAddress(parsing: "127.0.0.1:1")
+        for place in pair.operations.indices {
+            let peer = try plan(
+                runs.command(pair, place, on: PeerRuns.options(ofPeer: pair, at: address, processes: [1])))
+            let strata = try plan(runs.command(pair, place, on: PeerRuns.options(ofStrata: pair, server: "/bin/sh")))
+            #expect(strata.nodes == pair.nodes && strata.serverArguments.isEmpty)
+            for plan in [peer, strata] {
+                #expect(plan.clients == 64 && plan.warmupSeconds == 0.05 && plan.writeSeconds == 0.125)
+            }
+            var (first, second) = (try #require(peer.workload), try #require(strata.workload))
+            (first.wireProtocol, second.wireProtocol) = (nil, nil)
+            if pair.work == .log {
+                #expect(second.requests == .append(recordBytes: 100, stream: nil))
+                #expect(second.connections == (place == 0 ? 64 : 1))
+                second.requests = .append(recordBytes: 100, stream: PeerServers.stream)
+            }
+            #expect(first == second && peer.valueSizes == strata.valueSizes)
+        }
     }
 
-    /// Each of 64 clients gets an answer every 10 ms: 13 in the window.
-    @Test func figuresOfAKeyValueServer() throws {
-        let servers = try SimulatedServers()
-        let figures = try load(servers).keyValue(target(servers), by: .resp, seed: 5)
-        #expect(figures.flatMap { [$0.rate, $0.p99Milliseconds] } == [6656, 10, 6656, 10])
-    }
-
-    @Test(arguments: [SimulatedServers.Answer.text("-UNKNOWN maybe\r\n"), .hangUp])
-    func unknownOutcomesFail(answer: SimulatedServers.Answer) throws {
-        let server = try SimulatedServers { $0.number == 1 ? answer : .honest }
-        #expect(throws: LoadGenError.self) { try load(server).keyValue(target(server), by: .resp, seed: 5) }
-    }
-
-    /// A server that answers wrongly must not get a result, however fast it is.
-    @Test func lostWritesAndErrorsFail() throws {
-        let liar = try SimulatedServers { $0.command == "SET" ? .lose : .honest }
-        #expect(throws: LoadGenError.self) { try load(liar).keyValue(target(liar), by: .resp, seed: 5) }
-        let refuser = try SimulatedServers { _ in .text("-ERR full\r\n") }
-        #expect(throws: LoadGenError.failed("ERR full")) {
-            try load(refuser).append(target(refuser), by: .resp, stream: "events")
+    /// A server that refuses work or answers wrongly must not get a result, however fast it is.
+    @Test func errorsAndWrongDataFail() throws {
+        let warning = Check("steady_rate", passed: false, detail: "falls", voidsRun: false)
+        try PeerRuns.requireCorrect([warning, Check("kv_write_outcomes", passed: true, detail: "")])
+        for check in [
+            Check("kv_write_outcomes", passed: false, detail: "1 unknown"),
+            Check("kv_read_values", passed: false, detail: "1 lost", isAboutData: true),
+        ] {
+            #expect(throws: LoadGenError.failed("\(check.check): \(check.detail)")) {
+                try PeerRuns.requireCorrect([warning, check])
+            }
         }
     }
 }
@@ -170,6 +182,6 @@ private func parse(_ text: String) -> RESPParse {
         #expect(ServerPair.markGeneratorLimits(in: &rows, threads: 2, processors: 4).isEmpty)
         #expect(ServerPair.markGeneratorLimits(in: &rows, threads: 1, processors: 2).count == 1)
         #expect(rows.map(\.generatorLimited) == [["Strata"], nil, nil])
-        #expect(LoadFigures.isGeneratorLimit(.init(servers: 0.4, generator: 0.55), threads: 1, processors: 1))
+        #expect(ServerPair.isGeneratorLimit((servers: 0.4, generator: 0.55), threads: 1, processors: 1))
     }
 }

@@ -42,12 +42,12 @@ struct EtcdPair: Sendable {
 
     private var rows: [Row] {
         switch work {
-        case .calls: Self.memoryRows + Self.calls.flatMap { LoadFigures.rows($0.key) }
+        case .calls: Self.memoryRows + Self.calls.flatMap { PeerRuns.rows($0.key) }
         case .watch:
             [("paced delay p50", .latency), ("paced delay p99", .latency), ("paced server CPU", .cost)]
-                + LoadFigures.rows("events") + Self.memoryRows
+                + PeerRuns.rows("events") + Self.memoryRows
         case .kubernetes:
-            Self.memoryRows + LoadFigures.rows("update") + [("list, mean", .latency), ("event delay p99", .latency)]
+            Self.memoryRows + PeerRuns.rows("update") + [("list, mean", .latency), ("event delay p99", .latency)]
         }
     }
 
@@ -68,7 +68,7 @@ struct EtcdPair: Sendable {
     private func measureEtcd(_ program: String, folder: String, seed: UInt64) throws(LoadGenError) -> [Double] {
         let servers: PeerServers = try .etcd(program, nodes: 3, flags: Self.etcdFlags, folder: folder, seed: seed)
         defer { servers.close() }
-        return try measure(servers.target, seed: seed)
+        return try measure(at: servers.address, processes: servers.processIDs, seed: seed)
     }
 
     private func measureStrata(_ server: String, folder: String, seed: UInt64) throws(LoadGenError) -> [Double] {
@@ -78,15 +78,15 @@ struct EtcdPair: Sendable {
         defer { cluster.close(keepLogs: false) }
         try cluster.startAll()
         let leader = cluster.nodes[try cluster.waitForLeader()].grpc
-        return try measure(PeerLoad.Servers(address: leader, processes: cluster.processes.map(\.pid)), seed: seed)
+        return try measure(at: leader, processes: cluster.processes.map(\.pid), seed: seed)
     }
 
     /// - Returns: a figure for each of `rows`.
-    private func measure(_ servers: PeerLoad.Servers, seed: UInt64) throws(LoadGenError) -> [Double] {
-        let load = try EtcdLoad(shape(seed: seed), endpoints: [servers.address])
+    private func measure(at leader: SocketAddress, processes: [pid_t], seed: UInt64) throws(LoadGenError) -> [Double] {
+        let load = try EtcdLoad(shape(seed: seed), endpoints: [leader])
         try load.createKeys()
         try load.watch()
-        let (processes, warmup): ([pid_t], Double) = (servers.processes, min(0.5, seconds / 4))
+        let warmup = min(0.5, seconds / 4)
         let share = shape(seed: seed).keys / 2
         switch work {
         case .calls:
@@ -108,7 +108,7 @@ struct EtcdPair: Sendable {
             let steady = paced.figures(of: \.events)
             let burst = try Trial(load, EtcdPhase(.put, .operations(isQuick ? 300 : 1000)), processes)
             let median = Double(paced.outcome.events.latencies.value(at: 0.5)) / 1e6
-            return [median, steady.p99Milliseconds, steady.busy.servers / steady.rate * 1e6]
+            return [median, steady.p99Milliseconds, steady.serverMicroseconds]
                 + burst.figures(of: \.events).values + Self.memory(of: processes)
         case .kubernetes:
             _ = try Trial(load, EtcdPhase(.compareAndSet, .operations(share)), processes)
@@ -123,13 +123,13 @@ struct EtcdPair: Sendable {
     }
 
     private func shape(seed: UInt64) -> EtcdShape {
-        let bytes = work == .kubernetes ? KubernetesPlan.valueBytes : PeerLoad.valueBytes
+        let bytes = work == .kubernetes ? KubernetesPlan.valueBytes : PeerRuns.valueBytes
         let codec = KeyValueCodec(seed: seed, valueBytes: bytes)
         switch work {
-        case .calls: return EtcdShape(keys: isQuick ? 10_000 : 50_000, clients: PeerLoad.clients, codec: codec)
-        case .kubernetes: return KubernetesPlan(isQuick: isQuick).shape(clients: PeerLoad.clients, codec: codec)
+        case .calls: return EtcdShape(keys: isQuick ? 10_000 : 50_000, clients: PeerRuns.clients, codec: codec)
+        case .kubernetes: return KubernetesPlan(isQuick: isQuick).shape(clients: PeerRuns.clients, codec: codec)
         case .watch:
-            var shape = EtcdShape(keys: 100, clients: PeerLoad.clients, codec: codec)
+            var shape = EtcdShape(keys: 100, clients: PeerRuns.clients, codec: codec)
             (shape.kinds, shape.watchers) = (1, Self.watchers)
             return shape
         }
@@ -146,23 +146,33 @@ struct EtcdPair: Sendable {
     /// One phase in which nothing failed and nothing was wrong, and the processor time of its window.
     private struct Trial {
         let outcome: EtcdOutcome
-        private let busy: BusyProcessors
+        /// Processor time for each second.
+        private let busy: (servers: Double, generator: Double)
 
         init(_ load: EtcdLoad, _ phase: EtcdPhase, _ servers: [pid_t]) throws(LoadGenError) {
-            var edges: [BusyProcessors.Reading] = []
-            outcome = try load.run(phase) { edges.append(BusyProcessors.Reading(servers)) }
+            func seconds(_ processes: [pid_t]) -> Double {
+                processes.compactMap { ServerProcess.processorSeconds(of: $0) }.reduce(0, +)
+            }
+            var edges: [(time: UInt64, servers: Double, generator: Double)] = []
+            outcome = try load.run(phase) {
+                edges.append((MonotonicClock.now(), seconds(servers), seconds([getpid()])))
+            }
             if let wrong = load.wrongAnswers.first ?? load.wrongEvents.first {
                 throw .failed("wrong data: \(wrong)")
             }
             if let error = outcome.firstError { throw .failed(error) }
-            busy = BusyProcessors(from: edges[0], to: edges[1])
+            let passed = MonotonicClock.seconds(from: edges[0].time, to: edges[1].time)
+            busy = ((edges[1].servers - edges[0].servers) / passed, (edges[1].generator - edges[0].generator) / passed)
         }
 
-        func figures(of part: KeyPath<EtcdOutcome, LoopTally>) -> LoadFigures {
+        /// `values` are in the order of ``PeerRuns/rows(_:)``.
+        func figures(of part: KeyPath<EtcdOutcome, LoopTally>) -> (
+            values: [Double], p99Milliseconds: Double, serverMicroseconds: Double
+        ) {
             let tally = outcome[keyPath: part]
-            return LoadFigures(
-                rate: Double(tally.completed) / outcome.windowSeconds,
-                p99Milliseconds: Double(tally.latencies.value(at: 0.99)) / 1e6, busy: busy)
+            let rate = Double(tally.completed) / outcome.windowSeconds
+            let (p99, servers) = (Double(tally.latencies.value(at: 0.99)) / 1e6, busy.servers / rate * 1e6)
+            return ([rate, p99, servers, busy.generator / rate * 1e6], p99, servers)
         }
     }
 }

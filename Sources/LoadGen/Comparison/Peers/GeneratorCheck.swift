@@ -23,14 +23,17 @@ struct GeneratorCheck: Sendable {
     ///   - seconds: the length of each load; wrk takes whole seconds only.
     ///   - program: the peer's path.
     ///   - generator: the path of `tool`.
-    func measurement(seconds: Int, program: String, generator: String) -> Measurement {
+    func measurement(seconds: Int, program: String, generator: String, loadgen: String) -> Measurement {
         let name = "generator, \(pair.title)"
-        let rows: [(name: String, quantity: Quantity)] = pair.operations.map { ("\(name): \($0)", .rate) }
+        let rows = ComparedRow.marked(pair.operations.map { ("\(name): \($0)", .rate) })
         // wrk and h2load repeat one request, so LoadGen gets as few keys as it can work with.
-        let load = PeerLoad(warmupSeconds: 0.1, windowSeconds: Double(seconds), keys: PeerLoad.clients)
+        let runs = PeerRuns(
+            loadgen: loadgen, warmupSeconds: 0.1, windowSeconds: Double(seconds), keys: PeerRuns.clients)
         return Measurement(name: name, sides: [tool.rawValue, "LoadGen"], rows: rows) {
             side, folder, seed throws(LoadGenError) in
-            guard side == 0 else { return try pair.measurePeer(load, program, folder: folder, seed: seed).map(\.rate) }
+            guard side == 0 else {
+                return try runs.measure(pair, on: .peer(program), figures: [.rate], folder: folder, seed: seed)
+            }
             let servers: PeerServers = try pair.startPeer(program, folder: folder, seed: seed)
             defer { servers.close() }
             var rates: [Double] = []
@@ -43,20 +46,20 @@ struct GeneratorCheck: Sendable {
                 }
                 rates.append(Self.rate(in: try ChildRun.run(generator, line, log: folder + ".log")) ?? 0)
             }
-            return rates
+            return try SideOutcome(all: rates, of: rows)
         }
     }
 
     /// The tool's command line for the first or the second of the pair's operations.
     private func arguments(isFirst: Bool, _ address: SocketAddress, seconds: Int, folder: String) throws -> [String] {
-        let (clients, threads): (Int, Int) = (PeerLoad.clients, PeerLoad.threads)
-        let (key, value): (Data, Data) = (Data(repeating: 107, count: 16), Data(count: PeerLoad.valueBytes))
+        let (clients, threads): (Int, Int) = (PeerRuns.clients, PeerRuns.threads)
+        let (key, value): (Data, Data) = (Data(repeating: 107, count: 16), Data(count: PeerRuns.valueBytes))
         let file = URL(fileURLWithPath: folder + "/request")
         // redis-benchmark has no time limit; this many requests take about as long.
         let redis = ["-h", address.host, "-p", "\(address.port)", "--csv", "-n", "\(seconds * 64_000)"]
         switch pair.work {
         case .log:
-            let record = String(repeating: "r", count: PeerLoad.recordBytes)
+            let record = String(repeating: "r", count: PeerRuns.recordBytes)
             return redis + (isFirst ? ["-c", "\(clients)"] : ["-c", "1", "-P", "\(clients)"])
                 + ["XADD", PeerServers.stream, "*", "v", record]
         case .keyValue(.resp):

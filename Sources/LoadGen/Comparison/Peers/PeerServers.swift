@@ -31,7 +31,7 @@ final class PeerServers {
     private let clients: [SocketAddress]
     private let peers: [SocketAddress]
 
-    var target: PeerLoad.Servers { PeerLoad.Servers(address: address, processes: processes.map(\.pid)) }
+    var processIDs: [pid_t] { processes.map(\.pid) }
 
     func close() {
         for process in processes { process.killNow() }

@@ -39,7 +39,7 @@ enum PeersStage {
         var result = try ComparisonStage.measure(
             pairs.map(\.measurement), kind: .peers, options: command.options, arguments: arguments, notes: remarks)
         let limits = ServerPair.markGeneratorLimits(
-            in: &result.rows, threads: PeerLoad.threads, processors: ProcessInfo.processInfo.activeProcessorCount)
+            in: &result.rows, threads: PeerRuns.threads, processors: ProcessInfo.processInfo.activeProcessorCount)
         result.notes += limits
         let status = try ComparisonStage.finish(result, options: command.options)
         if command.suite == .generator, result.state != .aborted { try GeneratorCheck.judge(result.rows) }
@@ -51,14 +51,16 @@ enum PeersStage {
     ) throws(LoadGenError) -> [Pair] {
         let groups = try command.storageGroups()
         let server = EmbeddedCluster.serverPath(beside: loadgen)
+        // With --loadgen too, this program makes the load, so that an older build can be measured.
+        let generator = try ComparisonStage.executable()
         func servers(_ pairs: [ServerPair], seconds: Double) -> [Pair] {
-            let load = PeerLoad(warmupSeconds: min(0.5, seconds / 4), windowSeconds: seconds)
+            let runs = PeerRuns(loadgen: generator, warmupSeconds: min(0.5, seconds / 4), windowSeconds: seconds)
             let syncsNATS = paths[.nats].map { PeerServers.syncsNATS(version: PeerProgram.version($0)) } ?? false
             return pairs.filter { $0.peer != .nats || !$0.isDurable || syncsNATS }.map { pair in
                 Pair(
                     program: pair.peer,
-                    measurement: pair.measurement(load, program: paths[pair.peer] ?? "", server: server),
-                    note: pair.work == .log ? logNote : nil)
+                    measurement: pair.measurement(runs, program: paths[pair.peer] ?? "", server: server),
+                    note: pair.work == .log ? logNote : keysNote)
             }
         }
         let keys = { servers(ServerPair.keyValue, seconds: command.keyValueSeconds) }
@@ -91,7 +93,7 @@ enum PeersStage {
             GeneratorCheck.all.map { check in
                 let measurement = check.measurement(
                     seconds: Int(command.keyValueSeconds.rounded(.up)), program: paths[check.pair.peer] ?? "",
-                    generator: paths[check.tool] ?? "")
+                    generator: paths[check.tool] ?? "", loadgen: generator)
                 return Pair(program: check.pair.peer, measurement: measurement, tool: check.tool)
             }
         }
@@ -105,6 +107,10 @@ enum PeersStage {
         case .all: keys() + etcd() + logs() + storage() + disks()
         }
     }
+
+    private static let keysNote: String =
+        "kv: put writes \(NumberText.grouped(UInt64(PeerRuns.writtenKeys))) random keys. get reads "
+        + "\(NumberText.grouped(UInt64(PeerRuns.readKeys))) keys, which are first written to new servers."
 
     private static let logNote: String =
         "log: 64 clients have one record of 100 bytes in flight each, on 64 connections or on one. Records that are "

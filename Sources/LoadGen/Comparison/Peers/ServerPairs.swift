@@ -1,9 +1,7 @@
 // The pairs that compare Strata's servers with Redis, etcd and NATS, and the durability of each. Every measurement
 // starts new processes in an empty folder.
 import Foundation
-import LabCluster
 import LabKit
-import LabScenarios
 import LoadCore
 
 /// One peer and Strata, with the same number of nodes.
@@ -67,19 +65,16 @@ struct ServerPair: Sendable {
     /// - Parameters:
     ///   - program: the path of the peer's server.
     ///   - server: the path of Strata's server.
-    func measurement(_ load: PeerLoad, program: String, server: String) -> Measurement {
+    func measurement(_ runs: PeerRuns, program: String, server: String) -> Measurement {
         let place = nodes == 1 ? "one node" : "three nodes"
         let safety = isDurable ? "fsync" : "page cache against fsync"
         let name = "\(title), \(place), \(safety)"
-        let rows = operations.flatMap { LoadFigures.rows("\(name): \($0)") }
+        let rows = ComparedRow.marked(operations.flatMap { PeerRuns.rows("\(name): \($0)") })
         let isValkey = program.hasSuffix("valkey-server")
         let sides = sides.map { isValkey ? $0.replacingOccurrences(of: "Redis", with: "Valkey") : $0 }
         return Measurement(name: name, sides: sides, rows: rows) { side, folder, seed throws(LoadGenError) in
-            let loads =
-                side == 0
-                ? try measurePeer(load, program, folder: folder, seed: seed)
-                : try measureStrata(load, server, folder: folder, seed: seed)
-            return loads.flatMap(\.values)
+            let servers: PeerRuns.Servers = side == 0 ? .peer(program) : .strata(server)
+            return try runs.measure(self, on: servers, folder: folder, seed: seed)
         }
     }
 
@@ -91,41 +86,14 @@ struct ServerPair: Sendable {
         }
     }
 
-    /// - Returns: the figures of each of `operations`.
-    func measurePeer(
-        _ load: PeerLoad, _ program: String, folder: String, seed: UInt64
-    ) throws(LoadGenError) -> [LoadFigures] {
-        let servers = try startPeer(program, folder: folder, seed: seed)
-        defer { servers.close() }
-        return switch work {
-        case .keyValue(.resp): try load.keyValue(servers.target, by: .resp, seed: seed)
-        case .keyValue(.http): try load.keyValue(servers.target, by: .etcdHTTP, seed: seed)
-        case .keyValue(.grpc): try load.keyValue(servers.target, by: .etcd, seed: seed)
-        case .log: try load.append(servers.target, by: peer == .redis ? .resp : .nats, stream: PeerServers.stream)
-        }
-    }
+    /// A thread or a machine that is busier than this has no time left.
+    private static let saturation: Double = 0.9
 
-    private func measureStrata(
-        _ load: PeerLoad, _ server: String, folder: String, seed: UInt64
-    ) throws(LoadGenError) -> [LoadFigures] {
-        let cluster = try EmbeddedCluster(
-            EmbeddedCluster.Options(nodes: nodes, folder: folder + "/strata", seed: seed), serverExecutable: server)
-        defer { cluster.close(keepLogs: false) }
-        try cluster.startAll()
-        let leader = try cluster.waitForLeader()
-        let node = cluster.nodes[leader]
-        func at(_ address: SocketAddress) -> PeerLoad.Servers {
-            PeerLoad.Servers(address: address, processes: cluster.processes.map(\.pid))
-        }
-        switch work {
-        case .keyValue(.resp): return try load.keyValue(at(node.resp), by: .resp, seed: seed)
-        case .keyValue(.http): return try load.keyValue(at(node.http), by: .http, seed: seed)
-        case .keyValue(.grpc): return try load.keyValue(at(node.grpc), by: .grpc, seed: seed)
-        case .log:
-            let topic = PeerServers.stream
-            let address = try IngestScenario.createLog(topic, endpoints: cluster.grpcEndpoints)
-            return try load.append(at(address), by: .produceStream, stream: topic)
-        }
+    /// Whether the generator's threads had no time left, or the machine had none and the generator took the most.
+    /// - Parameter busy: processor time for each second; 1 is one processor, fully busy.
+    static func isGeneratorLimit(_ busy: (servers: Double, generator: Double), threads: Int, processors: Int) -> Bool {
+        busy.generator >= saturation * Double(threads)
+            || (busy.generator > busy.servers && busy.generator + busy.servers >= saturation * Double(processors))
     }
 
     /// Marks the rates that the generator has limited, by the medians of their rows, and returns a note for each.
@@ -133,15 +101,14 @@ struct ServerPair: Sendable {
         var notes: [String] = []
         for index in rows.indices {
             let rate = rows[index]
-            let costs = LoadFigures.rows(rate.row).filter { $0.quantity == .cost }
+            let costs = PeerRuns.rows(rate.row).filter { $0.quantity == .cost }
                 .compactMap { cost in rows.first { $0.row == cost.name } }
             guard costs.count == 2 else { continue }
             let hasOneThread = rate.row.hasSuffix("on one connection") || rate.row.hasPrefix(EtcdPair.title)
             func isLimit(_ figure: (ComparisonRow) -> Double) -> Bool {
                 let busy = costs.map { figure($0) * figure(rate) / 1e6 }
-                return LoadFigures.isGeneratorLimit(
-                    BusyProcessors(servers: busy[0], generator: busy[1]),
-                    threads: hasOneThread ? 1 : threads, processors: processors)
+                return isGeneratorLimit(
+                    (servers: busy[0], generator: busy[1]), threads: hasOneThread ? 1 : threads, processors: processors)
             }
             let sides: [String] =
                 (isLimit(\.baseline) ? [rate.baselineSide] : []) + (isLimit(\.other) ? [rate.otherSide] : [])

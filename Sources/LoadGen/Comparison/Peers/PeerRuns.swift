@@ -1,0 +1,117 @@
+// The runs of LoadGen that measure a pair of servers. They are those of `compare run`: the peer is behind
+// `--endpoints`, and both sides get the same options for their load. Each run has new servers.
+import Foundation
+import Glibc
+import LabKit
+import LabScenarios
+import LoadCore
+
+struct PeerRuns: Sendable {
+    /// With the path of their program.
+    enum Servers {
+        case peer(String), strata(String)
+    }
+
+    let loadgen: String
+    let warmupSeconds: Double
+    let windowSeconds: Double
+    /// Nil for `writtenKeys` and `readKeys`.
+    var keys: Int?
+
+    static let clients: Int = 64
+    static let valueBytes: Int = 256
+    static let recordBytes: Int = 100
+    static let writtenKeys: Int = 200_000
+    /// Each run first writes all of them, which takes a cluster of etcd some seconds.
+    static let readKeys: Int = 20_000
+
+    /// The threads of a load that has several connections: half of the processors.
+    static var threads: Int { min(clients, max(1, ProcessInfo.processInfo.activeProcessorCount / 2)) }
+
+    private static let figures: [RunFigure] = [.rate, .p99, .processor, .generatorProcessor]
+
+    /// The rows of an operation, in the order of `figures`.
+    static func rows(_ name: String) -> [(name: String, quantity: Quantity)] {
+        zip(["", " p99", " server CPU", " generator CPU"], figures).map { (name + $0, $1.quantity) }
+    }
+
+    /// Runs each of the pair's operations, and returns their `figures` in a row.
+    func measure(
+        _ pair: ServerPair, on servers: Servers, figures: [RunFigure] = Self.figures, folder: String, seed: UInt64
+    ) throws(LoadGenError) -> SideOutcome {
+        var outcome = SideOutcome(figures: [])
+        for place in pair.operations.indices {
+            let own = "\(folder)/\(place)"
+            try ResultFolder.create(own)
+            defer { try? FileManager.default.removeItem(atPath: own) }
+            let report = try run(pair, place, on: servers, folder: own, seed: seed)
+            guard report.state == .complete else { throw .failed(report.failure ?? "the run was stopped") }
+            try Self.requireCorrect(report.checks)
+            outcome.figures += figures.map { $0.value(in: report) }
+            outcome.checks += report.checks
+        }
+        guard outcome.figures.allSatisfy({ $0 ?? 0 > 0 }) else { throw .failed("a run lacks one of its figures") }
+        return outcome
+    }
+
+    private func run(
+        _ pair: ServerPair, _ place: Int, on servers: Servers, folder: String, seed: UInt64
+    ) throws(LoadGenError) -> RunReport {
+        // The files of the run before must not be written back during this one.
+        sync()
+        switch servers {
+        case .strata(let server):
+            return try command(pair, place, on: Self.options(ofStrata: pair, server: server))
+                .runWorkload(folder: folder, seed: seed)
+        case .peer(let program):
+            let peer = try pair.startPeer(program, folder: folder, seed: seed)
+            defer { peer.close() }
+            return try command(
+                pair, place, on: Self.options(ofPeer: pair, at: peer.address, processes: peer.processIDs)
+            )
+            .runWorkload(folder: folder, seed: seed)
+        }
+    }
+
+    /// An error, an unknown outcome or a wrong value fails the measurement.
+    static func requireCorrect(_ checks: [Check]) throws(LoadGenError) {
+        guard let failed = checks.first(where: { !$0.passed && ($0.isAboutData || $0.check.hasSuffix("_outcomes")) })
+        else { return }
+        throw .failed("\(failed.check): \(failed.detail)")
+    }
+
+    /// - Parameters:
+    ///   - place: of the operation among the pair's.
+    ///   - servers: the options that differ between the sides.
+    func command(_ pair: ServerPair, _ place: Int, on servers: [RunOption]) -> SampleCommand {
+        let (workload, load): (Workload, [RunOption]) =
+            switch pair.work {
+            case .log: (.append, [.recordBytes(Self.recordBytes), .connections(place == 0 ? Self.clients : 1)])
+            case .keyValue where place == 0:
+                (.keyWrite, [.valueBytes(Self.valueBytes), .keys(keys ?? Self.writtenKeys)])
+            case .keyValue: (.keyRead, [.valueBytes(Self.valueBytes), .keys(keys ?? Self.readKeys)])
+            }
+        return SampleCommand(
+            side: ComparisonSide(name: pair.title, executable: loadgen), subject: .run(workload),
+            options: [.clients(Self.clients), .warmup(warmupSeconds), .duration(windowSeconds), .debugOk] + load
+                + servers)
+    }
+
+    static func options(ofStrata pair: ServerPair, server: String) -> [RunOption] {
+        let servers: [RunOption] = [.nodes(pair.nodes), .typed("server", value: server)]
+        guard case .keyValue(let wire) = pair.work else { return servers }
+        return servers + [.wire(wire == .resp ? .resp : wire == .http ? .http : .grpc)]
+    }
+
+    static func options(ofPeer pair: ServerPair, at leader: SocketAddress, processes: [pid_t]) -> [RunOption] {
+        let system: ForeignSystem = pair.peer == .redis ? .redis : pair.peer == .etcd ? .etcd : .nats
+        let servers: [RunOption] = [
+            .typed("endpoints", value: "\(system.rawValue)://\(leader)"),
+            .typed("server-processes", value: processes.map { String($0) }.joined(separator: ",")),
+        ]
+        guard case .keyValue(let wire) = pair.work else {
+            return servers + [.typed("stream", value: PeerServers.stream)]
+        }
+        return servers + [.wire(wire == .resp ? .resp : wire == .http ? .http : .etcd)]
+    }
+}
