@@ -15,6 +15,9 @@ struct LoadGenCommand: ParsableCommand {
         discussion: """
             \(examples.map { "# \($0.purpose)\n\(ProgramName.loadGen) \($0.line)" }.joined(separator: "\n"))
 
+            To run, search and compare run, add --endpoints localhost:9092 for a cluster that runs already. To run and \
+            compare run, add --vary clients=1,8,64 for a curve.
+
             Without arguments: three server processes on this machine, about a minute of load, three killed leaders, \
             and the acknowledged keys and the ingest row's topic read back after a restart.
 
@@ -28,24 +31,25 @@ struct LoadGenCommand: ParsableCommand {
         subcommands: unlisted + ReportCommand.verbs + [SelfTestCommand.self, GroupMemberCommand.self],
         groupedSubcommands: [
             CommandGroup(
-                name: "Measuring",
+                name: "Main",
                 subcommands: [
-                    SuiteCommand.self, RunCommand.self, SearchCommand.self, SweepCommand.self, StorageCommand.self,
+                    SuiteCommand.self, RunCommand.self, SearchCommand.self, CompareCommand.self, ReportCommand.self,
                 ]),
             CommandGroup(
-                name: "Comparing",
-                subcommands: [CompareCommand.self, PeersCommand.self, KafkaCommand.self, CostsCommand.self]),
-            CommandGroup(name: "Fault", subcommands: [FailoverCommand.self, ChaosCommand.self]),
-            CommandGroup(name: "Other", subcommands: [ReportCommand.self, DoctorCommand.self, ClusterCommand.self]),
+                name: "Further",
+                subcommands: [
+                    SweepCommand.self, FailoverCommand.self, ChaosCommand.self, StorageCommand.self, CostsCommand.self,
+                    DoctorCommand.self, ClusterCommand.self, PeersCommand.self, KafkaCommand.self,
+                ]),
         ],
         defaultSubcommand: SuiteCommand.self)
 
     static let examples: [(purpose: String, line: String)] = [
-        ("Measure a cluster of three nodes in half a minute:", "--quick"),
+        ("Measure a cluster of three nodes in half a minute:", "suite quick"),
         ("Run one workload, and fail if it is too slow:", "run kv_a --rate 5k --threshold 'p99<20ms'"),
         ("Find the highest rate of a workload file:", "search Workloads/ycsb-b.yaml"),
         ("Compare two settings of the server:", "compare run kv_a --side '--io posix' --side '--io uring'"),
-        ("Load a cluster that runs already:", "run produce --endpoints localhost:9092"),
+        ("Make the pages of all stored runs:", "report"),
     ]
 
     /// Commands for special questions. The help only names them.

@@ -56,13 +56,17 @@ package struct KubernetesOptions: ParsableArguments {
 
     package init() {}
 
-    /// Makes `suite` a run of this workload.
-    package func adjust(_ suite: inout SuitePlan, _ options: LabOptions) throws(LoadGenError) {
-        let useless: KeyValuePairs<String, Bool> = [
+    /// The shared options that this workload refuses, and whether each is given.
+    static func useless(_ options: LabOptions) -> KeyValuePairs<String, Bool> {
+        [
             "partitions": options.partitions != nil, "trials": options.trials != nil, "no-failover": options.noFailover,
             "resp-endpoints": options.respEndpoints != nil,
         ]
-        if let name = useless.first(where: \.value)?.key {
+    }
+
+    /// Makes `suite` a run of this workload.
+    package func adjust(_ suite: inout SuitePlan, _ options: LabOptions) throws(LoadGenError) {
+        if let name = Self.useless(options).first(where: \.value)?.key {
             throw .usage("kubernetes has no use for --\(name): leave it out")
         }
         if suite.valueSizes.count > 1 { throw .usage("kubernetes takes one --value-size, not a range") }
