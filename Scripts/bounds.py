@@ -1,6 +1,6 @@
 """Holds figures against their bounds, for the scripts that measure a cost.
 
-Rounds and statistics are those of `LoadGen compare`. A script only says how one sample is taken.
+Loads, rounds and statistics are LoadGen's. A script prepares its nodes, and names the options of each side.
 """
 import argparse
 import json
@@ -13,6 +13,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
@@ -21,8 +22,16 @@ from harness import LONG_WAIT_SECONDS, Node
 # Takes one sample, and returns one number for each figure.
 Sampler = Callable[[], Sequence[float]]
 RATE_AND_COST: tuple[str, ...] = ("rate=ops/s", "server CPU=CPU us/op")
-# redis-benchmark draws its keys from so many.
+# Commands draw their keys from so many.
 KEYS: int = 100_000
+VALUE: str = "v" * 100
+SET: str = f"SET key:__rand_int__ {VALUE}"
+GET: str = "GET key:__rand_int__"
+# The commands in flight on each of the connections.
+DEPTHS: tuple[int, ...] = (1, 16)
+CONNECTIONS: int = 64
+# The exit status of LoadGen after SIGINT.
+INTERRUPTED: int = 130
 
 
 class Bounds:
@@ -38,9 +47,40 @@ class Bounds:
         bound = f"at least {least}" if least else f"at most {most}" if most < math.inf else ""
         print(f"{name:<62} {figure:6.2f}  {bound:<13} {'' if holds else 'MISSED':<6}  {detail}", flush=True)
 
+    def sides(self, load: list[str], base: list[str], sides: Mapping[str, list[str]], least: float = 0,
+              most: float = math.inf) -> None:
+        """Runs `LoadGen compare run` with a workload and its options, and prints a row for each side."""
+        words = ["run", *load]
+        for name, options in {"baseline": base, **sides}.items():
+            words += ["--side", shlex.join([f"name={name}", *options])]
+        self.judge(self.measure(words), load[0], least, most)
+
+    def run(self, words: list[str], until: Callable[[], bool] | None = None) -> dict[str, Any]:
+        """Runs `LoadGen run`, and returns its first scenario. The window ends early once `until` is true."""
+        with (tempfile.TemporaryFile() as output, tempfile.TemporaryFile() as log,
+              subprocess.Popen([self.loadgen, "run", *words, "--json", "--no-write"], stdout=output,
+                               stderr=log) as process):
+            try:
+                while until and process.poll() is None and not until():
+                    time.sleep(0.1)
+                if until:
+                    process.send_signal(signal.SIGINT)
+                process.wait(LONG_WAIT_SECONDS)
+            finally:
+                process.terminate()
+            output.seek(0)
+            log.seek(0)
+            if process.returncode not in (0, INTERRUPTED if until else 0):
+                raise RuntimeError(f"LoadGen ended with {process.returncode}:\n{log.read().decode()[-2000:]}")
+            report = json.load(output)
+        require_correct(report)
+        if not report["scenarios"]:
+            raise RuntimeError("the load was over before its window began")
+        return dict(report["scenarios"][0])
+
     def compare(self, base: Sampler, sides: Mapping[str, Sampler], figures: Sequence[str] = RATE_AND_COST,
                 least: float = 0, most: float = math.inf) -> None:
-        """Prints a row for each side. The bound is for its first figure, divided by that of `base`."""
+        """As `sides`, where each sample needs a preparation. The bound is for its first figure, divided by that of `base`."""
         words = ["programs", *(f"--figure={figure}" for figure in figures)]
         for number, name in enumerate(["baseline", *sides]):
             # The samplers hold nodes and connections of this process, so the command only asks for a sample.
@@ -73,7 +113,8 @@ class Bounds:
             return dict(json.loads(next(folder.glob("Results/compare/*/result.json")).read_bytes()))
 
     def judge(self, result: dict[str, Any], figure: str, least: float = 0, most: float = math.inf) -> None:
-        """Prints each side's ratio in the row named `figure`, and below it the medians of all its rows."""
+        """Prints each side's ratio in the row named `figure`, and below it the medians of its main rows."""
+        require_correct(result)
         if not (judged := [row for row in result["rows"] if row["row"] == figure]):
             raise RuntimeError(f"the comparison has no row {figure}")
         for row in judged:
@@ -81,7 +122,8 @@ class Bounds:
             ratio = row["ratio"] if row["quantity"] == "ops/s" else 1 / row["ratio"]
             self.row(row["other_side"], ratio, row["finding"], least, most)
             print("   ", "; ".join(f"{own['row']} {own['other']:,.2f} against {own['baseline']:,.2f} {own['quantity']}"
-                                   for own in result["rows"] if own["other_side"] == row["other_side"]), flush=True)
+                                   for own in result["rows"]
+                                   if own["other_side"] == row["other_side"] and "detail" not in own), flush=True)
         if failed := [check["check"] for check in result["checks"] if not check["passed"]]:
             print(f"    failed checks (see Docs/Honesty.md): {', '.join(failed)}", flush=True)
 
@@ -116,18 +158,30 @@ def redis_tool(name: str, node: Node, *words: str, given: bytes = b"") -> str:
     return done.stdout.decode().strip()
 
 
-def processor_seconds(*nodes: Node) -> float:
-    lines = [pathlib.Path(f"/proc/{node.process.pid}/stat").read_text() for node in nodes]
-    ticks = sum(int(field) for line in lines for field in line.rpartition(")")[2].split()[11:13])
-    return ticks / os.sysconf("SC_CLK_TCK")
+def write_keys(node: Node, count: int = KEYS, prefix: str = "key", options: str = "") -> None:
+    """Writes the keys that commands draw from."""
+    lines = "".join(f"SET {prefix}:{number:012} {VALUE} {options}\r\n" for number in range(count))
+    redis_tool("redis-cli", node, "--pipe", given=lines.encode())
 
 
-def redis_benchmark(nodes: Sequence[Node], command: list[str], depth: int, count: int) -> Sampler:
-    """Samples RATE_AND_COST with 64 connections to the first node. It fails at the first error reply."""
-    def sample() -> tuple[float, float]:
-        used = processor_seconds(*nodes)
-        lines = redis_tool("redis-benchmark", nodes[0], "--csv", "-c", "64", "-P", str(depth), "-n", str(count),
-                           "-r", str(KEYS), *command)
-        return float(lines.splitlines()[-1].split('","')[1]), (processor_seconds(*nodes) - used) / count * 1e6
+def on(node: Node) -> list[str]:
+    """The options of a load on this node's cluster."""
+    return ["--endpoints", node.address("grpc")]
 
-    return sample
+
+def commands(depth: int, *options: str) -> list[str]:
+    """The workload of commands for random keys, with so many in flight on each connection."""
+    return ["command", f"--keys={KEYS}", f"--connections={CONNECTIONS}", f"--clients={CONNECTIONS * depth}",
+            "--duration=1", "--warmup=0.3", *options]
+
+
+def p99_milliseconds(scenario: dict[str, Any]) -> float:
+    """Of a paced load. With too few latencies for a p99, it is the next higher quantile, which is their maximum."""
+    return min(float(each["seconds"]) for each in scenario["response"]["quantiles"] if each["quantile"] >= 0.99) * 1000
+
+
+def require_correct(result: dict[str, Any]) -> None:
+    """Fails if an operation of a run or a comparison has failed, or if data was wrong."""
+    for check in result["checks"]:
+        if not check["passed"] and (check.get("is_about_data") or check["check"].endswith("_outcomes")):
+            raise RuntimeError(f"{check['check']}: {check['detail']}")
