@@ -11,9 +11,13 @@ enum LoadGenMetrics {
         try FileManager.default.createDirectory(atPath: run, withIntermediateDirectories: true)
         try FileManager.default.copyItem(
             atPath: InterfaceList.root + "/Tests/InterfaceTests/full-run.json", toPath: run + "/run.json")
+        // Judging a stored comparison again rewrites the files that stand beside it.
+        try FileManager.default.copyItem(
+            atPath: InterfaceList.root + "/Tests/Fixtures/Results/curve.json", toPath: folder.path + "/curve.json")
+        try "".write(toFile: folder.path + "/metrics.prom", atomically: false, encoding: .utf8)
         let sides = Array(repeating: "full", count: 10).joined(separator: ",")
         for line in [
-            "report", "compare runs \(sides) \(sides)",
+            "report", "report curve.json --judge-again", "compare runs \(sides) \(sides)",
             "storage mixed --num=1000 --duration=0.3 --memory-budget=268435456 --db=store --debug-ok",
             "costs memory --loadgen \(try StandInBuild.make(in: folder))",
         ] {

@@ -17,7 +17,7 @@ package enum LoadGenProgram {
             StandardError.write("\(ProgramName.loadGen): \(problem)\n")
             exit(ExitStatus.usage.rawValue)
         }
-        let arguments = ReportCommand.normalise(Array(CommandLine.arguments.dropFirst()))
+        let arguments = RunCommand.normalise(ReportCommand.normalise(Array(CommandLine.arguments.dropFirst())))
         exit(run(SingleDash.normalise(arguments, for: LoadGenCommand.self)).rawValue)
     }
 
@@ -42,7 +42,7 @@ package enum LoadGenProgram {
         } catch {
             let text = LoadGenCommand.fullMessage(for: error) + "\n"
             guard LoadGenCommand.exitCode(for: error) != .success else {
-                StandardOutput.write(text)
+                StandardOutput.write(HelpPage.text(text, for: line.words))
                 return .success
             }
             let message = LoadGenCommand.message(for: error)
@@ -53,7 +53,7 @@ package enum LoadGenProgram {
         }
         if let direct = command as? any DirectCommand { return try direct.execute(line.words) }
         guard let lab = command as? any LabCommand else {
-            StandardOutput.write(help(command) + "\n")
+            StandardOutput.write(HelpPage.text(help(command), for: line.words) + "\n")
             return .success
         }
         return try LabRun.run(lab, arguments: line.words)

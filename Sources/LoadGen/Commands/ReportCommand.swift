@@ -128,8 +128,12 @@ struct ReportCommand: ParsableCommand, DirectCommand {
             let folder = url.deletingLastPathComponent().path + "/"
             try RunFiles.replace(folder + name, with: ComparisonPage.render(report))
             guard svg else { return [folder + name] }
-            try RunFiles.replace(folder + "ratios.svg", with: ComparisonFigure.drawing(drawn).file)
-            return [folder + name, folder + "ratios.svg"]
+            var figures = report.curveCharts
+            if figures.isEmpty || !drawn.rows.isEmpty {
+                figures.append(("ratios.svg", ComparisonFigure.drawing(drawn).file))
+            }
+            for figure in figures { try RunFiles.replace(folder + figure.name, with: figure.file) }
+            return [folder + name] + figures.map { folder + $0.name }
         }
         return nil
     }

@@ -1,5 +1,6 @@
 // `LoadGen run`: one workload, chosen by its options.
 import ArgumentParser
+import LabComparison
 import LabScenarios
 import LoadCore
 
@@ -8,10 +9,22 @@ struct RunCommand: ParsableCommand, LabCommand {
         commandName: "run", abstract: "Measures one workload: as fast as it goes, or at a given rate.",
         discussion: Workload.help)
 
+    /// Only for the help: `normalise(_:)` gives a line that has it to `compare`.
+    @Option(
+        help: ArgumentHelp(
+            "Measure " + CompareCommand.varyHelp + " Such a run takes the options of compare, such as --side."))
+    var vary: String?
+
     @OptionGroup(title: "The load") var workload: WorkloadOptions
     @OptionGroup var options: LabOptions
 
     var kind: SuitePlan.Kind { .run }
+
+    /// Rewrites `run … --vary …` as `compare run … --vary …`.
+    static func normalise(_ arguments: [String]) -> [String] {
+        let isCurve = arguments.first == _commandName && arguments.contains { $0.starts(with: /--?vary(=|$)/) }
+        return isCurve ? [CompareCommand._commandName] + arguments : arguments
+    }
 
     func adjust(_ plan: inout SuitePlan) throws(LoadGenError) {
         options.shorten(&plan)

@@ -16,6 +16,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
         abstract: "Measures two or more things in turn and says whether they differ, or whether it is noise.",
         usage: """
             \(ProgramName.loadGen) compare run <workload> [<options of run>] --side <side> --side <side> [<options>]
+            \(ProgramName.loadGen) compare run <workload> --vary <option>=<values> [--side <side> ...] [<options>]
             \(ProgramName.loadGen) compare programs --side <command> --side <command> [--figure <figure>] [<options>]
             \(ProgramName.loadGen) compare <preset> [<options>]
             """,
@@ -23,6 +24,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
             \(ProgramName.loadGen) compare run kv_a --side '--io posix' --side '--io uring' --quick
             \(ProgramName.loadGen) compare run kv_write --side '' --side 'name=old --server PATH'
             \(ProgramName.loadGen) compare run kv_b --side '--endpoints redis://localhost:6379' --side '--nodes 1'
+            \(ProgramName.loadGen) compare run kv_write --vary clients=1,8,64,512 --quick
             \(ProgramName.loadGen) compare allocators --quick
 
             run takes the workloads and options of `\(ProgramName.loadGen) run`, and the workload failover. Each side \
@@ -64,6 +66,12 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
             """)
     package var sides: [String] = []
 
+    @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("For run: " + CompareCommand.varyHelp))
+    var vary: [String] = []
+
+    package static let varyHelp: String =
+        "a curve over an option of the load or of the servers, such as clients=1,8,64,512."
+
     @Option(
         name: .customLong("figure"),
         help: "For programs: NAME=UNIT of each number that they print, the primary one first (default: rate=ops/s).")
@@ -98,10 +106,15 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
         }
     }
 
+    /// The sides of `compare run`. A curve needs none, and then has one with the defaults.
+    func typedSides(executable: String) throws(LoadGenError) -> [ComparisonSide] {
+        try ComparisonSide.parse(sides.isEmpty ? [""] : sides, executable: executable)
+    }
+
     /// The sides without their builds, which is enough to check the command line.
     func plannedSides() throws(LoadGenError) -> [ComparisonSide] {
         switch kind {
-        case .run: try ComparisonSide.parse(sides, executable: "")
+        case .run: try typedSides(executable: "")
         case .commits: words.map { ComparisonSide(name: $0, executable: "") }
         default: kind.sides(executable: "")
         }
@@ -111,6 +124,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
     func measurements(on sides: [ComparisonSide]? = nil) throws(LoadGenError) -> [Measurement] {
         let planned = try plannedSides()
         let sampler = Sampler(sides: sides ?? planned, size: options.size)
+        if let text = vary.first { return try sampler.curve(over: VariedOption(parsing: text), typed: words) }
         let all = kind == .run ? [try sampler.workload(typed: words)] : sampler.preset(kind)
         guard !isTour else { return all.filter { Sampler.tour(of: kind).contains($0.name) } }
         return try options.choose(among: all, name: \.name)
@@ -126,6 +140,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
             throw .usage("\(kind.rawValue) has its own sides; for yours write \(name) run WORKLOAD --side … --side …")
         }
         guard kind == .programs || figures.isEmpty else { throw .usage("--figure is only for \(name) programs") }
+        guard kind == .run || vary.isEmpty else { throw .usage("--vary is only for \(name) run WORKLOAD") }
         switch kind {
         case .peers, .kafka: break
         case .programs:
@@ -134,9 +149,16 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
                     "programs takes two or more commands in quotes, and no workload, --rows or --loadgen: "
                         + "\(name) programs --side './bench old' --side './bench new'")
             }
+        case .run where !vary.isEmpty:
+            guard vary.count == 1 else { throw .usage("a curve has one --vary; give a --side for each further line") }
+            guard options.rows == nil else { throw .usage("--vary names the values: leave --rows out") }
+            guard options.failIfSlower == nil || sides.count >= 2 else {
+                throw .usage("--fail-if-slower compares sides at each value: give --side twice or more")
+            }
         case .run:
             guard sides.count >= 2 else {
-                throw .usage("give --side twice or more: \(name) run kv_write --side '' --side '--io uring'")
+                throw .usage(
+                    "give --side twice or more, or --vary: \(name) run kv_write --side '' --side '--io uring'")
             }
         case .commits, .runs:
             try refuse(words.first { $0.hasPrefix("-") })

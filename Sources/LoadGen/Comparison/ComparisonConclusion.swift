@@ -43,6 +43,7 @@ extension ComparisonReport {
 
     /// The sentences of the conclusion; there is at least one.
     var answer: [String] {
+        if let curveAnswer { return curveAnswer }
         guard !rows.isEmpty else { return ["Nothing was measured."] }
         guard isInterleaved else { return ["Stored runs can't prove a difference; for that, compare commits."] }
         if let choicesByLoad { return choicesByLoad }

@@ -16,8 +16,15 @@ struct ComparisonOverview {
 
     init(_ result: ComparisonReport) {
         let name = result.workloadName ?? result.kind.rawValue
-        title = result.rows.isEmpty ? "Compared: \(name)" : "\(name): \(result.sidesText)"
+        title = result.curve?.title ?? (result.rows.isEmpty ? "Compared: \(name)" : "\(name): \(result.sidesText)")
         subject = Self.questions[result.kind] ?? ComparisonText.command(result)
+        if let curve = result.curve {
+            (head, rows) = curve.table(rows: result.rows)
+            caption =
+                "The true value lies in the range in brackets. A chart shows that range as a bar, which ends in "
+                + "an arrow if it goes beyond the axis."
+            return
+        }
         let advice = result.loadAdvice
         let brackets = "The true difference lies in the range in brackets. “Not clear” means that it may be none."
         guard advice.isEmpty else {

@@ -13,6 +13,7 @@ package enum ComparisonPage {
         .pair.heads { color: var(--faint); font-size: 13px; border-color: var(--faint); align-items: end; }
         .pair .unclear, .pair .none { color: var(--faint); } .pair .reason { grid-column: 2 / -1; color: var(--faint); }
         .verdict p { color: var(--ink); font-size: 15px; } .verdict .answer { font-size: 20px; margin-bottom: .3em; }
+        .figures.charts { grid-template-columns: repeat(auto-fill, minmax(min(100%, 22em), 1fr)); gap: 0 1.5em; }
         .medians { font-size: 13px; font-variant-numeric: tabular-nums; }
         .medians div { display: flex; gap: .4em; } .medians span:last-child { margin-left: auto; white-space: nowrap; }
         .medians span { min-width: 0; } svg .sample { fill-opacity: .55; stroke: none; }
@@ -36,6 +37,7 @@ package enum ComparisonPage {
         text += Page.paragraphs(Array(answer.prefix(1)), style: "answer")
         if answer.count > 1 { text += Page.paragraphs([answer.dropFirst().joined(separator: " ")]) }
         text += "</div>\n" + Page.paragraphs([RegressionGate(result)?.summary].compactMap(\.self), style: "summary")
+        text += result.curve?.html ?? ""
         if !overview.rows.isEmpty {
             let columns = overview.head.map { Page.Column($0, isText: true) }
             text += Page.table(columns, overview.rows.map { $0.map(Page.escaped) })

@@ -8,6 +8,13 @@ extension ComparisonReport.Side {
     fileprivate static let prefix: String = "STRATA_"
     private static let fileVariable: String = "STRATA_CONFIG"
 
+    /// Stands between the values that a setting has along a curve.
+    static let settingSeparator: String = " / "
+
+    static func setting(_ known: String, adding value: String) -> String {
+        Set(known.components(separatedBy: settingSeparator) + [value]).sorted().joined(separator: settingSeparator)
+    }
+
     /// Every setting of the run's servers. One that came from the environment also stands under its variable.
     static func settings(of report: RunReport, options: [RunOption]) -> [String: String] {
         var settings = ["options": options.isEmpty ? "none" : ComparisonText.shellLine(options.map(\.word))]

@@ -64,6 +64,8 @@ package struct ComparisonReport: Codable, Sendable {
     var slowdownLimit: Double?
     /// Nil without `--profile`.
     var profileDifferences: [ProfileDifference]?
+    /// Nil without `--vary`.
+    var curve: Curve?
 
     /// Gives the rows their intervals and verdicts, from their samples alone.
     mutating func judge() {

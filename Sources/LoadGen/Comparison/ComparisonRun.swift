@@ -68,7 +68,7 @@ final class ComparisonRun {
         func count(isPrimary: Bool) -> Int {
             measurements.map { $0.rows.count { $0.isPrimary == isPrimary } * ($0.sides.count - 1) }.reduce(0, +)
         }
-        assert(measurements.allSatisfy { $0.untouchedReason != nil || $0.sides.count > 1 }, "two sides at least")
+        assert(measurements.allSatisfy { $0.untouchedReason != nil || $0.place != nil || $0.sides.count > 1 })
         self.length = length
         self.seed = seed
         self.machine = machine
@@ -100,6 +100,7 @@ final class ComparisonRun {
             if let load = tally.measurement.load { result.loads = (result.loads ?? []) + [load] }
             result.rows += tally.rows
         }
+        result.curve = Curve(tallies.map(\.measurement), figures: tallies.map(\.figures))
         result.blocks = tallies.map(\.figures.count).max() ?? 0
         result.seconds = machine.seconds
         let order = tallies.flatMap(\.measurement.sides)
@@ -117,7 +118,22 @@ final class ComparisonRun {
 
     /// The measurement whose block is next. Decided ones wait for all others.
     private var next: Int? {
-        tallies.indices.filter { needsBlock(tallies[$0]) }.min { tallies[$0].turn < tallies[$1].turn }
+        guard tallies.first?.measurement.place == nil else { return nextOfCurve }
+        return tallies.indices.filter { needsBlock(tallies[$0]) }.min { tallies[$0].turn < tallies[$1].turn }
+    }
+
+    /// The values of a curve are compared with each other, so they take their turns as sides do, and end together.
+    private var nextOfCurve: Int? {
+        let running = tallies.filter(\.isRunning)
+        guard let block = running.map(\.figures.count).min() else { return nil }
+        if running.allSatisfy({ $0.figures.count == block }) {
+            var whole = running[0]
+            whole.longestBlockSeconds = running.map(\.longestBlockSeconds).reduce(0, +)
+            whole.progress = running.allSatisfy { $0.progress == .narrow } ? .narrow : .undecided
+            guard needsBlock(whole) else { return nil }
+        }
+        return Self.order(sides: tallies.count, block: block, seed: ~seed)
+            .first { tallies[$0].isRunning && tallies[$0].figures.count == block }
     }
 
     private func needsBlock(_ tally: Tally) -> Bool {
@@ -147,6 +163,12 @@ final class ComparisonRun {
             // Among so many details, one is nearly always on the edge of a verdict. That must not prolong the run.
             let comparisons = tallies[index].rows.filter { $0.detail == nil }.compactMap(\.comparison)
             tallies[index].progress = rule.progress(of: comparisons, precision: precision)
+            if measurement.sides.count == 1,
+                Curve.points(of: measurement, blocks: tallies[index].figures).first?
+                    .isNarrow(precision: precision ?? VerdictRule.sameMax) == true
+            {
+                tallies[index].progress = .narrow
+            }
         }
         machine.say(progressLine(tallies[index], figures))
     }
@@ -158,7 +180,9 @@ final class ComparisonRun {
         checks.add(outcome.checks, of: "\(measurement.name) on \(name)", unit: "run")
         if !outcome.functionTimes.isEmpty { functionTimes[name, default: []].append(outcome.functionTimes) }
         if let known = sides.firstIndex(where: { $0.name == name }) {
-            sides[known].settings.merge(outcome.settings) { first, _ in first }
+            sides[known].settings.merge(outcome.settings) { first, next in
+                measurement.place == nil ? first : ComparisonReport.Side.setting(first, adding: next)
+            }
         } else {
             sides.append(ComparisonReport.Side(name: name, settings: outcome.settings))
         }

@@ -3,15 +3,26 @@ import Base
 import Foundation
 import LabKit
 import LoadCore
+import UserInput
 
 extension ComparisonStage {
+    /// So many points of a curve get the time of one measurement.
+    private static let pointsPerBudget: Int = 4
+
     /// Refuses wrong sides, then measures for as long as `options` say. An interruption keeps the complete blocks.
     /// - Parameter arguments: LoadGen's command line without secrets; it is stored in the result.
     static func measure(
         _ measurements: [Measurement], kind: ComparisonKind, options: BlockOptions, arguments: [String],
         notes: [String] = []
     ) throws(LoadGenError) -> ComparisonReport {
-        for command in measurements.flatMap(\.commands) { try command.check() }
+        for measurement in measurements {
+            do throws(LoadGenError) {
+                for command in measurement.commands { try command.check() }
+            } catch {
+                guard let place = measurement.place, case .usage(let message) = error else { throw error }
+                throw .usage("--vary \(TypedValue.quoted(place.option.label(place.value))), \(message)")
+            }
+        }
         if let first = measurements.first, measurements.allSatisfy({ $0.untouchedReason != nil }) {
             throw .usage("\(first.name) is not measured (\(first.untouchedReason ?? "")); choose other --rows")
         }
@@ -20,7 +31,9 @@ extension ComparisonStage {
         result.notes = notes
         result.slowdownLimit = options.failIfSlower
         let measured = measurements.filter { $0.untouchedReason == nil }
-        let length = options.length(measurements: measured.count)
+        let points = measured.filter { $0.place != nil }.map(\.sides.count).reduce(0, +)
+        let length = options.length(
+            measurements: points > 0 ? (points + pointsPerBudget - 1) / pointsPerBudget : measured.count)
         StandardError.write(announcement(measured, length) + "; seed \(result.seed); Ctrl-C keeps complete blocks\n")
         SignalThread.start()
         let machine = try LocalMachine(data: URL(fileURLWithPath: options.folder).path)
@@ -44,6 +57,10 @@ extension ComparisonStage {
             case .blocks(let count): "\(count) blocks"
             case .budget(let seconds, _): "until the intervals are narrow or \(NumberText.fixed(seconds, 0)) s are over"
             }
+        if let place = measurements.first?.place {
+            let values = place.option.label(place.option.values.joined(separator: ", "))
+            return "\(sides.count > 1 ? pairing : "")\(place.workload) at \(values), \(end)"
+        }
         return "\(pairing)\(NumberText.counted(measurements.count, "measurement")), \(end)"
     }
 

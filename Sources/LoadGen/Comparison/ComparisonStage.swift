@@ -52,7 +52,7 @@ package enum ComparisonStage {
         guard command.kind == .commits else {
             let loadgen = try loadgen(command.options, arguments: arguments)
             guard command.kind == .run else { return command.kind.sides(executable: loadgen) }
-            return try ComparisonSide.parse(command.sides, executable: loadgen)
+            return try command.typedSides(executable: loadgen)
         }
         guard let checkout = PackageCheckout.containing(executable: try executable())?.folder else {
             throw .usage("commits are built from the checkout that LoadGen was built in, and there is none")

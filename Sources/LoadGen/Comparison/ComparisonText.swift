@@ -80,7 +80,7 @@ enum ComparisonText {
             + "blocks, so it can differ from the ratio of the medians. Above 1 is better than the baseline."
         guard result.rule != nil else { return [blocks] }
         return [
-            blocks,
+            result.curve == nil ? blocks : Curve.method,
             "The interval is a t interval of the ratios' logarithms; from ten blocks on, the extreme ones are trimmed. "
                 + "It is widened for the number of rows (Holm), so that equal sides differ in at most 3 of 100 tables.",
             "A side is faster or slower if the interval excludes 1 and the difference exceeds 3 %. “Same” means a "
@@ -103,10 +103,12 @@ enum ComparisonText {
         }
         let line = command(result).map { "    " + $0.split(whereSeparator: \.isNewline).joined(separator: " ") }
         var parts = [line ?? "", plain(surroundings(result))]
-        parts +=
-            [settings.map(plain).joined(separator: "\n")] + (isForTerminal ? result.notes.map(plain) : []) + [
-                table(result, plain)
-            ]
+        parts += [settings.map(plain).joined(separator: "\n")] + (isForTerminal ? result.notes.map(plain) : [])
+        if isForTerminal, let (head, lines) = result.curve?.table(rows: result.rows) {
+            parts.append(padded(head, lines, numbers: 1..<head.count - 1, plain))
+        } else {
+            parts.append(table(result, plain))
+        }
         if result.kind == .matrix { parts.append(matrix(result.rows)) }
         if let differences = result.profileDifferences, !differences.isEmpty {
             parts.append("\(ProfileDifference.heading). \(ProfileDifference.explanation)")
@@ -215,7 +217,7 @@ enum ComparisonText {
             let word = row.verdict == .unclear ? "unsure" : row.verdict == .none ? "none" : row.word
             text.sample("loadgen_compare_verdict", labels(row) + [("verdict", word)], 1)
         }
-        return text.text
+        return text.text + (result.curve?.prometheus(rows: result.rows, host: result.environment.host) ?? "")
     }
 }
 

@@ -20,6 +20,8 @@ struct Measurement {
     private(set) var untouchedReason: String?
     /// Nil unless it gets advice of its own.
     var load: AdvisedLoad?
+    /// Nil unless it is one value of a curve. Only then may it have a single side.
+    var place: CurvePlace?
     let measure: Measure<SideOutcome>
 }
 

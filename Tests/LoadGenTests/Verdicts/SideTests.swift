@@ -48,7 +48,7 @@ private func report() -> RunReport {
 @Suite(.shared) struct SideTests {
     @Test func aSideKnowsEveryOptionOfRun() {
         let run = DeclaredCommand(RunCommand.self)
-        #expect(RunWords.declared.optionNames == run.optionNames)
+        #expect(RunWords.declared.optionNames == run.optionNames.subtracting(["vary"]))
         #expect(RunWords.declared.flagNames.isSuperset(of: run.flagNames.subtracting(["version"])))
     }
 

@@ -80,7 +80,10 @@ struct Sampler {
     }
 
     /// Measures what the user asks for with `compare run`.
-    func workload(typed words: [String]) throws(LoadGenError) -> Measurement {
+    /// - Parameter point: makes it one value of a curve.
+    func workload(
+        typed words: [String], at point: (option: VariedOption, value: String)? = nil
+    ) throws(LoadGenError) -> Measurement {
         let sorted = try RunWords(words)
         guard sorted.operands.count == 1 else {
             let found =
@@ -88,12 +91,22 @@ struct Sampler {
             throw .usage("compare run needs one workload, such as kv_write\(found); put each --side in quotes")
         }
         let (known, word) = (Workload(argument: sorted.operands[0]), TypedValue.word(sorted.operands[0]))
-        guard word != Subject.failover.name else { return workload(.failover, sorted.options) }
-        let subject = known.map(Subject.run) ?? .runUnknown(word)
-        let hasRate = sides.contains { (sorted.options + $0.options).value(of: "rate") != nil }
-        return workload(
-            subject, sorted.options, isPaced: hasRate || known?.needsRate == true,
-            adding: known == .skiplist ? [] : Self.details(of: known, name: subject.name))
+        let subject = word == Subject.failover.name ? .failover : known.map(Subject.run) ?? .runUnknown(word)
+        var (options, name) = (sorted.options, subject.name)
+        if let (option, value) = point {
+            options += try RunWords(["--" + option.label(value)]).options
+            name += " at " + option.label(value)
+            guard !(options + sides.flatMap(\.options)).contains(where: { $0.name == "profile" }) else {
+                throw .usage("--profile compares sides under one load: leave it or --vary out")
+            }
+        }
+        let hasRate = sides.contains { (options + $0.options).value(of: "rate") != nil }
+        var details = known == .skiplist || subject == .failover ? [] : Self.details(of: known, name: name)
+        if point != nil { details.removeAll { $0.figure != .p50 && $0.figure != .residentMemory } }
+        var measurement = workload(
+            subject, options, name: name, isPaced: hasRate || known?.needsRate == true, adding: details)
+        measurement.place = point.map { CurvePlace(option: $0.option, value: $0.value, workload: subject.name) }
+        return measurement
     }
 
     /// The rows that explain a difference, and give no advice.
