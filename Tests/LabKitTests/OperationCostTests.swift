@@ -1,4 +1,5 @@
 // Costs of an operation: the arithmetic, the cases in which they are unknown, and their way into each output.
+import Foundation
 import SuiteTraits
 import Testing
 
@@ -49,6 +50,18 @@ import Testing
             family.descendants(of: 10, without: [])
                 == ProcessFamily.Usage(userSeconds: 15, kernelSeconds: 30, pageFaults: 1500, running: [11, 12]))
         #expect([10, 11].map { family.descendants(of: $0, without: [10, 11]).userSeconds } == [1, 12])
+    }
+
+    @Test func aRealChildIsFound() throws {
+        let (server, input, output) = (Process(), Pipe(), Pipe())
+        server.executableURL = URL(fileURLWithPath: "/bin/sh")
+        server.arguments = ["-c", "sh -c 'echo $$; read line'; true"]
+        (server.standardInput, server.standardOutput) = (input, output)
+        try server.run()
+        defer { input.fileHandleForWriting.write(Data("\n".utf8)) }
+        let line = String(decoding: output.fileHandleForReading.availableData, as: UTF8.self)
+        let child = try #require(Int32(line.dropLast()))
+        #expect(ProcessFamily.descendants(of: [server.processIdentifier]).map(\.running) == [[child]])
     }
 
     @Test func generatorsShareOneCost() {

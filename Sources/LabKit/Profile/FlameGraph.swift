@@ -12,7 +12,7 @@ enum FlameGraph {
         .flame .call { flex-direction: column-reverse; align-items: stretch; }
         .flame label { display: block; cursor: zoom-in; font: 11px/15px system-ui, sans-serif; white-space: nowrap; overflow: hidden; text-indent: 2px;
           box-shadow: inset -1px 1px var(--paper); background: color-mix(in srgb, var(--c) 38%, var(--paper)); }
-        .flame label:hover, .flame label:focus-within { background: var(--c); }
+        .flame label:hover, .flame label:focus-within { background: color-mix(in srgb, var(--c) 65%, var(--paper)); }
         .flame input { appearance: none; width: 0; margin: 0; outline: none; }
         .flame .call:has(:checked) { width: 100% !important; }
         .flame div:has(> .call :checked) > .call:not(:has(:checked)) { width: 0 !important; overflow: hidden; }
