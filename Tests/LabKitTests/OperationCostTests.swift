@@ -52,6 +52,15 @@ import Testing
         #expect([10, 11].map { family.descendants(of: $0, without: [10, 11]).userSeconds } == [1, 12])
     }
 
+    @Test func forkedWorkIsAddedToWhatIsKnown() {
+        var counters = before
+        counters.kernel = KernelCounts()
+        counters.kernel?.userSeconds = 0.75
+        counters.add(ProcessFamily.Usage(userSeconds: 2, kernelSeconds: 4), runningDeviceBytes: [20, 4])
+        #expect(counters.cpuSeconds == 7 && counters.deviceBytes == 1024)
+        #expect(counters.kernel?.userSeconds == 2.75 && counters.kernel?.kernelSeconds == nil)
+    }
+
     @Test func aRealChildIsFound() throws {
         let (server, input, output) = (Process(), Pipe(), Pipe())
         server.executableURL = URL(fileURLWithPath: "/bin/sh")

@@ -4,7 +4,6 @@ import SuiteTraits
 import Testing
 
 @testable import LabCluster
-@testable import LabInstruments
 @testable import LabScenarios
 @testable import LoadCore
 
@@ -26,15 +25,6 @@ import Testing
         }
         #expect(laps.map { $0?.syncs } == [0.5, 0.25, nil])
         #expect(laps[0]?.cpuSeconds == nil)
-    }
-
-    @Test func forkedWorkIsAddedToWhatIsKnown() {
-        var counters = ServerCounters(startSeconds: nil, cpuSeconds: 1, deviceBytes: nil, syncs: nil)
-        counters.kernel = KernelCounts()
-        counters.kernel?.userSeconds = 0.75
-        counters.add(ProcessFamily.Usage(userSeconds: 2, kernelSeconds: 4))
-        #expect(counters.cpuSeconds == 7 && counters.kernel?.userSeconds == 2.75)
-        #expect(counters.deviceBytes == nil && counters.kernel?.kernelSeconds == nil)
     }
 
     @Test func flushesAreThoseOfAllDisks() {

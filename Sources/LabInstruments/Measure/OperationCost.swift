@@ -51,6 +51,12 @@ package struct KernelCounts: Codable, Hashable, Sendable {
 
     package init() {}
 
+    fileprivate mutating func add(_ forked: ProcessFamily.Usage) {
+        userSeconds? += forked.userSeconds
+        kernelSeconds? += forked.kernelSeconds
+        pageFaults? += forked.pageFaults
+    }
+
     /// Computes each count from the same one of others.
     fileprivate init(each value: (WritableKeyPath<KernelCounts, Double?>) -> Double?) {
         let all: [WritableKeyPath<KernelCounts, Double?>] = [
@@ -80,6 +86,14 @@ public struct ServerCounters: Hashable, Sendable {
         self.cpuSeconds = cpuSeconds
         self.deviceBytes = deviceBytes
         self.syncs = syncs
+    }
+
+    /// Adds the work of the processes that the server forked. Their memory is mostly the server's, so it is left out.
+    /// - Parameter runningDeviceBytes: the server's own count has the bytes of those that ended.
+    package mutating func add(_ forked: ProcessFamily.Usage, runningDeviceBytes: [UInt64]) {
+        cpuSeconds? += forked.userSeconds + forked.kernelSeconds
+        deviceBytes? += runningDeviceBytes.reduce(0) { $0 + Double($1) }
+        kernel?.add(forked)
     }
 }
 

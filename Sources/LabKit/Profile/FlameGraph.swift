@@ -10,7 +10,8 @@ enum FlameGraph {
         <style>
         .flame, .flame div { display: flex; align-items: flex-end; min-width: 0; flex: none; }
         .flame .call { flex-direction: column-reverse; align-items: stretch; }
-        .flame label { display: block; cursor: zoom-in; font: 11px/15px system-ui, sans-serif; white-space: nowrap; overflow: hidden; text-indent: 2px;
+        .flame label { display: block; cursor: zoom-in; font: 11px/15px system-ui, sans-serif;
+          white-space: nowrap; overflow: hidden; text-indent: 2px;
           box-shadow: inset -1px 1px var(--paper); background: color-mix(in srgb, var(--c) 38%, var(--paper)); }
         .flame label:hover, .flame label:focus-within { background: color-mix(in srgb, var(--c) 65%, var(--paper)); }
         .flame input { appearance: none; width: 0; margin: 0; outline: none; }

@@ -91,7 +91,7 @@ public enum RunPage {
             }
             if let floor = first.floorText {
                 let limit = first.figure == .failover ? "Least time" : "Upper limit"
-                text += "<p class=\"floor\">\(limit) on this machine: \(Page.escaped(floor))</p>"
+                text += "<p class=\"floor\">\(limit) on this machine:<br/>\(Page.escaped(floor))</p>"
             }
             return text + "</section>\n"
         }

@@ -1,5 +1,5 @@
-// What a comparison means, in plain sentences: first what to do, then what else differs. It claims a difference only for
-// rows that have that verdict.
+// What a comparison means, in plain sentences: first what to do, then what else differs. It claims a difference only
+// for rows that have that verdict.
 import LabKit
 
 extension ComparisonReport {

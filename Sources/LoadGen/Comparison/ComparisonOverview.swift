@@ -26,7 +26,7 @@ struct ComparisonOverview {
             return
         }
         let advice = result.loadAdvice
-        let brackets = "The true difference lies in the range in brackets. “Not clear” means that it may be none."
+        let brackets = "Brackets hold the likely range. “Not clear” means that there may be no difference."
         guard advice.isEmpty else {
             let sides = ComparisonReport.distinct(advice.flatMap { $0.part.pairs.map(\.side) })
             head = ["load", "use"] + sides.map { "\($0) against \(result.baselineName)" }

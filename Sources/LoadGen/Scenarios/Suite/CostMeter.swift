@@ -57,7 +57,7 @@ extension Target {
             counters.cpuSeconds = ServerProcess.processorSeconds(of: pid)
             counters.memory = ServerProcess.memory(of: pid)
             counters.kernel = ServerProcess.kernelCounts(of: pid, countsMachine: index == 0)
-            counters.add(forked[index])
+            counters.add(forked[index], runningDeviceBytes: forked[index].running.compactMap(ProcessFacts.deviceBytes))
             return counters
         }
     }
@@ -88,16 +88,6 @@ extension NodeProbe {
 }
 
 extension ServerCounters {
-    /// Adds the work of the processes that the server forked. Their memory is mostly the server's, so it is left out.
-    mutating func add(_ forked: ProcessFamily.Usage) {
-        cpuSeconds? += forked.userSeconds + forked.kernelSeconds
-        kernel?.userSeconds? += forked.userSeconds
-        kernel?.kernelSeconds? += forked.kernelSeconds
-        kernel?.pageFaults? += forked.pageFaults
-        // The server's own count has the bytes of the children that ended.
-        deviceBytes? += forked.running.reduce(0) { $0 + Double(ProcessFacts.deviceBytes(of: $1) ?? 0) }
-    }
-
     /// - Parameter metrics: a node's `/metrics`. The metrics that are read here have no labels.
     init(metrics: [UInt8], deviceBytes: UInt64?) {
         let value = MetricsPage(metrics).value
