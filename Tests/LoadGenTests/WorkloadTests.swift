@@ -47,7 +47,7 @@ import Testing
         ["produce", "--protocol", "http"], ["kv_a", "--ttl", "5s", "--protocol", "grpc"],
         ["kv_a", "--scan-length", "9"],
         ["kv_a", "--connections", "65"], ["kv_a", "--value-size", "4..99"], ["produce", "--compression", "rar"],
-        ["produce", "--topics", "200"], ["produce", "--record-keys", "2"], ["produce", "--topic-setting", "flush"],
+        ["produce", "--topics", "1667"], ["produce", "--record-keys", "2"], ["produce", "--topic-setting", "flush"],
         ["consume", "--protocol", "kafka"], ["produce", "--acks", "0", "--endpoints", "kafka://a:1"],
         ["kv_a", "--threshold", "scan:p99<1ms"], ["skiplist", "--rate", "1k"], ["kv_a", "--topics", "2"],
     ])
@@ -149,7 +149,7 @@ import Testing
 
     @Test func popularKeysArePopular() throws {
         func counts(_ text: String, present: Int = 1000) throws -> [Int] {
-            let chooser = KeyChooser(try #require(KeyDistribution(parsing: text)), count: 1000)
+            var chooser = KeyChooser(try #require(KeyDistribution(parsing: text)), count: 1000)
             var random = SeededRandom(seed: 3)
             var counts = [Int](repeating: 0, count: present)
             for _ in 0..<100_000 { counts[chooser.next(&random, present: present)] += 1 }
@@ -169,7 +169,7 @@ import Testing
     }
 
     @Test(arguments: [1, 1.2, 3]) func ranksFollowAnyExponent(skew: Double) throws {
-        let chooser = KeyChooser(try #require(KeyDistribution(parsing: "latest:\(skew)")), count: 1000)
+        var chooser = KeyChooser(try #require(KeyDistribution(parsing: "latest:\(skew)")), count: 1000)
         var random = SeededRandom(seed: 3)
         let ranks = (0..<20_000).map { _ in 1000 - chooser.next(&random, present: 1000) }
         func weight(_ count: Int) -> Double { (1...count).reduce(0) { $0 + pow(Double($1), -skew) } }

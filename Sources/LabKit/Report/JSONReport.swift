@@ -3,12 +3,12 @@ internal import Foundation
 
 /// Encoding and decoding of run.json.
 public enum JSONReport {
-    /// The report plus `valid`, `verdict` and `headline`, which readers should not have to work out.
+    /// The report plus `valid`, `verdict`, `headline` and `notes`, which readers should not have to work out.
     private struct Envelope: Encodable {
         var report: RunReport
 
         private enum Key: String, CodingKey {
-            case valid, verdict, headline
+            case valid, verdict, headline, notes
         }
 
         func encode(to encoder: any Encoder) throws {
@@ -17,6 +17,7 @@ public enum JSONReport {
             try fields.encode(report.valid, forKey: .valid)
             try fields.encode(RunVerdict(report).message, forKey: .verdict)
             try fields.encode(HeadlineFigure.all(of: report), forKey: .headline)
+            if !report.notes.isEmpty { try fields.encode(report.notes, forKey: .notes) }
         }
     }
 

@@ -11,10 +11,10 @@ enum LoadLabel {
         "--password-file", "--token-file",
     ]
 
-    /// Returns a run's command line as sorted options, such as `--fault=kill`, without the program and the suite.
+    /// Returns a run's command line as sorted options, such as `--fault=kill`, without the suite and the notes.
     static func options(of words: some Sequence<String>, suite: String) -> [String] {
         var options: [String] = []
-        for word in words where word != suite {
+        for word in RunNotes.split(Array(words)).rest where word != suite {
             if let last = options.last, last.hasPrefix("--"), !last.contains("="),
                 !word.hasPrefix("--") || last == "--server-options"
             {

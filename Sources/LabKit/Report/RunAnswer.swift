@@ -30,7 +30,9 @@ struct RunAnswer {
         return report.valid ? found : "These figures are not valid. " + found
     }
 
-    var lines: [String] { [sentence, workload].compactMap(\.self) }
+    var notes: [String] { report.notes.map { "Note: \($0)" } }
+
+    var lines: [String] { [sentence, workload].compactMap(\.self) + notes }
 
     private var curve: String? {
         guard let curve = report.curve, !curve.points.isEmpty else { return nil }

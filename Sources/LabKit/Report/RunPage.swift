@@ -17,7 +17,7 @@ public enum RunPage {
         text += Page.paragraphs([answer.workload].compactMap(\.self))
         if !report.isSuite { text += BottleneckText.paragraphs(of: report.scenarios) }
         text += headline(report) + verdict(report)
-        return text + Page.paragraphs([machine(report)])
+        return text + Page.paragraphs([machine(report)] + answer.notes)
     }
 
     /// Only the section that shows the answer is open. For a suite, the headline figures do that.

@@ -28,7 +28,7 @@ extension ComparisonStage {
         }
         var result = emptyResult(kind, seed: options.anySeed, quick: options.quick)
         result.command = arguments
-        result.notes = notes
+        result.notes = notes + RunNotes.split(arguments).notes.map { "Note: \($0)" }
         result.slowdownLimit = options.failIfSlower
         let measured = measurements.filter { $0.untouchedReason == nil }
         let points = measured.filter { $0.place != nil }.map(\.sides.count).reduce(0, +)

@@ -45,7 +45,7 @@ enum ComparisonText {
 
     /// The command line, quoted for a shell.
     static func command(_ result: ComparisonReport) -> String? {
-        result.command.map { shellLine(["LoadGen"] + $0) }
+        result.command.map { shellLine(["LoadGen"] + RunNotes.split($0).rest) }
     }
 
     /// Joins words so that a shell splits them again.

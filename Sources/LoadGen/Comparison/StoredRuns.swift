@@ -57,6 +57,9 @@ struct StoredRuns {
         if !missing.isEmpty {
             notes.append("Left out, because a run has no figure for it: \(missing.joined(separator: ", ")).")
         }
+        for (name, runs) in [("A", baseline), ("B", other)] {
+            notes += Set(runs.flatMap(\.notes)).sorted().map { "Note on \(name): \($0)" }
+        }
         if !invalid.isEmpty { notes.append("Not valid, so not to be quoted: \(invalid.joined(separator: ", ")).") }
         return notes
     }

@@ -45,6 +45,7 @@ struct IngestPlan: Sendable {
 
     /// In an open loop, each partition may have this many.
     static let batchesInFlightPaced: Int = 16
+    private static let topicsAtATime: Int = 32
 
     /// Each has one batch in flight.
     var clients: Int { batchesInFlightInAll ?? topicCount * Int(partitions) * batchesInFlight }
@@ -75,7 +76,10 @@ struct IngestPlan: Sendable {
         var parts = ["\(shape.recordBytes.sizeText) records", "batches of \(shape.records)"]
         if shape.keys > 0 { parts.append("\(NumberText.grouped(UInt64(shape.keys))) keys") }
         if shape.tombstonePercent > 0 { parts.append("\(shape.tombstonePercent) % tombstones") }
-        if shape.compression != .none { parts.append("\(shape.compression) on half-random values") }
+        if let payload = shape.payload { parts.append("values \(payload.text)") }
+        if shape.compression != .none {
+            parts.append("\(shape.compression)" + (shape.payload == nil ? " on half-random values" : ""))
+        }
         let places = NumberText.counted(Int(partitions), "partition")
         parts.append(topicCount > 1 ? "\(topicCount) topics of \(places)" : places)
         let (each, rest) = clients.quotientAndRemainder(dividingBy: topicCount * Int(partitions))
@@ -87,6 +91,7 @@ struct IngestPlan: Sendable {
             readers == 0 ? "it is acknowledged" : readers == 1 ? "a reader has it" : "\(readers) readers have it"
         var title = parts.joined(separator: ", ")
         title += isPaced ? "; latency is from when a batch is due until \(until)" : "; latency is a batch's"
+        if !isPaced, readers > 0 { title += ", until \(until)" }
         if isExisting { title += "; to an existing topic, not read back" }
         if let replicas { title += "; replicas: \(replicas)" }
         for (name, value) in settings.sorted(by: { $0.key < $1.key }) { title += "; \(name)=\(value)" }
@@ -109,29 +114,48 @@ struct IngestPlan: Sendable {
         }
     }
 
+    /// The time for making the topics, and again for their elections. It grows with their partitions.
+    private var setupSeconds: Double { IngestScenario.leadersSeconds + 0.03 * Double(topicCount * Int(partitions)) }
+
     /// Returns when every partition has a leader.
     func createTopics() async throws {
-        for topic in topics where !isExisting {
-            guard client != .foreignKafka else {
+        guard !isExisting else { return try await waitForLeaders() }
+        if client == .foreignKafka {
+            for topic in topics {
                 try await kafka().create(
                     topic, partitions: partitions, replicas: replicas.map(Int.init), settings: settings)
-                continue
             }
-            try await withStrataClient(endpoints) {
-                try await $0.createTopic(topic, partitions: partitions, replicationFactor: replicas, settings: settings)
+        } else {
+            try await forEachTopic { topic, client in
+                try await client.createTopic(
+                    topic, partitions: partitions, replicationFactor: replicas, settings: settings)
             }
         }
         try await waitForLeaders()
     }
 
     func waitForLeaders() async throws {
-        for topic in topics {
-            guard client != .foreignKafka else {
-                try await kafka().waitForLeaders(topic, partitions: partitions)
-                continue
-            }
-            try await withStrataClient(endpoints) {
-                try await IngestScenario.waitForLeaders(topic, partitions: partitions, $0)
+        guard client != .foreignKafka else {
+            for topic in topics { try await kafka().waitForLeaders(topic, partitions: partitions) }
+            return
+        }
+        try await forEachTopic { topic, client in
+            try await IngestScenario.waitForLeaders(topic, partitions: partitions, client, seconds: setupSeconds)
+        }
+    }
+
+    /// Works on several topics at a time, because a load may have thousands.
+    private func forEachTopic(_ body: @escaping @Sendable (String, StrataClient) async throws -> Void) async throws {
+        var options = ClientOptions()
+        options.requestTimeout = .seconds(setupSeconds)
+        try await withStrataClient(endpoints, options: options) { client in
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                for (index, topic) in topics.enumerated() {
+                    if index >= Self.topicsAtATime { try await group.next() }
+                    try Interruption.check()
+                    group.addTask { try await body(topic, client) }
+                }
+                try await group.waitForAll()
             }
         }
     }
@@ -252,7 +276,7 @@ struct TopicLoad: Sendable {
 }
 
 package enum IngestScenario {
-    private static let leadersSeconds = 20.0
+    static let leadersSeconds: Double = 20
 
     /// Returns when every partition has a leader.
     static func createTopic(_ topic: String, partitions: UInt32, _ client: StrataClient) async throws {
@@ -274,8 +298,10 @@ package enum IngestScenario {
     }
 
     /// Waits until every partition has a leader.
-    static func waitForLeaders(_ topic: String, partitions: UInt32, _ client: StrataClient) async throws {
-        let deadline = MonotonicClock.now() + UInt64(leadersSeconds * 1e9)
+    static func waitForLeaders(
+        _ topic: String, partitions: UInt32, _ client: StrataClient, seconds: Double = leadersSeconds
+    ) async throws {
+        let deadline = MonotonicClock.now() + UInt64(seconds * 1e9)
         while MonotonicClock.now() < deadline {
             try Interruption.check()
             let found = try await client.topics([topic]).first { $0.name == topic }
@@ -284,6 +310,6 @@ package enum IngestScenario {
             try await Task.sleep(for: .milliseconds(20))
         }
         throw LoadGenError.cluster(
-            "not every partition of \(topic) has a leader after \(NumberText.fixed(leadersSeconds, 0)) s")
+            "not every partition of \(topic) has a leader after \(NumberText.fixed(seconds, 0)) s")
     }
 }

@@ -84,7 +84,7 @@ struct Sampler {
     func workload(
         typed words: [String], at point: (option: VariedOption, value: String)? = nil
     ) throws(LoadGenError) -> Measurement {
-        let sorted = try RunWords(words)
+        let sorted = try RunWords(RunNotes.split(words).rest)
         guard sorted.operands.count == 1 else {
             let found =
                 sorted.operands.isEmpty ? "" : ", not \(TypedValue.quoted(sorted.operands.joined(separator: " ")))"

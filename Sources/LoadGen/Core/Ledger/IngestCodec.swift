@@ -12,8 +12,9 @@ package struct BatchShape: Hashable, Sendable {
     package var keys: Int = 0
     /// The share of the records with keys that have no value.
     package var tombstonePercent: Int = 0
-    /// With compression, half of each value is random and half is zeros.
     package var compression: RecordCodec = .none
+    /// Nil for the same random bytes in every batch of a partition. With compression, half of them are zeros.
+    package var payload: Payload?
 
     package init(recordBytes: ClosedRange<Int> = 100...100, records: Int) {
         self.recordBytes = recordBytes
@@ -30,14 +31,14 @@ package struct IngestCodec: Sendable {
     struct Draw: Sendable {
         /// Its key is 0 if the shape has no keys.
         var update: CompactedKeys.Update
-        /// Where the value's bytes are in the filler.
+        /// Where the value's bytes are among those of its batch.
         var value: Range<Int>
     }
 
     package let shape: BatchShape
     /// The timestamp of every record, in milliseconds since 1970.
     let timestamp: Int64
-    /// Bytes for `records` values of the largest size.
+    /// Bytes for `records` values of the largest size; empty if the shape has a payload.
     private let filler: [UInt8]
     private let mark: UInt64
     /// The keys whose remainder by the number of partitions is this partition's number.
@@ -57,7 +58,7 @@ package struct IngestCodec: Sendable {
         var random = SeededRandom(seed: seed, stream: UInt64(log))
         mark = random.next()
         let size = shape.recordBytes.upperBound
-        filler = (0..<size * shape.records).map { place in
+        filler = (0..<(shape.payload == nil ? size * shape.records : 0)).map { place in
             shape.compression != .none && place % size % 64 >= 32 ? 0 : UInt8(truncatingIfNeeded: random.next())
         }
         let first = log % partitions
@@ -67,7 +68,7 @@ package struct IngestCodec: Sendable {
     /// Returns the encoded batch with this number.
     package func encode(_ batch: UInt64) -> [UInt8] {
         let size = shape.recordBytes.upperBound
-        var values = filler
+        var values = shape.payload.map { self.values(of: batch, from: $0) } ?? filler
         // Unsafe: each value has room for both numbers.
         values.withUnsafeMutableBytes { values in
             for record in 0..<shape.records {
@@ -85,6 +86,23 @@ package struct IngestCodec: Sendable {
                 value: draw.update.isTombstone ? nil : Array(values[draw.value]), timestamp: timestamp)
         }
         return records.encoded(producer: RecordBatch.Producer(), codec: shape.compression)
+    }
+
+    /// The values of a batch without their numbers, each in a place of the largest size.
+    private func values(of batch: UInt64, from payload: Payload) -> [UInt8] {
+        var values = [UInt8](repeating: 0, count: shape.recordBytes.upperBound * shape.records)
+        // Unsafe: each draw lies within its place.
+        values.withUnsafeMutableBytes { values in
+            for draw in draws(batch) {
+                let value = UnsafeMutableRawBufferPointer(rebasing: values[draw.value])
+                payload.fill(value, from: Self.recordBytesMin, seed: random(for: draw, of: batch))
+            }
+        }
+        return values
+    }
+
+    private func random(for draw: Draw, of batch: UInt64) -> SeededRandom {
+        SeededRandom(seed: SeededRandom.mix(mark &+ batch), stream: UInt64(draw.value.lowerBound))
     }
 
     /// Returns the key and the size of each record of a batch.
@@ -106,8 +124,16 @@ package struct IngestCodec: Sendable {
             record.headers.isEmpty
         else { return false }
         guard let value = record.value else { return draw.update.isTombstone }
-        return !draw.update.isTombstone && claimedNumber(inValue: value) == batch
-            && value.dropFirst(Self.recordBytesMin) == filler[draw.value].dropFirst(Self.recordBytesMin)
+        guard !draw.update.isTombstone, value.count == draw.value.count, claimedNumber(inValue: value) == batch else {
+            return false
+        }
+        guard let payload = shape.payload else {
+            return value.dropFirst(Self.recordBytesMin) == filler[draw.value].dropFirst(Self.recordBytesMin)
+        }
+        // Unsafe: the bytes are only read.
+        return value.withUnsafeBytes {
+            payload.matches($0, from: Self.recordBytesMin, seed: random(for: draw, of: batch))
+        }
     }
 
     /// Returns the number of a record's key; nil if no batch has such a key.

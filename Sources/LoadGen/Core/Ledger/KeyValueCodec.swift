@@ -19,12 +19,13 @@ package struct KeyValueCodec: Sendable {
     /// Sizes are spread evenly from this to `valueBytes`.
     private let valueBytesLeast: Int
     private let tag: UInt32
+    package let payload: Payload
 
     package init(seed: UInt64, valueBytes: Int) { self.init(seed: seed, sizes: valueBytes...valueBytes) }
 
-    package init(seed: UInt64, sizes: ClosedRange<Int>, keyBytes: Int = keySizes.lowerBound) {
+    package init(seed: UInt64, sizes: ClosedRange<Int>, keyBytes: Int = keySizes.lowerBound, payload: Payload? = nil) {
         precondition(sizes.lowerBound >= Self.valueBytesMin, "a value holds at least its key's number and its version")
-        (self.seed, self.keyBytes) = (seed, keyBytes)
+        (self.seed, self.keyBytes, self.payload) = (seed, keyBytes, payload ?? .random)
         (valueBytesLeast, valueBytes) = (sizes.lowerBound, sizes.upperBound)
         tag = UInt32(truncatingIfNeeded: SeededRandom.mix(seed))
     }
@@ -93,22 +94,15 @@ package struct KeyValueCodec: Sendable {
         value.count >= Self.valueBytesMin ? UInt32(littleEndian: value.loadUnaligned(as: UInt32.self)) : nil
     }
 
-    /// Fills `buffer` with the value of a version; the bytes don't compress.
+    /// Fills `buffer` with the value of a version.
     package func writeValue(key: UInt32, version: UInt32, into buffer: UnsafeMutableRawBufferPointer) {
         buffer.storeBytes(of: key.littleEndian, toByteOffset: 0, as: UInt32.self)
         buffer.storeBytes(of: version.littleEndian, toByteOffset: 4, as: UInt32.self)
-        var filler = SeededRandom(seed: seed, stream: UInt64(key) << 32 | UInt64(version))
-        var offset = 8
-        while offset + 8 <= buffer.count {
-            buffer.storeBytes(of: filler.next().littleEndian, toByteOffset: offset, as: UInt64.self)
-            offset += 8
-        }
-        var rest = filler.next()
-        while offset < buffer.count {
-            buffer[offset] = UInt8(truncatingIfNeeded: rest)
-            rest >>= 8
-            offset += 1
-        }
+        payload.fill(buffer, from: Self.valueBytesMin, seed: random(key: key, version: version))
+    }
+
+    private func random(key: UInt32, version: UInt32) -> SeededRandom {
+        SeededRandom(seed: seed, stream: UInt64(key) << 32 | UInt64(version))
     }
 
     /// Returns the version if `bytes` exactly matches a value that this run generates for `key`.
@@ -116,20 +110,8 @@ package struct KeyValueCodec: Sendable {
         guard claimedKey(of: bytes) == key else { return nil }
         let version = UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: 4, as: UInt32.self))
         guard bytes.count == size(key: key, version: version) else { return nil }
-        var filler = SeededRandom(seed: seed, stream: UInt64(key) << 32 | UInt64(version))
-        var offset = 8
-        while offset + 8 <= bytes.count {
-            let word = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
-            if word != filler.next() { return nil }
-            offset += 8
-        }
-        var rest = filler.next()
-        while offset < bytes.count {
-            if bytes[offset] != UInt8(truncatingIfNeeded: rest) { return nil }
-            rest >>= 8
-            offset += 1
-        }
-        return version
+        return payload.matches(bytes, from: Self.valueBytesMin, seed: random(key: key, version: version))
+            ? version : nil
     }
 
     private static func hexadecimal(_ value: UInt32, into buffer: UnsafeMutableRawBufferPointer, at offset: Int) {

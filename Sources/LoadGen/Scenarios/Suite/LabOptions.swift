@@ -256,12 +256,14 @@ package struct LabOptions: ParsableArguments {
             try OptionValue.check("value-size", size, KeyValueCodec.valueBytesMin...SuitePlan.valueBytesMax)
         }
         try OptionValue.check("trials", plan.trials, 1...SuitePlan.trialsMax)
-        try OptionValue.check("partitions", plan.partitions, 1...SuitePlan.partitionsMax)
+        let hasWorkload = [.run, .search, .sweep].contains(plan.kind)
+        try OptionValue.check(
+            "partitions", plan.partitions, 1...(hasWorkload ? WorkloadPlan.partitionsMax : SuitePlan.partitionsMax))
         if plan.isAboutFaults, noFailover {
             throw LoadGenError.usage("\(plan.kind.rawValue) is what --no-failover leaves out: give one of them")
         }
-        guard plan.writeSeconds >= 0.1, plan.writeSeconds <= 3600 else {
-            throw LoadGenError.usage("--duration must be between 0.1 and 3600 seconds")
+        guard plan.writeSeconds >= 0.1, plan.writeSeconds <= Double(WorkloadPlan.windowSecondsMax) else {
+            throw LoadGenError.usage("--duration must be between 0.1 and \(WorkloadPlan.windowSecondsMax) seconds")
         }
         if endpoints == nil, respEndpoints != nil {
             throw .usage("--resp-endpoints needs --endpoints, which alone is enough and takes a RESP address too")

@@ -35,7 +35,7 @@ package final class Suite {
         codec = KeyValueCodec(
             seed: plan.dataSet?.seed ?? Suite.keySeed(plan.seed, started: started, process: getpid()),
             sizes: plan.valueSizes,
-            keyBytes: plan.workload?.keyBytes ?? KeyValueCodec.keySizes.lowerBound)
+            keyBytes: plan.workload?.keyBytes ?? KeyValueCodec.keySizes.lowerBound, payload: plan.workload?.payload)
         let machine = report.environment
         let place = target.cluster == nil ? "running cluster" : "embedded \(NumberText.counted(plan.nodes, "node"))"
         progress = Progress(

@@ -154,6 +154,9 @@ struct MixedClients: LoopWorkload, Sendable {
         for key in ledger.keys.lowerBound..<loadedEnd { ledger.acknowledge(key, version: ledger.issue(key)) }
     }
 
+    /// Changes the number of clients, while none has an operation.
+    mutating func resize(clients: Int) { operations = Array(repeating: Operation(), count: clients) }
+
     /// Starts the mix. If it reads, call this after the initial keys are written.
     mutating func start(_ mix: KeyValueMix, _ distribution: KeyDistribution) throws(LoadGenError) {
         (self.mix, nextKey) = (mix, loadedEnd)

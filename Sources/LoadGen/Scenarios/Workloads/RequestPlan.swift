@@ -51,6 +51,7 @@ struct RequestOptions: ParsableArguments {
     /// Lets `produce` write to a topic that exists.
     func describeTopic(_ plan: inout WorkloadPlan, _ options: LabOptions) throws(LoadGenError) {
         guard let stream else { return }
+        guard plan.readers == 0 else { throw .usage("--readers need a new topic: leave them or --stream out") }
         guard options.endpoints != nil else { throw .usage("--stream names a topic of the cluster behind --endpoints") }
         guard plan.topics == 1, plan.replicas == nil, plan.settings.isEmpty, plan.generators == 1 else {
             throw .usage(

@@ -23,10 +23,14 @@ extension SuitePlan {
             workload.connections ?? .max)
         let spare = Suite.insertCapacity(workload, seconds: warmupSeconds + writeSeconds, threads: threads)
         let variables = ProcessInfo.processInfo.environment.filter { $0.key.hasPrefix("STRATA_") }
+        var content = workload.payload.map { " " + $0.text } ?? ""
+        if case .file(_, let bytes) = workload.payload {
+            content += " \(DataSet.digest(Data(bytes).base64EncodedString()))"
+        }
         return DataSet(
             in: folder,
             description: "\(workload.keys) keys of \(workload.keyBytes) B in \(threads) ranges with \(spare) spare, "
-                + "values of \(valueSizes.sizeText), \(nodes) nodes on \(network.rawValue), \(serverArguments), "
+                + "values of \(valueSizes.sizeText)\(content), \(nodes) nodes on \(network.rawValue), \(serverArguments), "
                 + "settings \(DataSet.digest(variables.map { "\($0)=\($1)" }.sorted().joined())), "
                 + "\(server) of \(built?.timeIntervalSince1970 ?? 0)")
     }

@@ -56,6 +56,8 @@ enum PreparedLoad {
 extension Suite {
     /// Time limit for preloading keys or reading a topic to its end.
     private static let preparationSecondsMax = 600.0
+    /// More keys than this for each client are preloaded by further clients.
+    private static let initialKeysPerClient: Int = 2000
     /// The rate assumed when reserving insert keys for a closed loop. Each key takes 8 bytes in the ledger.
     private static let operationsPerSecondMax = 100_000.0
     /// Extra keys per thread, because random arrivals may exceed the average.
@@ -223,10 +225,11 @@ extension Suite {
         let shared = workload.connections.map { " on \(NumberText.counted($0, "connection"))" } ?? ""
         let scans = workload.mix.scan > 0 ? "; scans of 1 to \(workload.scanLength) keys" : ""
         let expiry = workload.expirySeconds > 0 ? "; keys expire after \(workload.expirySeconds) s" : ""
+        let content = workload.payload.map { $0.text + ", " } ?? ""
         let size = codec.keyBytes > KeyValueCodec.keySizes.lowerBound ? " of \(codec.keyBytes) B" : ""
         return "\(workload.mix.text) over \(target.route.language.name)\(shared) to \(target.target); "
             + "\(NumberText.grouped(UInt64(workload.keys))) keys\(size), \(workload.distribution.text)\(parts); "
-            + "values of \(codec.sizes.sizeText), those read are checked" + scans + expiry
+            + "values of \(codec.sizes.sizeText), \(content)those read are checked" + scans + expiry
             + (workload.pageCache == .cold ? "; not in the page cache" : "")
     }
 
@@ -264,6 +267,11 @@ extension Suite {
         var loading = target
         (loading.warmupSeconds, loading.windowSeconds) = (0, Self.preparationSecondsMax)
         loading.silenceSeconds = 2 * loading.giveUpSeconds
+        // A few clients would not write many keys in time.
+        let needed = min(Int(workload.keys) / Self.initialKeysPerClient, SuitePlan.clientsUsual)
+        (loading.clients, loading.threads) = (max(target.clients, needed), clients.count)
+        for (index, share) in loading.shares.enumerated() { clients[index].resize(clients: share.count) }
+        defer { for (index, share) in target.shares.enumerated() { clients[index].resize(clients: share.count) } }
         let live = begin("load", "\(NumberText.grouped(UInt64(workload.keys))) keys", seconds: 5)
         let result = try loading.run(&clients, live: live)
         if let error = result.firstError, result.all.completed == 0 {

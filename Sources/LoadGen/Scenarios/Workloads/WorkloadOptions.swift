@@ -74,6 +74,8 @@ package struct WorkloadOptions: ParsableArguments {
         transform: TypedOption.path)
     var dataSet: String?
 
+    @OptionGroup var content: PayloadOptions
+
     @Option(help: "For topics: how many, each with --partitions (default: 1).", transform: TypedOption.count)
     var topics: Int?
 
@@ -125,7 +127,7 @@ package struct WorkloadOptions: ParsableArguments {
     @Option(help: "For produce: who has stored a batch when it counts: none, leader or quorum (default: quorum).")
     var acks: ProducerAcks?
 
-    @Option(help: "For fanout: readers of each partition (default: 4).")
+    @Option(help: "For fanout and produce: readers of each partition that must have a batch (default: 4 and none).")
     var readers: Int?
 
     @OptionGroup var requests: RequestOptions
@@ -143,6 +145,10 @@ package struct WorkloadOptions: ParsableArguments {
     @Flag(help: "Sample the servers with Linux's perf during the window, for a flame graph in the report.")
     var profile: Bool = false
 
+    @Option(
+        parsing: .unconditionalSingleValue, help: "A caveat that the report shows; may be given several times.")
+    var note: [String] = []
+
     @Flag(help: "Print the workload with all its values, and start nothing.")
     var dryRun: Bool = false
 
@@ -152,7 +158,7 @@ package struct WorkloadOptions: ParsableArguments {
     private static let sharedNames: Set<String> = [
         "warmup", "mix", "distribution", "keys", "record-size", "acks", "readers", "duration", "clients", "value-size",
         "partitions", "batch", "protocol", "connections", "ttl", "scan-length", "topics", "record-keys", "compression",
-        "replicas", "topic-setting", "tombstones", "key-size",
+        "replicas", "topic-setting", "tombstones", "key-size", "compressibility", "payload-file",
     ]
 
     /// Parses `5` or `5%`.
@@ -182,12 +188,19 @@ package struct WorkloadOptions: ParsableArguments {
     package func adjust(_ suite: inout SuitePlan, _ options: LabOptions, variesRate: Bool = false) throws(LoadGenError)
     {
         try refuseUseless(options, variesRate: variesRate)
-        if let warmup, !(0...600).contains(warmup) { throw .usage("--warmup must be between 0 and 600 seconds") }
+        if let warmup, !(0...Double(WorkloadPlan.warmupSecondsMax)).contains(warmup) {
+            throw .usage("--warmup must be between 0 and \(WorkloadPlan.warmupSecondsMax) seconds")
+        }
         suite.warmupSeconds = warmup ?? suite.warmupSeconds
         var plan = WorkloadPlan(workload: workload, wireProtocol: wireProtocol)
         (plan.isDryRun, plan.isProfiled, plan.hasDataSet) = (dryRun, profile, dataSet != nil)
         if let rate { plan.rate = try RateOptions.rate(rate, of: "rate") }
         if workload.needsRate { plan.rate = plan.rate ?? WorkloadPlan.rateUsual }
+        plan.payload = try content.payload()
+        if workload.mix != nil, options.valueSize == nil {
+            let sizes = KeyValueCodec.valueBytesMin...SuitePlan.valueBytesMax
+            suite.valueBytes = try plan.payload?.wholeSize(within: sizes, else: "value-size") ?? suite.valueBytes
+        }
         if workload.mix != nil { try describeKeys(&plan, suite, options) }
         if workload.isAboutTopics { try describeTopics(&plan, suite, options) }
         if workload.isSingleRequests {
@@ -270,10 +283,14 @@ package struct WorkloadOptions: ParsableArguments {
     private func describeTopics(_ plan: inout WorkloadPlan, _ suite: SuitePlan, _ options: LabOptions)
         throws(LoadGenError)
     {
-        let sizes = recordSize ?? plan.shape.recordBytes
+        var sizes = recordSize ?? plan.shape.recordBytes
+        let allowed = IngestCodec.recordBytesMin...WorkloadPlan.recordBytesMax
+        if recordSize == nil, let whole = try plan.payload?.wholeSize(within: allowed, else: "record-size") {
+            sizes = whole...whole
+        }
         let usual = workload == .ingest || workload == .transact ? 1000 : plan.shape.records
         plan.shape = BatchShape(recordBytes: sizes, records: batch ?? usual)
-        plan.shape.keys = recordKeys ?? 0
+        (plan.shape.keys, plan.shape.payload) = (recordKeys ?? 0, plan.payload)
         if let compression {
             guard let codec = RecordCodec.allCases.first(where: { "\($0)" == compression }) else {
                 throw .usage("'\(compression)' is not a --compression; use none, gzip, snappy, lz4 or zstd")
@@ -289,11 +306,11 @@ package struct WorkloadOptions: ParsableArguments {
             plan.settings[parts[0]] = parts[1]
         }
         for size in [sizes.lowerBound, sizes.upperBound] {
-            try OptionValue.check("record-size", size, IngestCodec.recordBytesMin...WorkloadPlan.recordBytesMax)
+            try OptionValue.check("record-size", size, allowed)
         }
         try OptionValue.check("batch", plan.shape.records, 1...WorkloadPlan.recordsPerBatchMax)
         try OptionValue.check("readers", readers ?? 1, 1...WorkloadPlan.readersMax)
-        try OptionValue.check("topics", plan.topics, 1...SuitePlan.partitionsMax / suite.partitions)
+        try OptionValue.check("topics", plan.topics, 1...WorkloadPlan.partitionsMax / suite.partitions)
         try OptionValue.check("replicas", replicas ?? 1, 1...SuitePlan.nodesMax)
         try OptionValue.check("record-keys", recordKeys ?? suite.partitions, suite.partitions...Int(Int32.max))
         guard sizes.upperBound * plan.shape.records <= WorkloadPlan.batchBytesMax else {
@@ -411,7 +428,10 @@ package struct WorkloadOptions: ParsableArguments {
             ("aborts", aborts != nil, workload == .transact),
             ("transactions", transactions != nil, workload == .transact),
             ("acks", acks != nil, workload == .produce || workload == .ingest),
-            ("readers", readers != nil, workload == .fanout), ("rate", rate != nil, workload.takesRate),
+            ("compressibility", content.compressibility != nil, hasKeys || hasTopics && workload != .transact),
+            ("payload-file", content.payloadFile != nil, hasKeys || hasTopics && workload != .transact),
+            ("readers", readers != nil, workload == .fanout || workload == .produce),
+            ("rate", rate != nil, workload.takesRate),
             ("protocol", wireProtocol != nil, hasServers && !isSingle),
             ("endpoints", options.endpoints != nil, hasServers),
             ("threshold", !threshold.isEmpty, hasServers), ("workers", workers != 1, isShared),

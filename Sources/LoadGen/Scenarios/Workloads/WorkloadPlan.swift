@@ -3,6 +3,7 @@ package import LabCluster
 import LabKit
 package import LoadCore
 import Records
+import UserInput
 
 package struct WorkloadPlan: Hashable, Sendable {
     /// An objective for the result. Missing one gives exit status 99.
@@ -31,6 +32,8 @@ package struct WorkloadPlan: Hashable, Sendable {
     package var isDryRun: Bool = false
     var pageCache: PageCache = .warm
     var isProfiled: Bool = false
+    /// Nil for the usual content of values and records.
+    var payload: Payload?
 
     package var mix = KeyValueMix()
     var distribution = KeyDistribution.uniform
@@ -64,8 +67,12 @@ package struct WorkloadPlan: Hashable, Sendable {
     static let recordsPerBatchMax = 10_000
     /// The limit for a batch's values. The broker's limit is the same, but also counts the batch's framing.
     static let batchBytesMax = 8 << 20
-    static let readersMax = 64
-    static let scanLengthMax: Int = 1000
+    /// Of all topics. A cluster of Strata holds no more.
+    package static let partitionsMax: Int = 10_000
+    package static let windowSecondsMax: Int = 3600
+    package static let warmupSecondsMax: Int = 600
+    package static let readersMax = 64
+    package static let scanLengthMax: Int = 1000
     static let expirySecondsMax: Int = 365 * 86_400
     /// On one machine.
     static let generatorsMax = 64
@@ -140,10 +147,16 @@ package struct WorkloadPlan: Hashable, Sendable {
                 ("batch", "\(shape.records)"), ("compression", "\(shape.compression)"),
                 ("acks", workload == .produce || workload == .ingest ? acks.rawValue : nil),
                 ("connections", connections.map(String.init)),
-                ("readers", workload == .fanout ? "\(readers)" : nil),
+                ("readers", workload == .fanout || workload == .produce && readers > 0 ? "\(readers)" : nil),
                 ("clients", rate == nil && suite.rates == nil ? "\(suite.clients)" : batchesInFlight.map(String.init)),
                 ("topic-setting", pairs.isEmpty ? nil : "[\(pairs.joined(separator: ", "))]"),
             ]
+        }
+        switch payload {
+        case .compressible(let share): values.append(("compressibility", Payload.percent(share) + "%"))
+        // A workload file can't name a path.
+        case .file(let name, _): values.append(("# with --payload-file", TypedValue.quoted(name)))
+        case nil: break
         }
         let limits = thresholds.map { "\"\($0.kind.map { "\($0):" } ?? "")\($0.objective)\"" }
         values += [
