@@ -5,6 +5,6 @@ workload: kv_a
 mix:
   read: 50
   update: 50
-distribution: zipf
+distribution: scrambled
 keys: 100k
 value-size: 1000

@@ -5,6 +5,6 @@ workload: kv_b
 mix:
   read: 95
   update: 5
-distribution: zipf
+distribution: scrambled
 keys: 100k
 value-size: 1000

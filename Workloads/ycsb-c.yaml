@@ -4,6 +4,6 @@ name: ycsb-c
 workload: kv_c
 mix:
   read: 100
-distribution: zipf
+distribution: scrambled
 keys: 100k
 value-size: 1000

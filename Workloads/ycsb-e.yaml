@@ -5,7 +5,7 @@ workload: kv_e
 mix:
   scan: 95
   insert: 5
-distribution: zipf
+distribution: scrambled
 scan-length: 100
 keys: 100k
 value-size: 1000

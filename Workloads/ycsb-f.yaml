@@ -5,6 +5,6 @@ workload: kv_f
 mix:
   read: 50
   modify: 50
-distribution: zipf
+distribution: scrambled
 keys: 100k
 value-size: 1000

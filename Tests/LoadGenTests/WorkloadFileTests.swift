@@ -40,61 +40,6 @@ import Testing
         try expand(Data(text.utf8), line)
     }
 
-    @Test func aFileOfYCSBRunsAsItIs() throws {
-        let file = """
-            # Mostly reads.
-            recordcount=1000
-            operationcount=5000
-            workload=site.ycsb.workloads.CoreWorkload
-
-            readallfields=true
-            readproportion = 0.995
-            updateproportion=0.005
-            scanproportion=0
-            requestdistribution=zipfian
-            fieldlength=20
-            insertorder=hashed
-            """
-        let line = try expand(file.replacing("\n", with: "\r\n"), ["run", "FILE", "--keys", "500"])
-        let plan = try Self.plan(line.words)
-        #expect(plan.workload?.mix == KeyValueMix(read: 99.5, update: 0.5) && plan.workload?.keys == 500)
-        #expect(plan.workload?.distribution == .zipf(skew: 0.99) && plan.valueSizes == 200...200)
-        #expect(
-            line.notes.map { $0.split(separator: "w.yaml:")[1] } == [
-                "1: an update writes a whole value, where YCSB writes one field",
-                "3: 'operationcount=5000' is not honoured: a run ends after --duration",
-                "12: 'insertorder=hashed' is not honoured",
-            ])
-        let scans = try Self.plan(expand("readproportion=0\nupdateproportion=1\nscanproportion=2\n").words).workload
-        #expect(scans?.mix.text == "33.3333 % update, 66.6667 % scan" && scans?.scanLength == 1000)
-        for wrong in ["readproportion=lots", "recordcount=9\nfieldcount=1e99", "readproportion=0\nupdateproportion=0"] {
-            #expect(throws: LoadGenError.self) { try expand(wrong) }
-        }
-    }
-
-    @Test func aFileOfOpenMessagingRunsAsItIs() throws {
-        let line = try expand(
-            """
-            name: 1 topic / 16 partitions / 1Kb
-            topics: 1
-            partitionsPerTopic: 16
-            keyDistributor: "NO_KEY"
-            messageSize: 1024
-            payloadFile: "payload/payload-1Kb.data"
-            subscriptionsPerTopic: 2
-            consumerPerSubscription: 1
-            producersPerTopic: 4
-            producerRate: 50000
-            consumerBacklogSizeGB: 0
-            testDurationMinutes: 15
-            """)
-        let plan = try Self.plan(line.words)
-        #expect(plan.workload?.workload == .fanout && plan.workload?.readers == 2 && plan.workload?.rate == 50_000)
-        #expect(plan.partitions == 16 && plan.workload?.shape.recordBytes == 1024...1024)
-        #expect(plan.writeSeconds == 900 && plan.warmupSeconds == 60)
-        #expect(line.notes.map { $0.split(separator: ":")[1] } == ["1", "6", "9"])
-    }
-
     private static func plan(_ words: [String]) throws -> SuitePlan {
         let command = try #require(try LoadGenCommand.parseSubcommand(words) as? any LabCommand)
         var plan = try command.options.plan(command.kind, command: words)

@@ -1,6 +1,7 @@
 // Where LoadGen begins: reads the command line, runs the command on the main thread, and turns what happened into an
 // exit status.
 import ArgumentParser
+import Base
 import CommandOptions
 import Glibc
 import LabKit
@@ -26,7 +27,7 @@ package enum LoadGenProgram {
         do throws(LoadGenError) {
             let expanded = try ExpandedLine(arguments)
             line = expanded
-            for note in expanded.notes { StandardError.write("note: \(note)\n") }
+            for note in expanded.notes { StandardError.write("note: \(note.printable)\n") }
             return try run(expanded)
         } catch {
             let located = error.exitCode == .usage ? line?.located(error.description) : nil

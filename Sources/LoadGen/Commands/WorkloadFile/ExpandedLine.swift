@@ -1,4 +1,5 @@
 // Replaces a workload file on the command line by its words. So a run records a command that needs no file.
+// The notes become words too, so that they reach the report, also of a release build or of a repetition.
 import CommandOptions
 import LoadCore
 
@@ -18,8 +19,10 @@ struct ExpandedLine {
         var file = try WorkloadFile(path: line[index])
         var given = Set(line.filter { $0.hasPrefix("--") }.map { String($0.dropFirst(2).prefix { $0 != "=" }) })
         if given.contains("from") { given.insert("rate") }
+        let payloads: Set = ["compressibility", "payload-file"]
+        if !given.isDisjoint(with: payloads) { given.formUnion(payloads) }
         file.remove(options: given)
-        words.replaceSubrange(index...index, with: file.entries.map(\.word))
+        words.replaceSubrange(index...index, with: file.entries.map(\.word) + file.notes.map { "--note=\($0)" })
         self.file = file
     }
 

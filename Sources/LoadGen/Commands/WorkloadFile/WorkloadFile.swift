@@ -25,6 +25,7 @@ struct WorkloadFile {
         "mix", "distribution", "keys", "value-size", "ttl", "scan-length", "topics", "partitions", "replicas",
         "topic-setting", "record-size", "record-keys", "batch", "compression", "acks", "readers", "slo", "rates",
         "page-cache", "tombstones", "commit-interval", "transaction-records", "aborts", "transactions", "key-size",
+        "compressibility",
     ]
     private static let workloadKey: String = "workload"
     private static let bytesMax: Int = 1 << 20
@@ -33,8 +34,7 @@ struct WorkloadFile {
     private let path: String
     /// The workload comes first.
     private(set) var entries: [Entry] = []
-    /// What another benchmark's file asks for and does not get, each after the path and the line.
-    private(set) var notes: [String] = []
+    private var differences: [ForeignWorkload.Note] = []
 
     /// - Throws: a usage error that begins with the path and, if the file could be read, the line.
     init(path: String) throws(LoadGenError) {
@@ -46,7 +46,8 @@ struct WorkloadFile {
             throw .usage(error.description)
         }
         let text = PastedYAML.cleaned(String(decoding: bytes, as: UTF8.self))
-        if let properties = ForeignWorkload.properties(in: text) {
+        let properties = JavaProperties.settings(in: text)
+        if ForeignWorkload.isYCSB(properties) {
             adopt(try ForeignWorkload(ycsb: properties, path: path))
             return
         }
@@ -62,10 +63,12 @@ struct WorkloadFile {
             let found = root == .null ? "is empty" : "holds \(root.kind), not keys with values"
             throw failure("the file \(found); \(Self.example)", at: document.line(of: []) ?? 1)
         }
-        if fields.contains(where: { $0.name == "partitionsPerTopic" }) {
-            var settings: [Entry] = []
-            for field in fields where field.value != .null {
-                settings.append(try entry(field.name, field.value, at: document.line(of: [field.name]) ?? 1))
+        let isOwn = fields.contains { $0.name == Self.workloadKey }
+        if !isOwn, fields.contains(where: { ForeignWorkload.keysOfOpenMessaging.contains($0.name) }) {
+            let settings = fields.map {
+                Entry(
+                    key: $0.name, value: Self.text(of: $0.value) ?? $0.value.kind,
+                    line: document.line(of: [$0.name]) ?? 1)
             }
             adopt(try ForeignWorkload(openMessaging: settings, path: path))
             return
@@ -77,8 +80,15 @@ struct WorkloadFile {
         entries.insert(entries.remove(at: index), at: 0)
     }
 
-    /// Leaves out the options that the command line gives.
+    /// What another benchmark does differently with this file, each after the file's name and the line.
+    var notes: [String] {
+        let name = String(path.split(separator: "/").last ?? "")
+        return differences.map { "\(name)\($0.line.map { ":\($0)" } ?? ""): \($0.text)" }
+    }
+
+    /// Leaves out the options that the command line gives, and the notes about them.
     mutating func remove(options: Set<String>) {
+        differences.removeAll { $0.option.map(options.contains) == true }
         entries.removeAll { $0.key != Self.workloadKey && options.contains($0.key) }
     }
 
@@ -94,7 +104,7 @@ struct WorkloadFile {
 
     private mutating func adopt(_ foreign: ForeignWorkload) {
         entries = foreign.entries
-        notes = foreign.notes.sorted { $0.line < $1.line }.map { failure($0.text, at: $0.line).description }
+        differences = foreign.notes.sorted { $0.line ?? 0 < $1.line ?? 0 }
     }
 
     private mutating func add(_ field: JSONValue.Field, of document: YAMLDocument) throws(LoadGenError) {
@@ -137,14 +147,20 @@ struct WorkloadFile {
         return key
     }
 
-    private func entry(_ key: String, _ value: JSONValue, at line: Int) throws(LoadGenError) -> Entry {
-        var text: String
+    /// Nil for a list or a mapping.
+    private static func text(of value: JSONValue) -> String? {
         switch value {
-        case .null: text = ""
-        case .bool(let flag): text = "\(flag)"
-        case .number(let digits): text = digits
-        case .string(let bytes): text = TypedValue.trimmed(String(decoding: bytes, as: UTF8.self))
-        case .array, .object: throw failure("'\(key)' has \(value.kind) where it takes one value", at: line)
+        case .null: ""
+        case .bool(let flag): "\(flag)"
+        case .number(let digits): digits
+        case .string(let bytes): TypedValue.trimmed(String(decoding: bytes, as: UTF8.self))
+        case .array, .object: nil
+        }
+    }
+
+    private func entry(_ key: String, _ value: JSONValue, at line: Int) throws(LoadGenError) -> Entry {
+        guard var text = Self.text(of: value) else {
+            throw failure("'\(key)' has \(value.kind) where it takes one value", at: line)
         }
         guard !text.isEmpty else { throw failure("'\(key)' is empty; give a value or leave it out", at: line) }
         guard !text.contains("\u{fffd}") else { throw failure("this line is not UTF-8; convert the file", at: line) }
