@@ -81,8 +81,7 @@ let nio = ["NIOCore", "NIOPosix"].map { Target.Dependency.product(name: $0, pack
 let http2 = ["NIOHTTP2", "NIOHPACK"].map { Target.Dependency.product(name: $0, package: "swift-nio-http2") }
 let httpClient: [Target.Dependency] = [.product(name: "AsyncHTTPClient", package: "async-http-client")]
 let tls: [Target.Dependency] = [
-    .product(name: "NIOSSL", package: "swift-nio-ssl"),
-    .product(name: "NIOTLS", package: "swift-nio"),
+    .product(name: "NIOSSL", package: "swift-nio-ssl"), .product(name: "NIOTLS", package: "swift-nio"),
 ]
 let cryptography: [Target.Dependency] = [
     .product(name: "Crypto", package: "swift-crypto"),
@@ -424,8 +423,8 @@ let package = Package(
             "LoadGenTests",
             [
                 "Base", "CommandOptions", "IOBackend", "KafkaProtocol", "LabCluster", "LabComparison", "LabKit",
-                "LabScenarios", "LoadCore", "LoadGenCommands", "Memory", "Records", "Storage", "StorageLab",
-                "StrataProtocol", "TestSupport", "UserInput", arguments,
+                "LabScenarios", "LoadCore", "LoadGenCommands", "Memory", "ProcessLimits", "Records", "Storage",
+                "StorageLab", "StrataProtocol", "TestSupport", "UserInput", arguments,
             ] + grpc),
         tests(
             "InterfaceTests",

@@ -103,7 +103,7 @@ extension Bottleneck {
         }
     }
 
-    /// `LoadGen 41 %, busiest event loop 97 %, …`. Resources that are rarely the limit appear only when they were in use.
+    /// `LoadGen 41 %, busiest event loop 97 %, …`. Rare limits appear only when they were in use.
     package var usesText: String {
         uses.filter { $0.busy >= 0.005 || ![.apply, .compaction].contains($0.resource) }
             .map { "\($0.resource.title) \(NumberText.fixed(100 * $0.busy, 0)) %" }.joined(separator: ", ")

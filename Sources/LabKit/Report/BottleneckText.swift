@@ -1,7 +1,7 @@
 // What limited each scenario, for the terminal and the pages.
 
 enum BottleneckText {
-    /// Two lines for each scenario that has a finding. Scripts look for a scenario's row, so no line begins with its name.
+    /// Two lines for each finding. Scripts look for a scenario's row, so no line begins with its name.
     static func text(of scenarios: [ScenarioResult]) -> String {
         let parts = scenarios.compactMap { result in
             result.bottleneck.map { "  in \(result.scenario): \($0.finding)\n    Busy: \($0.usesText).\n" }
