@@ -88,6 +88,25 @@ import Testing
         #expect(throws: LoadGenError.self) { try suite.workload?.checkSpace(in: suite, freeBytes: 2.9e9) }
     }
 
+    @Test(
+        arguments: [
+            ([], 33e9), (["--replicas", "1"], 11e9), (["--compression", "zstd"], 16.5e9),
+            (["--topic-setting", "retention.ms=10000"], 0.3e9), (["--topic-setting", "retention.bytes=-1"], 33e9),
+            (["--topic-setting", "retention.bytes=100000000"], 1.8e9),
+        ] as [([String], Double)])
+    func recordsThatCannotFitTheDiskAreRefused(options: [String], bytes: Double) throws {
+        let load = ["produce", "--rate", "10k", "--record-size", "1000", "--duration", "1000", "--warmup", "100"]
+        let suite = try plan(load + ["--partitions", "6"] + options)
+        try suite.workload?.checkSpace(in: suite, freeBytes: 1.01 * bytes)
+        #expect(throws: LoadGenError.self) { try suite.workload?.checkSpace(in: suite, freeBytes: 0.99 * bytes) }
+    }
+
+    @Test func insertsThatCannotFitTheDiskAreRefused() throws {
+        let suite = try plan(["kv_d", "--keys", "1k", "--value-size", "984", "--rate", "20k", "--duration", "1000"])
+        try suite.workload?.checkSpace(in: suite, freeBytes: 3.1e9)
+        #expect(throws: LoadGenError.self) { try suite.workload?.checkSpace(in: suite, freeBytes: 2.9e9) }
+    }
+
     @Test func generatorsGetTheOptionsOfTheirWorkload() throws {
         let line = [
             "LoadGen", "run", "kv-a", "--workers", "2", "--clients=8", "--rate", "1k", "--quick", "--io", "uring",

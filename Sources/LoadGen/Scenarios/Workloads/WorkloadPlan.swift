@@ -96,16 +96,47 @@ package struct WorkloadPlan: Hashable, Sendable {
             ? .keys : nil
     }
 
-    /// Refuses initial keys that can't fit a disk that all nodes share. Their values don't compress.
+    /// Refuses a load whose data can't fit a disk that all nodes share. What a closed loop writes is not known before.
     package func checkSpace(in suite: SuitePlan, freeBytes: Double) throws(LoadGenError) {
-        let each = keyBytes + (suite.valueSizes.lowerBound + suite.valueSizes.upperBound) / 2
-        let needed =
-            Double(keys) * Double(each) * Double(min(suite.nodes, 3))
-            * (suite.dataSet?.isStored == false ? 2 : 1)
-        guard isPreloaded, needed > freeBytes else { return }
+        let (needed, things, remedy) =
+            workload.isAboutTopics
+            ? (
+                spaceOfRecords(in: suite), "records",
+                "lower --rate or --duration, or give --topic-setting retention.bytes=…"
+            )
+            : (spaceOfKeys(in: suite), "keys", "lower --keys or --value-size, or the --rate or --duration of inserts")
+        guard needed > freeBytes else { return }
         throw .usage(
-            "the nodes need \(NumberText.fixed(needed / 1e9, 1)) GB or more for the keys, and this disk "
-                + "has \(NumberText.fixed(freeBytes / 1e9, 1)) GB free; lower --keys or --value-size")
+            "the nodes need \(NumberText.fixed(needed / 1e9, 1)) GB or more for the \(things), and this disk "
+                + "has \(NumberText.fixed(freeBytes / 1e9, 1)) GB free; \(remedy)")
+    }
+
+    /// The least that a paced load offers. A sweep may offer more than the servers take, so its lowest rate counts.
+    private func offered(in suite: SuitePlan) -> (perSecond: Double, seconds: Double) {
+        let seconds = suite.warmupSeconds + suite.writeSeconds
+        guard let rates = suite.rates else { return (rate ?? 0, seconds) }
+        return (rates.rates.min() ?? rates.firstRate, seconds * Double(max(1, rates.rates.count)))
+    }
+
+    /// The initial and the inserted keys on all nodes. Their values don't compress.
+    private func spaceOfKeys(in suite: SuitePlan) -> Double {
+        let (perSecond, seconds) = offered(in: suite)
+        let initial = isPreloaded ? Double(keys) * (suite.dataSet?.isStored == false ? 2 : 1) : 0
+        let each = keyBytes + (suite.valueSizes.lowerBound + suite.valueSizes.upperBound) / 2
+        return (initial + perSecond * seconds * mix.insert / 100) * Double(each) * Double(min(suite.nodes, 3))
+    }
+
+    /// The records that all replicas keep at the end.
+    private func spaceOfRecords(in suite: SuitePlan) -> Double {
+        func limit(_ setting: String) -> Double {
+            settings[setting].flatMap { UInt64(TypedValue.trimmed($0)) }.map { Double($0) } ?? .infinity
+        }
+        let (perSecond, seconds) = offered(in: suite)
+        var records = perSecond * min(seconds, limit("retention.ms") / 1000)
+        if IngestPlan.compacts(settings) { records = min(records, Double(shape.keys) * Double(topics)) }
+        let bytes = records * Double(shape.meanRecordBytes) * (shape.compression == .none ? 1 : 0.5)
+        let retained = limit("retention.bytes") * Double(topics) * Double(suite.partitions)
+        return min(bytes, retained) * Double(replicas ?? min(suite.nodes, 3))
     }
 
     /// What `--dry-run` prints: a workload file with every value.
