@@ -112,6 +112,20 @@ import Testing
         #expect(throws: LoadGenError.self) { try SocketAddress(parsing: text) }
     }
 
+    @Test(arguments: ["::1:9092", "[::1]", "[::1]9092", "[]:9092", "[::1:9092", "[[::1]]:9092", "[::1]:0"])
+    func anAddressOfIPv6NeedsBracketsAndAPort(text: String) {
+        #expect(throws: LoadGenError.self) { try SocketAddress(parsing: text) }
+    }
+
+    @Test func anAddressOfIPv6IsPrintedAsItIsParsed() throws {
+        let address = try SocketAddress(parsing: "http://[::1]:9092")
+        #expect(address.host == "::1" && address.description == "[::1]:9092")
+        #expect(address.hostBytes == [UInt8](repeating: 0, count: 15) + [1])
+        #expect(try ["::1", "[::1]"].allSatisfy { try SocketAddress(host: $0, port: 9092) == address })
+        let members = ["[::]:1", "0.0.0.0:2", "10.0.0.0:3"].map(address.replacingWildcard)
+        #expect(members == ["[::1]:1", "[::1]:2", "10.0.0.0:3"])
+    }
+
     @Test func addressesMayLeaveTheHostOut() throws {
         #expect(try SocketAddress(parsing: ":7001").description == "127.0.0.1:7001")
         #expect(try SocketAddress(parsing: "localhost:7001").port == 7001)

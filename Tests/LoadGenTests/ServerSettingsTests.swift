@@ -152,7 +152,10 @@ func labReport(_ line: [String], name: String? = nil, settings: [ServerSetting]?
         let table =
             line("0100007F:1F90", "0A", 1) + line("00000000:1F90", "0A", 2) + line(any + ":1F90", "0A", 3)
             + line(mapped + ":1F90", "0A", 4) + line("0200007F:1F90", "0A", 5) + line("0100007F:1F90", "01", 6)
-        let found = ServerProcess.sockets(in: table, host: 0x0100_007F, port: 8080)
+        let found = ServerProcess.sockets(in: table, host: [127, 0, 0, 1], port: 8080)
         #expect(found == Set((1...4).map { "socket:[\($0)]" }))
+        let both = table + line("00000000000000000000000001000000:1F90", "0A", 7)
+        let loopback = [UInt8](repeating: 0, count: 15) + [1]
+        #expect(ServerProcess.sockets(in: both, host: loopback, port: 8080) == ["socket:[3]", "socket:[7]"])
     }
 }

@@ -88,9 +88,9 @@ package struct RunningCluster: Sendable {
 
     /// Asks an HTTP listener for the members' gRPC addresses; nil if no HTTP listener answers.
     private static func grpcAddresses(behindHTTP address: SocketAddress) -> [String]? {
-        // A member that reports 0.0.0.0 is a single node, on the host that was asked.
+        // A member that reports 0.0.0.0 or [::] is a single node, on the host that was asked.
         NodeProbe(address: address).members(seconds: askSeconds)?.members.map {
-            $0.address.replacing("0.0.0.0:", with: "\(address.host):", maxReplacements: 1)
+            address.replacingWildcard(in: $0.address)
         }
     }
 

@@ -19,8 +19,8 @@ package enum ServerProcess {
         let table = text("/proc/net/tcp") + text("/proc/net/tcp6")
         var wanted: [Set<String>] = []
         for address in addresses {
-            guard let host = address.localHost else { return [] }
-            wanted.append(sockets(in: table, host: host, port: address.port))
+            guard address.isLocal else { return [] }
+            wanted.append(sockets(in: table, host: address.hostBytes, port: address.port))
         }
         let owners = owners(of: wanted.reduce([]) { $0.union($1) })
         var found: [pid_t] = []
@@ -33,17 +33,20 @@ package enum ServerProcess {
     }
 
     /// Returns the listening sockets that take connections to an address, named as in /proc/PID/fd.
-    /// - Parameter host: an IPv4 address in network byte order.
-    static func sockets(in table: String, host: UInt32, port: UInt16) -> Set<String> {
+    /// - Parameter host: an IPv4 or IPv6 address in network byte order.
+    static func sockets(in table: String, host: [UInt8], port: UInt16) -> Set<String> {
+        // The kernel prints each four bytes as a little-endian number.
+        let own = stride(from: 0, to: host.count, by: 4).flatMap { host[$0...].prefix(4).reversed() }
+            .map { ($0 < 16 ? "0" : "") + String($0, radix: 16, uppercase: true) }.joined()
+        var accepting = [own, String(repeating: "0", count: 32)]
+        if host.count == 4 { accepting += ["00000000"] + [own, "00000000"].map { "0000000000000000FFFF0000" + $0 } }
         var sockets: Set<String> = []
         for line in table.split(separator: "\n") {
             let fields = line.split(separator: " ")
             guard fields.count > 9, fields[3] == listening else { continue }
             let local = fields[1].split(separator: ":")
             guard local.count == 2, UInt16(local[1], radix: 16) == port else { continue }
-            let isIPv4 = local[0].count == 8 || local[0].hasPrefix("0000000000000000FFFF0000")
-            let bound = UInt32(local[0].suffix(8), radix: 16)
-            guard local[0].allSatisfy({ $0 == "0" }) || isIPv4 && (bound == host || bound == 0) else { continue }
+            guard accepting.contains(String(local[0])) else { continue }
             sockets.insert("socket:[\(fields[9])]")
         }
         return sockets
@@ -122,23 +125,5 @@ package enum ServerProcess {
 
     private static func text(_ path: String) -> String {
         String(decoding: FileManager.default.contents(atPath: path) ?? Data(), as: UTF8.self)
-    }
-}
-
-extension SocketAddress {
-    /// The IPv4 address in network byte order, if it is one of this machine: only such an address can be bound.
-    fileprivate var localHost: UInt32? {
-        var hints = addrinfo()
-        hints.ai_family = AF_INET
-        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        // Unsafe: getaddrinfo allocates the list, which is freed below. AF_INET makes its addresses `sockaddr_in`.
-        var found: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, nil, &hints, &found) == 0, let found else { return nil }
-        defer { freeaddrinfo(found) }
-        let probe = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        guard probe >= 0 else { return nil }
-        defer { close(probe) }
-        guard let place = found.pointee.ai_addr, bind(probe, place, found.pointee.ai_addrlen) == 0 else { return nil }
-        return place.withMemoryRebound(to: sockaddr_in.self, capacity: 1) { $0.pointee.sin_addr.s_addr }
     }
 }

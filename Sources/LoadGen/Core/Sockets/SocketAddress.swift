@@ -1,47 +1,80 @@
-// Where a listener is: an IPv4 address and a port, ready for connect(2).
+// Where a listener is: an IPv4 or IPv6 address and a port, ready for connect(2).
 import Glibc
 import UserInput
 
 /// A host and port as written by people, and resolved.
 package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
+    /// Without brackets.
     package let host: String
     package let port: UInt16
-    /// The bytes of the resolver's `sockaddr_in`, port included.
-    private let address: SIMD16<UInt8>
+    /// The bytes of the resolver's `sockaddr_in` or `sockaddr_in6`, port included.
+    private let address: [UInt8]
+    private let family: Int32
 
-    package var description: String { "\(host):\(port)" }
+    package var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
-    /// Accepts `host:port` and `:port` (loopback), also after `http://`. Names are resolved here, once.
+    /// Accepts `host:port`, `[IPv6]:port` and `:port` (loopback), also after `http://`. Names are resolved here, once.
     package init(parsing text: String) throws(LoadGenError) {
-        let parts = TypedValue.endpoint(text).address.split(separator: ":", omittingEmptySubsequences: false)
-        guard parts.count == 2, let port = UInt16(parts[1]), port > 0 else {
-            throw LoadGenError.usage("'\(text)' is not an address; write host:port, for example 127.0.0.1:7001")
+        guard let parts = TypedValue.endpoint(text).address.wholeMatch(of: /(?:\[([^\[\]]+)\]|([^:\[\]]*)):([^:]*)/),
+            let port = UInt16(parts.3), port > 0
+        else {
+            throw LoadGenError.usage(
+                "'\(text)' is not an address; write host:port, for example 127.0.0.1:7001 or [::1]:7001")
         }
-        try self.init(host: parts[0].isEmpty ? "127.0.0.1" : String(parts[0]), port: port)
+        let host = parts.1 ?? parts.2 ?? ""
+        try self.init(host: host.isEmpty ? "127.0.0.1" : String(host), port: port)
     }
 
+    /// A name with addresses of both kinds stands for its IPv4 address.
+    /// - Parameter host: an IPv6 address may have its brackets, as some brokers advertise it.
     package init(host: String, port: UInt16) throws(LoadGenError) {
-        var hints = addrinfo()
-        hints.ai_family = AF_INET
-        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        var found: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, String(port), &hints, &found) == 0, let found else {
-            throw LoadGenError.usage("the host name '\(host)' can't be resolved to an IPv4 address; check its spelling")
+        let host = host.hasPrefix("[") && host.hasSuffix("]") ? String(host.dropFirst().dropLast()) : host
+        for family in [AF_INET, AF_INET6] {
+            guard let address = Self.resolve(host, port: port, family: family) else { continue }
+            (self.host, self.port, self.address, self.family) = (host, port, address, family)
+            return
         }
-        defer { freeaddrinfo(found) }
-        guard let resolved = found.pointee.ai_addr else {
-            throw LoadGenError.usage("the host name '\(host)' has no IPv4 address")
-        }
-        self.host = host
-        self.port = port
-        // Unsafe: with AF_INET the resolver's address has 16 bytes.
-        address = UnsafeRawPointer(resolved).loadUnaligned(as: SIMD16<UInt8>.self)
+        throw LoadGenError.usage("the host name '\(host)' can't be resolved to an address; check its spelling")
     }
 
-    private func call(_ function: (UnsafePointer<sockaddr>, socklen_t) -> Int32) -> Int32 {
-        // Unsafe: a `sockaddr` has the same 16 bytes.
-        withUnsafePointer(to: unsafeBitCast(address, to: sockaddr.self)) {
-            function($0, socklen_t(MemoryLayout<sockaddr>.size))
+    private static func resolve(_ host: String, port: UInt16, family: Int32) -> [UInt8]? {
+        var hints = addrinfo()
+        hints.ai_family = family
+        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+        // Unsafe: getaddrinfo allocates the list, which is freed below, and gives each address's length.
+        var found: UnsafeMutablePointer<addrinfo>?
+        guard getaddrinfo(host, String(port), &hints, &found) == 0, let found else { return nil }
+        defer { freeaddrinfo(found) }
+        return found.pointee.ai_addr.map {
+            Array(UnsafeRawBufferPointer(start: $0, count: Int(found.pointee.ai_addrlen)))
+        }
+    }
+
+    /// The 4 or 16 bytes of the host's address, in network byte order.
+    package var hostBytes: [UInt8] { Array(family == AF_INET ? address[4..<8] : address[8..<24]) }
+
+    /// Whether the host is this machine: only such an address can be bound.
+    package var isLocal: Bool {
+        let probe = socket(family, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard probe >= 0 else { return false }
+        defer { close(probe) }
+        var anyPort = address
+        anyPort.replaceSubrange(2..<4, with: [0, 0])
+        return Self.call(with: anyPort) { bind(probe, $0, $1) } == 0
+    }
+
+    /// Replaces the host of an address that stands for all interfaces, such as `0.0.0.0:9092`, with this one.
+    package func replacingWildcard(in other: String) -> String {
+        guard let wildcard = ["0.0.0.0:", "[::]:"].first(where: other.hasPrefix) else { return other }
+        return String(description.dropLast(String(port).count) + other.dropFirst(wildcard.count))
+    }
+
+    private static func call(
+        with address: [UInt8], _ function: (UnsafePointer<sockaddr>?, socklen_t) -> Int32
+    ) -> Int32 {
+        // Unsafe: only the kernel reads the bytes, and only during the call.
+        address.withUnsafeBytes {
+            function($0.baseAddress?.assumingMemoryBound(to: sockaddr.self), socklen_t($0.count))
         }
     }
 
@@ -49,11 +82,11 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     /// - Returns: the descriptor, or -1 with errno set when the peer refuses at once or no socket can be had.
     package func beginConnect() -> Int32 {
         let socket = Glibc.socket(
-            AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue), 0)
+            family, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard socket >= 0 else { return -1 }
         var one: Int32 = 1
         setsockopt(socket, Int32(IPPROTO_TCP), TCP_NODELAY, &one, socklen_t(MemoryLayout<Int32>.size))
-        let result = call { connect(socket, $0, $1) }
+        let result = Self.call(with: address) { connect(socket, $0, $1) }
         if result != 0, errno != EINPROGRESS {
             let code = errno
             close(socket)
@@ -66,11 +99,11 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     /// A non-blocking listener here, or -1 with errno set.
     package func listen() -> Int32 {
         let socket = Glibc.socket(
-            AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue), 0)
+            family, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard socket >= 0 else { return -1 }
         var one: Int32 = 1
         setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &one, socklen_t(MemoryLayout<Int32>.size))
-        let result = call { bind(socket, $0, $1) }
+        let result = Self.call(with: address) { bind(socket, $0, $1) }
         guard result == 0, Glibc.listen(socket, 128) == 0 else {
             let code = errno
             close(socket)
