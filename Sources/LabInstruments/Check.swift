@@ -12,6 +12,8 @@ public struct Check: Codable, Hashable, Sendable {
     public var voidsRun: Bool
     /// A failure means that acknowledged data was lost or came back wrong.
     public var isAboutData: Bool
+    /// The figures that a failure concerns: rows, or rates such as `30 000/s`. Nil if it concerns the whole run.
+    package var figures: [String]?
 
     /// The name of the check that the user's own thresholds are kept.
     public static let threshold = "threshold"
@@ -26,5 +28,20 @@ public struct Check: Codable, Hashable, Sendable {
         self.detail = detail
         self.voidsRun = voidsRun
         self.isAboutData = isAboutData
+    }
+
+    /// The same check, whose failure leaves all other figures alone.
+    package func concerning(_ figures: [String]) -> Check {
+        var check = self
+        check.figures = passed ? nil : figures
+        return check
+    }
+
+    /// One result for two of the same check: the first of the graver, for the figures of both.
+    package func joined(with later: Check) -> Check {
+        guard !passed, !later.passed else { return passed && !later.passed ? later : self }
+        var check = later.isFailure && !isFailure ? later : self
+        check.figures = figures.flatMap { first in later.figures.map { first + $0.filter { !first.contains($0) } } }
+        return check
     }
 }

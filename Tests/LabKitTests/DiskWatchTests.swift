@@ -9,17 +9,34 @@ import Testing
 
 @Suite(.exclusive) struct DiskWatchTests {
     @Test func aSlowWriteNamesWhatTheDeviceDid() {
-        func check(_ seconds: Double, written: UInt64?, discarded: UInt64? = 0) -> Check {
-            DiskWatch.check(
+        func text(_ seconds: Double, written: UInt64?, discarded: UInt64? = 0) -> String {
+            DiskWatch.text(
                 p99Seconds: 0.002,
                 DiskPoint(atSeconds: 1, slowestSeconds: seconds, writtenBytes: written, discardedBytes: discarded))
         }
-        #expect(check(0.01, written: 50_000_000).passed)
-        #expect(check(0.3, written: 400_000).detail.hasSuffix("0.4 MB and discarded 0.0 MB: it was slow by itself"))
-        #expect(check(0.3, written: 60_000_000).detail.hasSuffix("it was busy"))
-        #expect(check(0.3, written: 0, discarded: 256 << 20).detail.hasSuffix("it was busy"))
-        let unknown = check(0.3, written: nil)
-        #expect(!unknown.passed && !unknown.voidsRun && unknown.detail.hasSuffix(" ms"))
+        #expect(text(0.01, written: 50_000_000).hasSuffix(" ms"))
+        #expect(text(0.3, written: 400_000).hasSuffix("0.4 MB and discarded 0.0 MB: it was slow by itself"))
+        #expect(text(0.3, written: 60_000_000).hasSuffix("it was busy"))
+        #expect(text(0.3, written: 0, discarded: 256 << 20).hasSuffix("it was busy"))
+        let unknown = text(0.3, written: nil)
+        #expect(unknown.hasSuffix(" ms"))
+    }
+
+    /// Ten seconds in which the device writes 2 GB, with one sync of a second.
+    @Test(
+        arguments: [
+            (200e6, 2e9, 0), (10e6, 2e9, 0.1), (200e6, 0.1e9, 0.1), (50e6, 2e9, 0.1),
+        ] as [(Double, Double, Double)])
+    func onlyTheRunsOwnWritesExcuseAStall(bytesInStall: Double, ownBytes: Double, share: Double) {
+        var window = DiskWindow()
+        window.add(DiskPoint(atSeconds: 1, slowestSeconds: 0.04, writtenBytes: UInt64(2e9 - bytesInStall)))
+        window.add(DiskPoint(atSeconds: 2, slowestSeconds: 1, writtenBytes: UInt64(bytesInStall)))
+        #expect(window.stalledShare(seconds: 10, ownBytes: ownBytes) == share)
+    }
+
+    @Test func dirtyPagesAndThoseUnderWayAreWaiting() {
+        let text = "Cached:  900 kB\nDirty:     100 kB\nWriteback:    28 kB\nWritebackTmp:  7 kB\n"
+        #expect(Writeback.waitingBytes(in: text) == 131_072 && Writeback.waitingBytes(in: "Dirty:") == 0)
     }
 
     @Test func itRecordsWritesAndLeavesNoFile() throws {
@@ -27,14 +44,14 @@ import Testing
         #expect(DiskWatch(folder: folder) == nil)
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: folder) }
-        var found: (points: [DiskPoint], check: Check)?
+        var found: (points: [DiskPoint], text: String)?
         // On a busy machine the first write may come late.
         for seconds in [0.2, 2, 20] where found == nil {
             let watch = try #require(DiskWatch(folder: folder))
             MonotonicClock.sleep(seconds: seconds)
             found = watch.stop()
         }
-        #expect(found?.points.first?.slowestSeconds ?? 0 > 0 && found?.check.check == "steady_disk")
+        #expect(found?.points.first?.slowestSeconds ?? 0 > 0 && found?.text.contains("p99") == true)
         #expect(try FileManager.default.contentsOfDirectory(atPath: folder).isEmpty)
     }
 }

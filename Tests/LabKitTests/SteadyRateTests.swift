@@ -28,6 +28,13 @@ import Testing
         #expect(try #require(check([1, 70, 75, 80, 85, 90, 95, 100])).passed == false)
     }
 
+    @Test func scatterIsNoTrendButACollapseIs() throws {
+        let scattered = try #require(check([1, 90, 104, 88, 110, 95, 112, 99, 109]))
+        #expect(scattered.passed && scattered.detail.hasSuffix("which its scatter explains"), "\(scattered)")
+        let collapse = try #require(check([1, 100, 101, 99, 100, 20, 21, 19, 20]))
+        #expect(!collapse.passed && collapse.figures == ["kv_a"])
+    }
+
     @Test func shortWindowsSayNothing() {
         #expect(check([1, 100, 90, 80, 70]) == nil)
         #expect(check([1, 100, 90, 80, 70, 60], loop: .inProcess) == nil)

@@ -1,5 +1,5 @@
-// Measures how long the disk takes to make a 4 KiB append durable. A run whose median key write is faster than the
-// fastest append fails the check `above_disk_floor`.
+// Measures how long the disk takes to make a 4 KiB append durable. A run whose median durable write is faster than
+// the disk's fastest sync fails the check `above_disk_floor`.
 import Base
 internal import Foundation
 internal import Glibc
@@ -49,6 +49,30 @@ public struct DiskFloor: Codable, Hashable, Sendable {
         return DiskFloor(
             writes: writes, minimumSeconds: sample.minimum ?? 0, p50Seconds: sample.quantile(0.5) ?? 0,
             p99Seconds: sample.quantile(0.99) ?? 0)
+    }
+
+    /// The fastest of some durable writes to one block. They change no size, so they can be faster than any append.
+    /// The probe ends after a second on a slow disk.
+    package static func fastestOverwrite(folder: String) throws(LabError) -> Double {
+        let path = folder + "/overwrite-probe.tmp"
+        let file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
+        guard file >= 0 else { throw LabError("open", path, errno: errno) }
+        defer {
+            close(file)
+            unlink(path)
+        }
+        let (block, began) = ([UInt8](repeating: 0x5A, count: writeBytes), MonotonicClock.now())
+        var fastest = Double.infinity
+        for _ in 0..<50 {
+            let start = MonotonicClock.now()
+            guard pwrite(file, block, block.count, 0) == block.count, fdatasync(file) == 0 else {
+                throw LabError("write", path, errno: errno)
+            }
+            let end = MonotonicClock.now()
+            fastest = min(fastest, MonotonicClock.seconds(from: start, to: end))
+            if MonotonicClock.seconds(from: began, to: end) > 1 { break }
+        }
+        return fastest
     }
 
     private static let transferBytes = 1 << 30

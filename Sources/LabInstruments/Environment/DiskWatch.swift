@@ -23,22 +23,26 @@ package final class DiskWatch: Sendable {
         var points: [DiskPoint] = []
         var stepSeconds: Double = 1
         var isStopped: Bool = false
+        var window: DiskWindow = DiskWindow()
+        var windowBegan: UInt64 = MonotonicClock.now()
+        /// Set while a write is under way.
+        var writeBegan: UInt64?
     }
 
-    /// A slower write is a warning.
+    /// A slower write is a stall.
     static let slowSeconds: Double = 0.05
     /// A device that writes and discards less than this in a second is not busy.
     static let busyBytesPerSecond: Double = 20e6
     /// The most points that are kept. The series of a run have the same limit.
     package static let pointsMax: Int = 600
-    private static let pauseSeconds: Double = 0.05
+    static let pauseSeconds: Double = 0.05
 
     private let state: Mutex<State> = Mutex(State())
 
     /// Nil if no file can be made in the folder.
     package init?(folder: String) {
         let path = folder + "/disk-probe.tmp"
-        let file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_DSYNC, 0o644)
+        let file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
         guard file >= 0 else { return nil }
         unlink(path)
         WorkerThread(name: "disk-probe") { [self] in
@@ -47,17 +51,37 @@ package final class DiskWatch: Sendable {
         }
     }
 
-    /// Ends the probing.
-    /// - Returns: the slowest write of each interval, and the check `steady_disk`; nil if there was no write yet.
-    package func stop() -> (points: [DiskPoint], check: Check)? {
+    /// Leaves earlier stalls out of the next window.
+    package func beginWindow() {
+        state.withLock { ($0.window, $0.windowBegan) = (DiskWindow(), MonotonicClock.now()) }
+    }
+
+    /// The share of the time since ``beginWindow()`` for which the disk stalled, not through the run's own writes.
+    /// - Parameter ownBytes: what the run has written in that time.
+    package func stalledShare(ownBytes: Double) -> Double {
         state.withLock { state in
-            state.isStopped = true
-            guard let slowest = state.points.max(by: { $0.slowestSeconds < $1.slowestSeconds }) else { return nil }
-            return (state.points, Self.check(p99Seconds: Double(state.times.value(at: 0.99)) / 1e9, slowest))
+            let now = MonotonicClock.now()
+            var window = state.window
+            if let began = state.writeBegan {
+                let seconds = MonotonicClock.seconds(from: max(began, state.windowBegan), to: now)
+                window.add(DiskPoint(atSeconds: 0, slowestSeconds: seconds))
+            }
+            let seconds = MonotonicClock.seconds(from: state.windowBegan, to: now)
+            return window.stalledShare(seconds: seconds, ownBytes: ownBytes)
         }
     }
 
-    static func check(p99Seconds: Double, _ slowest: DiskPoint) -> Check {
+    /// Ends the probing.
+    /// - Returns: the slowest write of each interval, and a sentence on all; nil if there was no write yet.
+    package func stop() -> (points: [DiskPoint], text: String)? {
+        state.withLock { state in
+            state.isStopped = true
+            guard let slowest = state.points.max(by: { $0.slowestSeconds < $1.slowestSeconds }) else { return nil }
+            return (state.points, Self.text(p99Seconds: Double(state.times.value(at: 0.99)) / 1e9, slowest))
+        }
+    }
+
+    static func text(p99Seconds: Double, _ slowest: DiskPoint) -> String {
         var detail =
             "a durable write beside the run took p99 \(NumberText.milliseconds(p99Seconds)) ms and at most "
             + "\(NumberText.milliseconds(slowest.slowestSeconds)) ms"
@@ -70,7 +94,7 @@ package final class DiskWatch: Sendable {
                 + "\(NumberText.fixed(Double(discarded) / 1e6, 1)) MB: "
                 + (isBusy ? "it was busy" : "it was slow by itself")
         }
-        return Check("steady_disk", passed: isSteady, detail: detail, voidsRun: false)
+        return detail
     }
 
     private func probe(_ file: Int32) {
@@ -79,7 +103,9 @@ package final class DiskWatch: Sendable {
         var before = Self.deviceBytes(at: device)
         while !state.withLock({ $0.isStopped }) {
             let start = MonotonicClock.now()
-            guard pwrite(file, block, block.count, 0) == block.count else { return }
+            state.withLock { $0.writeBegan = start }
+            let isWritten = pwrite(file, block, block.count, 0) == block.count && fdatasync(file) == 0
+            guard isWritten else { return state.withLock { $0.writeBegan = nil } }
             let (end, after) = (MonotonicClock.now(), Self.deviceBytes(at: device))
             var point = DiskPoint(
                 atSeconds: MonotonicClock.seconds(from: began, to: end),
@@ -97,6 +123,11 @@ package final class DiskWatch: Sendable {
 
     private static func add(_ point: DiskPoint, nanoseconds: UInt64, to state: inout State) {
         state.times.record(nanoseconds)
+        var inWindow = point
+        let sinceBeginning = MonotonicClock.seconds(from: state.windowBegan, to: MonotonicClock.now())
+        inWindow.slowestSeconds = min(point.slowestSeconds, sinceBeginning)
+        state.window.add(inWindow)
+        state.writeBegan = nil
         keep(point, in: &state.points, step: state.stepSeconds)
         guard state.points.count > pointsMax else { return }
         state.stepSeconds *= 2

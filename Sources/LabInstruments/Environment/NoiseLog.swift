@@ -1,6 +1,5 @@
 // Records noise during a run: other programs, other guests of the host, memory pressure and changes of CPU speed.
-// Counters are read between measurements, never during one. Only the user time of other programs is seen, not their
-// system time or I/O.
+// Counters are read between measurements, never during one.
 import Base
 internal import Foundation
 internal import Glibc
@@ -46,7 +45,7 @@ public struct NoiseLog: Sendable {
     /// The noise since the previous measurement.
     struct Interval: Hashable, Sendable {
         var name: String
-        /// The share of all CPU time that programs outside this run spent in user mode.
+        /// The share of all CPU time that went to programs outside this run.
         var otherLoad = 0.0
         /// The share of all CPU time that went to other guests of the host.
         var steal = 0.0
@@ -56,64 +55,97 @@ public struct NoiseLog: Sendable {
         var canarySeconds = 0.0
     }
 
-    /// A value above `flagged` is reported, one above `voiding` makes the run invalid.
-    private struct Rule {
-        var check: String
-        var flagged: Double
-        var voiding: Double
-        var what: String
-    }
-
-    private static let otherLoad = Rule(
-        check: "no_other_load", flagged: 0.03, voiding: 0.1, what: "of the processors worked for other programs")
-    private static let steal = Rule(
-        check: "no_steal", flagged: 0.02, voiding: 0.1, what: "of the processors went to other guests of the host")
-    private static let memory = Rule(
-        check: "no_memory_pressure", flagged: 0.01, voiding: 0.1, what: "of the time somebody waited for memory")
-    private static let canary = Rule(
-        check: "steady_processor", flagged: 0.05, voiding: 0.25, what: "between the fastest and the slowest processor")
-
     /// A shorter interval has too few kernel ticks, so it is merged into the next one.
     private static let secondsMin = 0.5
     private static let canaryRepetitions = 24
     private static let canarySteps = 20_000
 
+    /// A slow canary is tried again so often, after a pause. The host slows a processor for moments all the time.
+    private static let canaryAttemptsMax: Int = 6
+    private static let canaryPauseSeconds: Double = 0.02
+    private static let readingsMax: Int = 32
+
+    /// The counters at one moment.
+    private struct Reading {
+        let counters: MachineCounters
+        let ownSeconds: Double
+        let others: OtherPrograms
+        let time: UInt64
+
+        init(processes: [Int32]) {
+            others = OtherPrograms(beside: processes)
+            (counters, ownSeconds, time) = (.read(), NoiseLog.userSeconds(of: processes), MonotonicClock.now())
+        }
+    }
+
     var intervals: [Interval] = []
-    private var counters: MachineCounters
-    private var ownSeconds: Double
-    private(set) var readAt: UInt64
+    /// The newest last; never empty.
+    private var readings: [Reading]
     private var sink: UInt64 = 1
+
+    var readAt: UInt64 { readings[readings.count - 1].time }
 
     /// Starts recording noise.
     /// - Parameter processes: the run's live children. This process and its reaped children always count as its own.
     public init(processes: [Int32] = []) {
-        counters = .read()
-        ownSeconds = Self.userSeconds(of: processes)
-        readAt = MonotonicClock.now()
-        intervals.append(Interval(name: "the start", canarySeconds: measureCanary()))
+        readings = [Reading(processes: processes)]
+        intervals.append(Interval(name: "the start", canarySeconds: measureSpeed()))
     }
 
-    /// Records the end of a measurement. The call takes a few milliseconds.
+    /// Records the end of a measurement. The call takes a few milliseconds, or a tenth of a second on a slow processor.
     public mutating func mark(_ name: String, processes: [Int32]) {
         mark(name, processes: processes, at: MonotonicClock.now())
     }
 
     mutating func mark(_ name: String, processes: [Int32], at now: UInt64) {
-        let seconds = MonotonicClock.seconds(from: readAt, to: now)
-        guard seconds >= Self.secondsMin else { return }
-        let (new, own) = (MachineCounters.read(), Self.userSeconds(of: processes))
-        var interval = Self.interval(name, from: counters, to: new, own: own - ownSeconds, seconds: seconds)
-        interval.canarySeconds = measureCanary()
-        intervals.append(interval)
-        (counters, ownSeconds, readAt) = (.read(), Self.userSeconds(of: processes), MonotonicClock.now())
+        guard MonotonicClock.seconds(from: readAt, to: now) >= Self.secondsMin else { return }
+        record(name, since: readings[readings.count - 1], processes: processes, at: now)
     }
 
+    /// Leaves what came before out of the next window.
+    package mutating func beginWindow(processes: [Int32]) {
+        readings = readings.suffix(Self.readingsMax - 1) + [Reading(processes: processes)]
+    }
+
+    /// Returns the noise since the last call, or since ``beginWindow(processes:)``. A window that is too short to judge
+    /// is extended backwards; nil if the whole run is too short.
+    package mutating func endWindow(processes: [Int32]) -> WindowNoise? {
+        let now = MonotonicClock.now()
+        guard let start = readings.last(where: { MonotonicClock.seconds(from: $0.time, to: now) >= Self.secondsMin })
+        else { return nil }
+        record("", since: start, processes: processes, at: now)
+        return Self.noise(ofLast: intervals)
+    }
+
+    /// The processor's speed in a window is the mean of its speeds at both ends.
+    static func noise(ofLast intervals: [Interval]) -> WindowNoise? {
+        guard let last = intervals.last, let fastest = intervals.map(\.canarySeconds).min() else { return nil }
+        let mean = Sample(intervals.suffix(2).map(\.canarySeconds)).mean ?? fastest
+        return WindowNoise(
+            otherLoad: last.otherLoad, steal: last.steal, memoryStall: last.memoryStall,
+            slowdown: fastest > 0 ? mean / fastest - 1 : nil)
+    }
+
+    private mutating func record(_ name: String, since old: Reading, processes: [Int32], at now: UInt64) {
+        let new = Reading(processes: processes)
+        var interval = Self.interval(
+            name, from: old.counters, to: new.counters, own: new.ownSeconds - old.ownSeconds,
+            seen: new.others.seconds(since: old.others), seconds: MonotonicClock.seconds(from: old.time, to: now))
+        interval.canarySeconds = measureSpeed()
+        intervals.append(interval)
+        readings = readings.suffix(Self.readingsMax - 1) + [new]
+    }
+
+    /// - Parameters:
+    ///   - own: the run's user time. The rest of the machine's includes programs that have ended, or that are hidden.
+    ///   - seen: the user and system time of the other programs that can be seen.
     static func interval(
-        _ name: String, from old: MachineCounters, to new: MachineCounters, own: Double, seconds: Double
+        _ name: String, from old: MachineCounters, to new: MachineCounters, own: Double, seen: Double = 0,
+        seconds: Double
     ) -> Interval {
         let all = max(new.allSeconds - old.allSeconds, 1e-9)
         return Interval(
-            name: name, otherLoad: max(0, new.userSeconds - old.userSeconds - own) / all,
+            name: name, otherLoad: min(1, max(seen, new.userSeconds - old.userSeconds - own) / all),
             steal: max(0, new.stolenSeconds - old.stolenSeconds) / all,
             memoryStall: max(0, new.memoryStallSeconds - old.memoryStallSeconds) / max(seconds, 1e-9))
     }
@@ -123,25 +155,25 @@ public struct NoiseLog: Sendable {
     ///   another program's, so that check is omitted.
     public func checks(knowsServers: Bool) -> [Check] {
         guard intervals.count > 1 else { return [] }
-        var checks = knowsServers ? [worst(Self.otherLoad, \.otherLoad)] : []
-        checks += [worst(Self.steal, \.steal), worst(Self.memory, \.memoryStall)]
+        var checks = knowsServers ? [worst(.otherLoad, \.otherLoad)] : []
+        checks += [worst(.steal, \.steal), worst(.memory, \.memoryStall)]
         let speeds = intervals.map(\.canarySeconds)
         let fastest = speeds.min() ?? 0
         if fastest > 0, let slowest = intervals.max(by: { $0.canarySeconds < $1.canarySeconds }) {
-            checks.append(Self.judge(Self.canary, slowest.canarySeconds / fastest - 1, slowest.name))
+            checks.append(Self.judge(.processor, slowest.canarySeconds / fastest - 1, slowest.name))
         }
         return checks
     }
 
-    private func worst(_ rule: Rule, _ value: KeyPath<Interval, Double>) -> Check {
+    private func worst(_ rule: NoiseLimit, _ value: KeyPath<Interval, Double>) -> Check {
         let worst = intervals.max { $0[keyPath: value] < $1[keyPath: value] }
         return Self.judge(rule, worst?[keyPath: value] ?? 0, worst?.name ?? "")
     }
 
-    private static func judge(_ rule: Rule, _ value: Double, _ name: String) -> Check {
+    private static func judge(_ rule: NoiseLimit, _ value: Double, _ name: String) -> Check {
         Check(
             rule.check, passed: value <= rule.flagged,
-            detail: "\(NumberText.fixed(value * 100, 1)) % \(rule.what), at worst (\(name))",
+            detail: "\(rule.text(value)), at worst (\(name))",
             voidsRun: value > rule.voiding)
     }
 
@@ -161,6 +193,18 @@ public struct NoiseLog: Sendable {
             if fields.count > 11 { total += (Double(fields[11]) ?? 0) / ticks }
         }
         return ProcessFamily.descendants(of: processes).reduce(total) { $0 + $1.userSeconds }
+    }
+
+    /// The canary's best time. The first of a log has nothing to be compared with, so it is taken twice.
+    private mutating func measureSpeed() -> Double {
+        var best = measureCanary()
+        let usual = intervals.map(\.canarySeconds).min()
+        for _ in 1..<(usual == nil ? 2 : Self.canaryAttemptsMax) {
+            if let usual, best <= usual * (1 + NoiseLimit.processor.flagged) { break }
+            MonotonicClock.sleep(seconds: Self.canaryPauseSeconds)
+            best = min(best, measureCanary())
+        }
+        return best
     }
 
     /// Times a fixed computation, so that any difference comes from the CPU.

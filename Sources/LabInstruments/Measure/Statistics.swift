@@ -40,3 +40,12 @@ public struct Sample: Hashable, Sendable {
         return sorted[lower] + (position - Double(lower)) * (sorted[upper] - sorted[lower])
     }
 }
+
+extension Sample {
+    /// Half the width of the mean's interval of 95 %, as a share of the mean; nil for fewer than three values.
+    package var scatter: Double? {
+        guard count > 2, let mean, mean > 0, let standardDeviation else { return nil }
+        let factor = StudentDistribution(degrees: count - 1).point(twoSided: 0.05)
+        return factor * standardDeviation / Double(count).squareRoot() / mean
+    }
+}

@@ -22,7 +22,7 @@ public struct HistoryEntry: Codable, Hashable, Sendable {
     public var timestamp: Int64
     /// The identifier of the run.
     public var run: String
-    /// The verdict: `valid`, `not valid`, `aborted`, …
+    /// The verdict: `valid`, `disturbed`, `not valid`, `aborted`, …
     public var verdict: String
     /// The rates, latency quantiles and failover gaps of the run.
     public var metrics: [Metric]
@@ -50,7 +50,8 @@ public struct HistoryEntry: Codable, Hashable, Sendable {
         options = Self.options(of: report)
         labels = ["load": report.identity.load, "name": report.identity.name].compactMapValues(\.self)
         metrics = []
-        for result in report.scenarios {
+        // A valid run joins the trends, so it leaves out its rows that the machine disturbed.
+        for result in report.scenarios where !report.valid || report.verdict(on: result.scenario).quotable {
             metrics.append(Metric(name: result.scenario + ".rate", unit: "ops/s", value: result.operationsPerSecond))
             for (clock, latency) in [("response", result.response), ("service", result.service)] {
                 for (quantile, name) in HistoryEntry.quantiles {

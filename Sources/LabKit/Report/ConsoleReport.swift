@@ -19,26 +19,32 @@ public enum ConsoleReport {
     }
 
     private static func summary(_ report: RunReport, adding stages: String) -> String {
-        var table = TextTable(["", "", "", "target", "", "this machine's limit"], rightAligned: [1])
+        var table = TextTable(["", "", "", "target", "", "this machine's limit", "verdict"], rightAligned: [1])
         for (subject, figures) in report.headline {
             if figures.isEmpty { table.add([subject, "–", "not measured"]) }
             let lines = figures.compactMap(randomLine) + figures.map(line)
             for (index, line) in lines.enumerated() { table.add([index == 0 ? subject : ""] + line) }
         }
-        let figures = report.headline.isEmpty ? "" : "\n" + text(of: table) + HeadlineFigure.originOfTargets + "\n"
+        let isUncertain = HeadlineFigure.all(of: report).contains { $0.verdict?.text.hasPrefix("±") == true }
+        let notes = HeadlineFigure.originOfTargets + "\n" + (isUncertain ? FigureVerdict.explanation + "\n" : "")
+        let figures = report.headline.isEmpty ? "" : "\n" + text(of: table) + notes
         return figures + stages + "\n" + RunVerdict(report).message.printable + "\n"
     }
 
     private static func randomLine(_ figure: HeadlineFigure) -> [String]? {
-        figure.randomText.map { [$0, "\(figure.valueText.unit), \(figure.note)"] }
+        figure.randomText.map {
+            [$0, "\(figure.valueText.unit), \(figure.note)", "", "", "", figure.verdict?.text ?? ""]
+        }
     }
 
     private static func line(_ figure: HeadlineFigure) -> [String] {
         let (number, unit) = figure.valueText
         let note = figure.randomValue == nil ? figure.note : "in key order"
+        // The uncertainty of the skip list is that of its random keys.
+        let isScatterOwn = figure.randomValue == nil || figure.verdict?.quotable == false
         return [
             number, note.isEmpty ? unit : "\(unit), \(note)", figure.targetText, figure.met ? "met" : "missed",
-            figure.floorText ?? "–",
+            figure.floorText ?? "–", isScatterOwn ? figure.verdict?.text ?? "" : "",
         ]
     }
 
@@ -80,7 +86,7 @@ public enum ConsoleReport {
     public static func word(for report: RunReport) -> String {
         if report.dataCheckFailed { return "DATA LOST OR WRONG" }
         guard report.state == .complete else { return report.state.rawValue.uppercased() }
-        return report.valid ? "VALID" : "INVALID"
+        return report.valid ? "VALID" : report.isOnlyDisturbed ? "DISTURBED" : "INVALID"
     }
 
     private static func verdict(_ report: RunReport) -> String {
@@ -93,7 +99,7 @@ public enum ConsoleReport {
         for check in report.checks where !check.passed {
             text += "\n  \(check.voidsRun ? "✗" : "⚠") \(check.check): \(check.detail)"
         }
-        return text
+        return text + RunVerdict.notes(report).map { "\n  " + $0.printable }.joined()
     }
 
     static func surroundings(_ report: RunReport) -> String {
@@ -123,7 +129,7 @@ public enum ConsoleReport {
         var table = TextTable(ScenarioTable.columns, rightAligned: ScenarioTable.numbers)
         var titles: [String] = []
         for (result, isPart) in ScenarioTable.rows(report) {
-            var cells = ScenarioTable.cells(result)
+            var cells = ScenarioTable.cells(result, in: report)
             if isPart { cells[0] = "  " + cells[0] }
             table.add(cells)
             titles.append("  \(result.scenario): \(result.caption)\n")
@@ -250,6 +256,9 @@ public enum ConsoleReport {
             "latencies in ms; \"service\" is timed from the send in a closed loop and says nothing about waiting "
         text += "under load\n"
         if report.scenarios.contains(where: { $0.cost != nil }) { text += OperationCost.explanation + "\n" }
+        if report.headline.isEmpty, report.figureVerdicts.contains(where: { $0.text.hasPrefix("±") }) {
+            text += FigureVerdict.explanation + "\n"
+        }
         if report.identity.topology.hasPrefix("colocated") {
             text += "client and servers share this machine's \(report.environment.processorsText); one run, so no "
             text += "confidence interval\n"

@@ -76,6 +76,8 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
     public private(set) var floor: Double?
     /// The unit of `floor`.
     public private(set) var floorUnit: Unit?
+    /// Whether the figure may be quoted, and how uncertain it is.
+    package private(set) var verdict: FigureVerdict?
     /// For people: how the value was measured, and what the floor consists of.
     private(set) var note: String = ""
     private var floorNote: String = ""
@@ -84,7 +86,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case figure, value, unit, target, met, p99Seconds, randomValue, pacedP99Seconds, stallSeconds, floor, floorUnit
-        case longestWaitSeconds
+        case longestWaitSeconds, verdict
     }
 
     private init(_ figure: Kind, _ value: Double) {
@@ -121,6 +123,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         var figure = HeadlineFigure(kind, ordered.operationsPerSecond)
         figure.randomValue = result(ordered.scenario + "_random", report)?.operationsPerSecond
         figure.note = figure.randomValue == nil ? "one thread, in key order" : "one thread, random keys"
+        figure.verdict = report.verdict(on: ordered.scenario + (figure.randomValue == nil ? "" : "_random"))
         // A get copies nothing and has no floor.
         if kind == .skipListPut { figure.setFloor(copying: ordered, copies: 1, report) }
         return figure
@@ -130,7 +133,10 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         guard let closed = result("ingest", report) else { return nil }
         var figure = HeadlineFigure(.ingest, closed.operationsPerSecond)
         figure.p99Seconds = closed.service?.value(at: 0.99)
-        let paced = result("ingest_100k", report)
+        figure.verdict = report.verdict(on: closed.scenario)
+        // A figure that may be quoted shows no latency that may not.
+        let isPacedFit = report.verdict(on: "ingest_100k").quotable || figure.verdict?.quotable == false
+        let paced = isPacedFit ? result("ingest_100k", report) : nil
         figure.pacedP99Seconds = paced?.response?.value(at: 0.99)
         if let p99 = figure.pacedP99Seconds, let rate = paced?.offeredPerSecond {
             figure.note = "p99 \(milliseconds(p99)) at \(NumberText.threeDigits(rate))/s"
@@ -147,6 +153,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         var figure = HeadlineFigure(.writes, result.operationsPerSecond)
         figure.p99Seconds = result.service?.value(at: 0.99)
         figure.stallSeconds = result.stallSeconds
+        figure.verdict = report.verdict(on: result.scenario)
         let parts = [
             figure.p99Seconds.map { "p99 " + milliseconds($0) },
             figure.stallSeconds.map { "longest stall " + milliseconds($0) }, result.clientsText, result.frontEnd,
@@ -162,6 +169,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
     private static func failover(_ report: RunReport) -> HeadlineFigure? {
         guard let result = report.failover, result.fault == "kill", let gap = result.gaps.maximum else { return nil }
         var figure = HeadlineFigure(.failover, gap)
+        figure.verdict = report.verdict(on: "failover")
         figure.note = result.trials.count == 1 ? "gap after one kill" : "longest gap of \(result.trials.count) kills"
         if let wait = report.longestFailoverWaitSeconds {
             figure.longestWaitSeconds = wait

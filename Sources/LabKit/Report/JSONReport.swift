@@ -3,12 +3,12 @@ internal import Foundation
 
 /// Encoding and decoding of run.json.
 public enum JSONReport {
-    /// The report plus `valid`, `verdict`, `headline` and `notes`, which readers should not have to work out.
+    /// The report plus the verdicts, the headline and the notes, which readers should not have to work out.
     private struct Envelope: Encodable {
         var report: RunReport
 
         private enum Key: String, CodingKey {
-            case valid, verdict, headline, notes
+            case valid, verdict, headline, notes, figures
         }
 
         func encode(to encoder: any Encoder) throws {
@@ -18,6 +18,7 @@ public enum JSONReport {
             try fields.encode(RunVerdict(report).message, forKey: .verdict)
             try fields.encode(HeadlineFigure.all(of: report), forKey: .headline)
             if !report.notes.isEmpty { try fields.encode(report.notes, forKey: .notes) }
+            try fields.encode(report.figureVerdicts, forKey: .figures)
         }
     }
 

@@ -14,7 +14,8 @@ public enum MarkdownReport {
         text += list(ConsoleReport.surroundings(report))
         if !report.scenarios.isEmpty {
             let results = ScenarioTable.rows(report).map(\.result)
-            let rows = table(ScenarioTable.columns, results.map(ScenarioTable.cells), ScenarioTable.numbers)
+            let rows = table(
+                ScenarioTable.columns, results.map { ScenarioTable.cells($0, in: report) }, ScenarioTable.numbers)
             let titles = results.map { "\($0.scenario): \($0.caption)\n" }.joined()
             text += folded("Results", rows + "\n" + list(titles + ConsoleReport.caveats(report)))
         }

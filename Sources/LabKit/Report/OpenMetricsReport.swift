@@ -46,7 +46,8 @@ public enum OpenMetricsReport {
             }
             places[scenario.scenario] = courses.count
             let result = report.scenarios.first { $0.scenario == scenario.scenario }
-            let labels = report.identity.metricLabels.map { OpenMetricsText.Label($0.name, $0.value) }
+            let identity = report.identity.metricLabels
+            let labels = (result?.relabelled(identity) ?? identity).map { OpenMetricsText.Label($0.name, $0.value) }
             courses.append(
                 Course(
                     labels: labels + [("scenario", scenario.scenario), ("op", result?.operation ?? "other")],

@@ -13,6 +13,7 @@ public enum PrometheusReport {
         run(report, identity, &text)
         if let floors = report.machineFloors { self.floors(floors, identity, &text) }
         throughput(report, identity, &text)
+        verdicts(report, identity, &text)
         operations(report, identity, &text)
         latencies(report, identity, &text)
         costs(report, identity, &text)
@@ -80,7 +81,21 @@ public enum PrometheusReport {
     }
 
     private static func labels(_ result: ScenarioResult, _ identity: Labels) -> Labels {
-        identity + [("scenario", result.scenario), ("op", result.operation)]
+        result.relabelled(identity)
+            + [("scenario", result.scenario), ("op", result.operation)]
+    }
+
+    private static func verdicts(_ report: RunReport, _ identity: Labels, _ text: inout PrometheusText) {
+        let rows = report.scenarios.map { (labels: labels($0, identity), verdict: report.verdict(on: $0.scenario)) }
+        for row in rows {
+            text.family("loadgen_figure_quotable", .gauge, "1 when a scenario is neither disturbed nor wrong.")
+            text.sample("loadgen_figure_quotable", row.labels, row.verdict.quotable ? 1 : 0)
+        }
+        for row in rows {
+            guard let share = row.verdict.uncertainty else { continue }
+            text.family("loadgen_figure_uncertainty_ratio", .gauge, "How far a scenario's figure may be off.")
+            text.sample("loadgen_figure_uncertainty_ratio", row.labels, share)
+        }
     }
 
     private static func throughput(_ report: RunReport, _ identity: Labels, _ text: inout PrometheusText) {

@@ -23,6 +23,11 @@ public struct RatePoint: Codable, Hashable, Sendable {
     public var misses: [String] = []
     /// What an operation cost the servers at this rate; nil when unknown.
     public var cost: OperationCost?
+    /// What disturbed the window; nil when unknown.
+    package var noise: WindowNoise?
+
+    /// `30 000/s`.
+    package var name: String { "\(NumberText.rate(offeredPerSecond))/s" }
 
     /// Whether the rate was kept, within the objective and without a growing queue.
     public var isSustained: Bool { misses.isEmpty }

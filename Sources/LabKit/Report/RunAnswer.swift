@@ -27,7 +27,9 @@ struct RunAnswer {
     /// Nil for a suite, whose answer is its headline figures, and for a run that measured nothing.
     var sentence: String? {
         guard !report.isSuite, let found = curve ?? failover ?? chaos ?? main.map(Self.rate) else { return nil }
-        return report.valid ? found : "These figures are not valid. " + found
+        guard !report.valid else { return found }
+        return (report.isOnlyDisturbed ? "The machine disturbed these figures. " : "These figures are not valid. ")
+            + found
     }
 
     var notes: [String] { report.notes.map { "Note: \($0)" } }

@@ -72,6 +72,11 @@ public enum RunMerge {
             throw LabError("rates that were searched and faults belong to one generator; merge runs of load alone")
         }
         try checkMeetings(parts)
+        if let other = parts.first(where: { $0.identity.durability != first.identity.durability }) {
+            throw LabError(
+                "the runs differ in durability (\(first.identity.durability) and \(other.identity.durability)); merge "
+                    + "generators that did the same")
+        }
         let names = Set(first.scenarios.map(\.scenario))
         guard parts.allSatisfy({ Set($0.scenarios.map(\.scenario)) == names }) else {
             throw LabError("the runs have different scenarios; merge generators that did the same")
@@ -89,6 +94,7 @@ public enum RunMerge {
             merged.scenarios.append(together)
         }
         merged.checks += checks(parts) + [together(parts)] + (clocks(parts).map { [$0] } ?? [])
+        merged.add(parts.flatMap { $0.unchecked ?? [] }.map(CheckFinding.skipped))
         merged.verification = verification(parts.compactMap(\.verification))
         merged.series = series(parts)
         for part in parts where part.state != .complete {
@@ -130,6 +136,7 @@ public enum RunMerge {
         if row.response != nil { row.response = try LatencySummary.merged(rows.compactMap(\.response)) }
         if row.service != nil { row.service = try LatencySummary.merged(rows.compactMap(\.service)) }
         if row.course != nil { row.course = LoadCourse(merging: rows.compactMap(\.course)) }
+        (row.noise, row.scatter) = (WindowNoise.worst(of: rows.compactMap(\.noise)), rows.compactMap(\.scatter).max())
         row.title = "\(rows.count) generators, each: \(row.title)"
         return row
     }
@@ -139,16 +146,10 @@ public enum RunMerge {
         var order: [String] = []
         var found: [String: Check] = [:]
         for (number, part) in parts.enumerated() {
-            for check in part.checks {
-                guard let known = found[check.check] else {
-                    order.append(check.check)
-                    found[check.check] = check
-                    if !check.passed { found[check.check]?.detail = "generator \(number): \(check.detail)" }
-                    continue
-                }
-                guard !check.passed, known.passed || (check.voidsRun && !known.voidsRun) else { continue }
-                found[check.check] = check
-                found[check.check]?.detail = "generator \(number): \(check.detail)"
+            for var check in part.checks {
+                if !check.passed { check.detail = "generator \(number): \(check.detail)" }
+                if found[check.check] == nil { order.append(check.check) }
+                found[check.check] = found[check.check]?.joined(with: check) ?? check
             }
         }
         return order.compactMap { found[$0] }

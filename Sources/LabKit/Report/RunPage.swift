@@ -69,7 +69,7 @@ public enum RunPage {
     static func word(_ report: RunReport) -> String {
         if report.dataCheckFailed { return "data lost or wrong" }
         if report.state != .complete { return report.state.rawValue }
-        return report.valid ? "valid" : "not valid"
+        return report.valid ? "valid" : report.isOnlyDisturbed ? "disturbed" : "not valid"
     }
 
     private static func headline(_ report: RunReport) -> String {
@@ -81,11 +81,18 @@ public enum RunPage {
                 text += "<div><b>\(figure.randomText ?? number)</b> \(unit)</div>"
             }
             text += "<p>\(Page.escaped(first.note))</p>"
+            let verdicts = figures.compactMap(\.verdict)
+            if let worst = verdicts.first(where: { !$0.quotable })
+                ?? verdicts.max(by: { $0.uncertainty ?? 0 < $1.uncertainty ?? 0 })
+            {
+                let advice = [worst.reason, worst.remedy].compactMap(\.self).joined(separator: "; ")
+                text += "<p>" + mark(worst) + (worst.quotable ? "" : ": " + Page.escaped(advice)) + "</p>"
+            }
             for figure in figures {
                 let (number, unit) = figure.valueText
                 let condition = figure.randomValue == nil ? "" : "in key order \(number) \(unit), "
-                // A run that is not valid earns no praise.
-                let style = !figure.met ? "worse" : report.valid ? "better" : "unclear"
+                // A figure that must not be quoted earns no praise.
+                let style = !figure.met ? "worse" : figure.verdict?.quotable == true ? "better" : "unclear"
                 text += "<p>\(condition)<span class=\"whole\">target \(Page.escaped(figure.targetText)): "
                 text += outcome(figure.met ? "met" : "missed", style, isBad: !figure.met) + "</span></p>"
             }
@@ -97,7 +104,14 @@ public enum RunPage {
         }
         guard !cards.isEmpty else { return "" }
         return "<div class=\"headline\">\n" + cards.joined() + "</div>\n"
-            + "<p class=\"aside\">\(HeadlineFigure.originOfTargets)</p>\n"
+            + "<p class=\"aside\">\(HeadlineFigure.originOfTargets) \(FigureVerdict.explanation)</p>\n"
+    }
+
+    /// The verdict on a figure, with its reason on hover.
+    private static func mark(_ verdict: FigureVerdict) -> String {
+        let title = Page.escaped(([verdict.reason].compactMap(\.self) + verdict.warnings).joined(separator: "; "))
+        let style = verdict.quotable ? "whole" : "worse bold"
+        return "<span class=\"\(style)\" title=\"\(title)\">\(Page.escaped(verdict.text))</span>"
     }
 
     /// A bad outcome is bold, so that it stands out among the good ones.
@@ -111,13 +125,14 @@ public enum RunPage {
         text += Page.escaped(verdict.reason)
         if let failure = report.failure { text += logs(failure) }
         let failed = report.checks.filter { !$0.passed }
-        guard !failed.isEmpty else { return text + "</div>\n" }
+        let notes = RunVerdict.notes(report)
+        guard !failed.isEmpty || !notes.isEmpty else { return text + "</div>\n" }
         text += "<details><summary>What the checks found</summary>"
         for check in failed {
             let effect = check.voidsRun ? "voids the run" : "a warning"
             text += "<p>\(Page.escaped("\(check.check): \(check.detail)")) (\(effect))</p>"
         }
-        return text + "</details></div>\n"
+        return text + notes.map { "<p>\(Page.escaped($0))</p>" }.joined() + "</details></div>\n"
     }
 
     private static func readBack(_ report: RunReport) -> String {
@@ -147,6 +162,7 @@ public enum RunPage {
         let columns = [
             Page.Column("scenario", isText: true), Page.Column("loop", isText: true, isExtra: true),
             Page.Column("clock", isText: true, isExtra: true), Page.Column("ops/s"),
+            Page.Column("verdict", isText: true),
             Page.Column("MB/s", isExtra: true), Page.Column("p50"), Page.Column("p99"),
             Page.Column("p99.9", isExtra: true), Page.Column("max ms"), Page.Column("failed", isExtra: true),
         ]
@@ -162,7 +178,8 @@ public enum RunPage {
             let attributes = (isPart ? "class=\"part\" " : "") + "title=\"\(Page.escaped(result.caption))\""
             return [
                 "<span \(attributes)>\(Page.escaped(result.scenario))</span>", loop, clock,
-                NumberText.rate(result.operationsPerSecond), NumberText.fixed(result.payloadBytesPerSecond / 1e6, 1),
+                NumberText.rate(result.operationsPerSecond), mark(report.verdict(on: result.scenario)),
+                NumberText.fixed(result.payloadBytesPerSecond / 1e6, 1),
             ] + quantiles + tail
         }
         let table = Page.table(columns + OperationCost.columns.map { Page.Column($0, isExtra: true) }, rows)

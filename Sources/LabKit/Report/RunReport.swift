@@ -54,6 +54,8 @@ public struct RunReport: Codable, Hashable, Sendable {
     public var machineFloors: MachineFloors?
     /// The checks that decide whether the run is valid, and its warnings.
     public var checks: [Check]
+    /// The checks that apply to this run's figures, but that it had no means for; nil if there are none.
+    package var unchecked: [SkippedCheck]?
     /// The result of each scenario.
     public var scenarios: [ScenarioResult]
     /// The failover trials, if any ran.
@@ -92,7 +94,8 @@ public struct RunReport: Codable, Hashable, Sendable {
         scenarios = []
     }
 
-    /// False when a check that voids a run failed, or the run did not end by itself: its numbers must not be quoted.
+    /// False when a check that voids a run failed, or the run did not end by itself. Some of its figures may
+    /// still be quoted; each has a verdict of its own.
     public var valid: Bool {
         state == .complete && !checks.contains { $0.voidsRun && !$0.passed }
     }
@@ -127,7 +130,7 @@ public struct RunIdentity: Codable, Hashable, Sendable {
     public var backend: String
     /// The memory allocator.
     public var allocator: String
-    /// The durability that the servers promise for acknowledged writes.
+    /// The durability of acknowledged writes: what the servers promise, unless the load asked for less.
     public var durability: String
     /// Where clients and servers run; begins with `colocated` if they share a machine.
     public var topology: String
@@ -251,9 +254,20 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
     package var course: LoadCourse?
     /// How the load differs from its trace; nil unless it is a replay.
     package var replay: ReplaySummary?
+    /// What the load asked of its writes, as in ``RunIdentity/durability``; nil if it is the run's.
+    package var durability: String?
+    /// What disturbed the window; nil when unknown, and in runs of older versions.
+    package var noise: WindowNoise?
+    /// How much the figure varied within its window, as a share of it; nil when unknown. See ``FigureVerdict``.
+    package var scatter: Double?
 
     /// The title, and the share of misses if there were any.
     var caption: String { title + (reads.flatMap { $0.misses > 0 ? "; \($0.text)" : nil } ?? "") }
+
+    /// The labels of a run, with this row's own durability.
+    func relabelled(_ labels: [(name: String, value: String)]) -> [(name: String, value: String)] {
+        labels.map { $0.name == "durability" ? ($0.name, durability ?? $0.value) : $0 }
+    }
 
     var clientsText: String { NumberText.counted(clients, "client") }
 

@@ -2,11 +2,14 @@
 
 /// The verdict on a run, with its reason.
 struct RunVerdict {
-    /// `Valid`, `Not valid`, `Data lost or wrong`, `Aborted` or `Failed`.
+    /// `Valid`, `Disturbed`, `Not valid`, `Data lost or wrong`, `Aborted` or `Failed`.
     let word: String
     let reason: String
 
     var message: String { "\(word): \(reason)" }
+
+    /// More figures than these are counted, not named.
+    private static let namesMax: Int = 4
 
     init(_ report: RunReport) {
         let word = RunPage.word(report)
@@ -18,7 +21,9 @@ struct RunVerdict {
             let line: Substring? = report.failure?.split(separator: "\n").first
             reason = line.map { String($0) } ?? "the run was interrupted; these are the results so far"
         } else if !report.valid {
-            reason = Self.first(of: failed.filter(\.voidsRun)) + "; don't quote these numbers"
+            let voiding = failed.filter { $0.voidsRun && !$0.isNoise } + failed.filter { $0.voidsRun && $0.isNoise }
+            let remedy = voiding.first.flatMap { CheckTable.rule(of: $0.check) }.map { ". Remedy: \($0.remedy)" }
+            reason = Self.first(of: voiding) + "; " + Self.prohibition(report) + (remedy ?? "")
         } else {
             reason = Self.assurance(report, warnings: failed)
         }
@@ -30,31 +35,63 @@ struct RunVerdict {
         return "\(check.detail) (check \(check.check)\(more))"
     }
 
+    private static func list(_ names: [String]) -> String {
+        let more = names.count > namesMax ? " and \(names.count - namesMax) more" : ""
+        return names.prefix(namesMax).joined(separator: ", ") + more
+    }
+
+    private static func prohibition(_ report: RunReport) -> String {
+        let all = report.figureVerdicts
+        let marked = all.filter { !$0.quotable }.map(\.figure)
+        guard !marked.isEmpty, marked.count < all.count else { return "don't quote these numbers" }
+        return "don't quote \(list(marked)); the other figures hold"
+    }
+
     private static func assurance(_ report: RunReport, warnings: [Check]) -> String {
         var parts: [String] = []
         if let missed = warnings.first(where: \.isFailure) { parts.append("a threshold was missed (\(missed.detail))") }
-        if let verification = report.verification {
-            let count = NumberText.grouped(verification.keysChecked &+ verification.recordsChecked)
-            parts.append("none of \(count) writes read back was lost")
-        }
+        let readBack = report.verification.map { $0.keysChecked &+ $0.recordsChecked } ?? 0
+        if readBack > 0 { parts.append("none of \(NumberText.grouped(readBack)) writes read back was lost") }
         if warnings.isEmpty { parts.append("all \(report.checks.count) checks passed") }
-        if let caveats = Check.caveats(of: warnings.filter { !$0.isFailure }) { parts.append(caveats) }
+        let (figures, verdicts) = (report.measuredFigures, report.figureVerdicts)
+        let leading = Set(figures.filter(\.leads).map(\.name))
+        let caveats = warnings.filter { !$0.isFailure && $0.figures?.contains(where: leading.contains) != false }
+        if let text = Check.caveats(of: caveats) { parts.append(text) }
+        let disturbed = verdicts.filter { !$0.quotable }.map(\.figure)
+        if !disturbed.isEmpty { parts.append("don't quote \(list(disturbed)), which the machine disturbed") }
+        for check in warnings where !check.isFailure && !caveats.contains(check) {
+            let others = (check.figures ?? []).filter { !disturbed.contains($0) }
+            if !others.isEmpty { parts.append("\(check.check) warns only of \(list(others))") }
+        }
+        if let skipped = report.unchecked {
+            parts.append("not checked: " + skipped.map(\.check).joined(separator: ", "))
+        }
         return parts.joined(separator: "; ")
+    }
+
+    /// A line for each figure that must not be quoted for a reason of its own, each window that was measured again, and
+    /// each check that was not made.
+    static func notes(_ report: RunReport) -> [String] {
+        let isAllVoid =
+            report.state != .complete || report.checks.contains { !$0.passed && $0.voidsRun && $0.figures == nil }
+        // The rows of one window share its noise.
+        var lines: [String] = []
+        for window in report.measuredFigures.flatMap({ $0.noise?.discarded ?? [] }) {
+            if !lines.contains("measured again: \(window)") { lines.append("measured again: \(window)") }
+        }
+        let marked = isAllVoid ? [] : report.figureVerdicts.filter { !$0.quotable }
+        for verdict in marked {
+            let alike = marked.filter { $0.reason == verdict.reason }.map(\.figure)
+            if alike.first == verdict.figure { lines.append("don't quote \(list(alike)): \(verdict.reason ?? "")") }
+        }
+        return lines + (report.unchecked ?? []).map { "not checked, \($0.check): \($0.reason)" }
     }
 }
 
 extension Check {
-    /// What the usual warnings mean. Docs/Honesty.md explains all.
-    private static let meanings: [String: String] = [
-        "no_steal": "other virtual machines took processor time", "no_other_load": "other programs ran",
-        "no_memory_pressure": "memory was short", "steady_processor": "the processor's speed varied",
-        "steady_disk": "the disk stalled", "steady_rate": "the rate drifted",
-        "generator_on_time": "LoadGen sent some operations late", "rate_reached": "the offered rate was not reached",
-    ]
-
     /// `use it with care: the rate drifted (steady_rate)`; nil without warnings.
     package static func caveats(of warnings: [Check]) -> String? {
-        let clauses = warnings.map { "\(meanings[$0.check] ?? $0.detail) (\($0.check))" }
+        let clauses = warnings.map { "\(CheckTable.rule(of: $0.check)?.meaning ?? $0.detail) (\($0.check))" }
         return clauses.isEmpty ? nil : "use it with care: " + clauses.joined(separator: ", ")
     }
 }

@@ -4,14 +4,19 @@
 enum ScenarioTable {
     static let columns =
         ["scenario", "loop", "clock", "ops/s", "MB/s", "p50", "p99", "p99.9", "max", "ok", "err", "unknown"]
-        + OperationCost.columns
+        + OperationCost.columns + ["verdict"]
     /// The columns that hold numbers.
-    static let numbers = Set(3..<columns.count)
+    static let numbers = Set(3..<columns.count - 1)
 
     /// The rows of the skip list that stand for all of them in a suite.
     private static let leadingSkipListRows = ["skiplist_hash_put_random", "skiplist_hash_get_random", "skiplist_free"]
     /// A mixed workload has a row for each of these operations that it uses.
     private static let operations = ["read", "update", "insert", "modify", "scan", "cas"]
+
+    /// Whether a row has some of the operations of another.
+    static func isPart(_ row: String, of whole: String) -> Bool {
+        (operations + ["delete", "commit"]).contains { row == "\(whole)_\($0)" }
+    }
 
     /// The results in the order of a table: each workload followed by its parts, and the skip list last.
     static func rows(_ report: RunReport) -> [(result: ScenarioResult, isPart: Bool)] {
@@ -30,7 +35,7 @@ enum ScenarioTable {
         return rows + (waiting + (others.isEmpty || leading.isEmpty ? lists : leading)).map { ($0, false) }
     }
 
-    static func cells(_ result: ScenarioResult) -> [String] {
+    static func cells(_ result: ScenarioResult, in report: RunReport) -> [String] {
         let latency = result.response ?? result.service
         let loop =
             switch result.loop {
@@ -45,7 +50,7 @@ enum ScenarioTable {
         cells += [0.5, 0.99, 0.999].map { NumberText.milliseconds(latency?.value(at: $0)) }
         cells.append(NumberText.milliseconds(latency?.maximum))
         cells += [result.counts.ok, result.counts.error, result.counts.unknown].map(NumberText.grouped)
-        return cells + OperationCost.cells(result.cost)
+        return cells + OperationCost.cells(result.cost) + [report.verdict(on: result.scenario).text]
     }
 }
 

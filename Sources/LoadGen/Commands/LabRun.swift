@@ -152,7 +152,8 @@ enum LabRun {
     ) throws(LoadGenError) -> RunReport {
         let started = WallTime.now()
         let folder = FileManager.default.currentDirectoryPath
-        var report = emptyReport(plan, started: started, folder: folder, external)
+        let parent = options.sample.map { URL(fileURLWithPath: $0).deletingLastPathComponent().path }
+        var report = emptyReport(plan, started: started, folder: parent ?? folder, external)
         report.serverSettings = settings
         if case .foreign(let system, let endpoints) = external {
             let facts = ForeignFacts.ask(system, at: endpoints[0])
@@ -166,9 +167,16 @@ enum LabRun {
             target = external
         } else {
             // The run's name includes facts that the servers report, so it is not known yet.
-            let parent = options.sample.map { URL(fileURLWithPath: $0).deletingLastPathComponent().path }
             let data = "\(parent ?? folder + "/.bench-data")/\(started.compact)-\(getpid())"
             claim = try DataClaim(data, keepsData: plan.keepData)
+            // A comparison has done this before each of its samples.
+            if !plan.isSample {
+                Writeback.finish { bytes in
+                    guard plan.progress != .json, plan.progress != .silent else { return }
+                    StandardError.write(
+                        "waiting for the disk to write \(NumberText.fixed(bytes / 1e6, 0)) MB from before\n")
+                }
+            }
             // Probe before choosing the ports, so that the nodes bind them soon after the choice.
             if !plan.isSample { report.machineFloors = MachineFloors.probe() }
             target = try embedded(plan, options.servers, folder: data)

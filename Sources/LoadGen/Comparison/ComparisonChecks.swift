@@ -1,9 +1,9 @@
 // Sums up the checks of a comparison's many runs and blocks. One disturbed block is an outlier that the statistics
-// absorb, so it only warns. Lost data is never excused.
+// absorb. Only the machine is excused so: a side that refuses work or loses data in one run is not the faster for it.
 import LabKit
 
 struct ComparisonChecks {
-    /// A check voids the comparison if it voids more than this share of one side's runs, or of a measurement's blocks.
+    /// Noise voids the comparison if it voids more than this share of one side's runs, or of a measurement's blocks.
     static let voidedShareMax = 0.25
 
     /// The runs of one side of a measurement, or its blocks.
@@ -49,17 +49,29 @@ struct ComparisonChecks {
     /// One check for each name. A failed one tells of the source where it was worst.
     var summary: [Check] {
         names.map { name in
-            func voidedShare(_ found: Failures) -> Double {
-                found.example.isAboutData ? 1 : Double(found.voiding) / Double(observations[found.source] ?? 1)
+            let all = failures[name] ?? []
+            guard let worst = all.max(by: { (voidedShare($0), $0.count) < (voidedShare($1), $1.count) }) else {
+                return Check(name, passed: true, detail: "passed each time")
             }
-            guard let worst = failures[name]?.max(by: { (voidedShare($0), $0.count) < (voidedShare($1), $1.count) })
-            else { return Check(name, passed: true, detail: "passed each time") }
-            let all = NumberText.counted(observations[worst.source] ?? 1, worst.source.unit)
-            let isVoiding = voidedShare(worst) > Self.voidedShareMax
-            let count = isVoiding && !worst.example.isAboutData ? worst.voiding : worst.count
+            let total = NumberText.counted(observations[worst.source] ?? 1, worst.source.unit)
+            let isFrequent = voidedShare(worst) > Self.voidedShareMax
+            let count = isFrequent && !worst.example.isAboutData ? worst.voiding : worst.count
+            var detail = "\(worst.example.detail), in \(count) of \(total) of \(worst.source.name)"
+            let others = all.filter { $0.source != worst.source }.map(\.source.name)
+            if !others.isEmpty { detail += ", and also in " + others.joined(separator: ", ") }
+            // The sides take turns, so the usual noise of a shared machine widens the intervals and favours none.
+            if CheckTable.isUsualNoise(name), !isFrequent {
+                return Check(name, passed: true, detail: detail + "; the intervals include that", voidsRun: false)
+            }
+            // The disk may stall for one side because of what that side does.
+            let isVoiding = isFrequent && name != NoiseLimit.disk.check
             return Check(
-                name, passed: false, detail: "\(worst.example.detail), in \(count) of \(all) of \(worst.source.name)",
-                voidsRun: isVoiding, isAboutData: worst.example.isAboutData)
+                name, passed: false, detail: detail, voidsRun: isVoiding, isAboutData: worst.example.isAboutData)
         }
+    }
+
+    private func voidedShare(_ found: Failures) -> Double {
+        let isWrong = found.example.isAboutData || found.voiding > 0 && !CheckTable.isAboutMachine(found.example.check)
+        return isWrong ? 1 : Double(found.voiding) / Double(observations[found.source] ?? 1)
     }
 }

@@ -47,7 +47,10 @@ extension ComparisonReport {
         let differences = ["durability", "nodes", "protocol"].compactMap { name -> String? in
             let values = sides.compactMap { side in side.settings[name].map { (side: side.name, value: $0) } }
             // Systems have different names for a sync before each acknowledgement.
-            guard Set(values.map { $0.value.hasSuffix("fsync") ? "fsync" : $0.value }).count > 1 else { return nil }
+            let kinds = values.map {
+                $0.value.hasSuffix("fsync") && !$0.value.hasPrefix("unreplicated") ? "fsync" : $0.value
+            }
+            guard Set(kinds).count > 1 else { return nil }
             return "\(name) (\(values.map { "\($0.side): \($0.value)" }.joined(separator: ", ")))"
         }
         return differences.isEmpty ? nil : "The sides are unequal in \(differences.joined(separator: " and "))."

@@ -31,25 +31,59 @@ struct RegressionGate {
 
     var decision: Decision { obstacle == nil ? rows.map(decision).max() ?? .undecided : .undecided }
 
-    private func decision(_ row: ComparisonRow) -> Decision {
-        // As in the table, a latency of 13 ms against 10 ms is slower by 30 %, and so is a rate of 7 against 10.
-        func slowdown(_ ratio: Double) -> Double { row.quantity.isLessBetter ? 1 / ratio - 1 : 1 - ratio }
-        guard let low = row.low, let high = row.high else { return .undecided }
-        if slowdown(row.ratio) > limit { return slowdown(high) > 0 ? .failed : .undecided }
-        return slowdown(low) < 2 * limit ? .passed : .undecided
+    /// As in the table, a latency of 13 ms against 10 ms is slower by 30 %, and so is a rate of 7 against 10.
+    private func slowdown(_ ratio: Double, of row: ComparisonRow) -> Double {
+        row.quantity.isLessBetter ? 1 / ratio - 1 : 1 - ratio
     }
 
-    /// The decision in a sentence or two.
-    var summary: String {
+    private func decision(_ row: ComparisonRow) -> Decision {
+        guard let low = row.low, let high = row.high else { return .undecided }
+        if slowdown(row.ratio, of: row) > limit { return slowdown(high, of: row) > 0 ? .failed : .undecided }
+        return slowdown(low, of: row) < 2 * limit ? .passed : .undecided
+    }
+
+    private func name(_ row: ComparisonRow) -> String { "\(row.otherSide) in “\(row.row)”" }
+
+    /// The decision, and what it leaves out.
+    var summary: String { ([verdict] + omissions).joined(separator: " ") }
+
+    private var verdict: String {
         let size = ComparisonText.percent(limit)
-        let names = rows.filter { decision($0) == decision }.map { "\($0.otherSide) in “\($0.row)”" }
+        let names = rows.filter { decision($0) == decision }.map(name)
         switch decision {
-        case .passed: return "Gate passed: no side is slower by more than \(size)."
+        case .passed:
+            let bounds = rows.compactMap { row in row.low.map { (row: row, share: slowdown($0, of: row)) } }
+            guard let widest = bounds.max(by: { $0.share < $1.share }), widest.share > limit else {
+                return "Gate passed: no side is slower by more than \(size)."
+            }
+            return "Gate passed: every estimate is within \(size), but the interval of \(name(widest.row)) allows a "
+                + "loss of up to \(ComparisonText.percent(widest.share))."
         case .failed: return "Gate FAILED, slower by more than \(size): \(names.joined(separator: ", "))."
         case .undecided:
             return "The gate can't tell. "
                 + (obstacle ?? "Give a larger --budget or a larger limit for \(names.joined(separator: ", ")).")
         }
+    }
+
+    /// What a reader would take a pass to cover, although the gate did not judge it.
+    private var omissions: [String] {
+        guard decision == .passed else { return [] }
+        let worse = result.rows.filter { !$0.leads && $0.detail == nil && $0.verdict == .worse }.map(name)
+        let lists: KeyValuePairs<String, [String]> = [
+            "Worse, but not judged by the gate": worse, "Not measured": (result.untouched ?? []).map(\.row),
+            "Missed thresholds": result.failedChecks.filter { $0.check == Check.threshold }.map(\.detail),
+        ]
+        return lists.filter { !$1.isEmpty }.map { "\($0): \($1.joined(separator: ", "))." }
+    }
+
+    /// What the comparison's conclusion says beside the gate, for readers who see only the gate.
+    private var caveats: [String] {
+        let warnings = obstacle == nil && !result.failedChecks.isEmpty ? result.validity : nil
+        let made = Set((result.checks ?? []).map(\.check))
+        let loadsServers = result.sides?.contains { $0.settings["durability"] != nil } == true
+        let unmade = ["writes_synced", "above_disk_floor", "acknowledged_writes_present"].filter { !made.contains($0) }
+        let unchecked = loadsServers && !unmade.isEmpty ? "Not checked: \(unmade.joined(separator: ", "))." : nil
+        return [result.inequality, warnings, unchecked].compactMap(\.self)
     }
 
     /// For the summary of a CI job, or a comment on a pull request.
@@ -62,7 +96,8 @@ struct RegressionGate {
             ]
             return "| \(cells.map(MarkdownReport.escaped).joined(separator: " | ")) |\n"
         }
-        return "**\(MarkdownReport.escaped(summary))**\n\n| row | baseline | side | the side is | gate |\n"
+        let notes = caveats.map { MarkdownReport.escaped($0) + "\n\n" }.joined()
+        return "**\(MarkdownReport.escaped(summary))**\n\n\(notes)| row | baseline | side | the side is | gate |\n"
             + "|---|--:|--:|---|---|\n" + lines.joined()
     }
 

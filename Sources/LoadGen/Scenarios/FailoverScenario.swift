@@ -15,13 +15,16 @@ struct FailoverPlan: Sendable {
     var recoverySeconds = 20.0
     var seed: UInt64
     var connectionsPerEndpoint = OfferedWrites.connectionsUsual
+    /// Counts the earlier rounds of the same trials, whose keys this one leaves alone.
+    var round: UInt32 = 0
 
     static let writesPerSecondUsual: Double = 1000
 
     /// The keys reserved for the writes.
     var keys: Range<UInt32> {
         let count = UInt32(writesPerSecond * (Double(trials) + 1) * FailoverScenario.trialSecondsMax)
-        return FailoverScenario.firstKey..<FailoverScenario.firstKey + count
+        let first = FailoverScenario.firstKey + round * count
+        return first..<first + count
     }
 }
 

@@ -219,13 +219,10 @@ extension Suite {
         let live = begin(
             "groups", "\(plan.members) members, \(plan.members) partitions",
             seconds: plan.warmupSeconds + plan.windowSeconds + 3)
-        meter.begin(live)
+        meter.begin(live, warmupSeconds: plan.warmupSeconds)
         let (results, firstError) = try Blocking.run { try await GroupScenario.run(plan, live: live) }
         // Only commits were counted, and their row is the last one.
-        for result in results.dropLast() {
-            record.add(rows: [result])
-            record.checkOutcomes(result, firstError)
-        }
+        record.add(rows: results.dropLast())
         if let commits = results.last { meter.add(commits, firstError: firstError) }
     }
 }

@@ -105,11 +105,16 @@ package enum KeyValueScenario {
 
     package struct Written {
         package var result: ScenarioResult
-        var ledgers: [KeyValueLedger]
+        var writers: [KeyValueWriter]
         package var loop: LoopResult
+
+        var ledgers: [KeyValueLedger] { writers.map(\.ledger) }
     }
 
-    package static func write(_ plan: KeyValuePlan, codec: KeyValueCodec, live: LiveCounters) throws(LoadGenError)
+    /// - Parameter earlier: the writers of an earlier window with the same clients, whose ledgers go on.
+    package static func write(
+        _ plan: KeyValuePlan, codec: KeyValueCodec, continuing earlier: [KeyValueWriter] = [], live: LiveCounters
+    ) throws(LoadGenError)
         -> Written
     {
         let count = UInt32(plan.shares.count)
@@ -117,12 +122,13 @@ package enum KeyValueScenario {
             let range = keys * UInt32(index) / count..<keys * UInt32(index + 1) / count
             return KeyValueWriter(codec: codec, keys: range, clients: clients, seed: plan.seed)
         }
+        if !earlier.isEmpty { writers = earlier }
         let loop = try plan.keepingWhatIsInterrupted.run(&writers, live: live)
         let title =
             "SET over \(plan.route.language.name) to \(plan.target), 16 B keys, \(codec.sizes.sizeText) values, "
             + "\(NumberText.grouped(UInt64(keys))) random keys"
         let row = plan.row(loop.all, scenario: "kv_write", operation: "put", title: title, codec)
-        return Written(result: row, ledgers: writers.map(\.ledger), loop: loop)
+        return Written(result: row, writers: writers, loop: loop)
     }
 
     package struct Read {

@@ -34,7 +34,18 @@ package struct SkipListScenario {
     private struct Timing {
         var operations = 0
         var seconds = 0.0
+        /// The time of each pass over all entries.
+        var passes: [Double] = []
+
+        mutating func addPass(operations: Int, seconds: Double) {
+            self.operations += operations
+            self.seconds += seconds
+            if passes.count < SkipListScenario.passesMax { passes.append(seconds) }
+        }
     }
+
+    /// Enough passes to tell their scatter.
+    private static let passesMax: Int = 1000
 
     /// Measures the rows of the skip list.
     /// - Parameters:
@@ -153,8 +164,7 @@ package struct SkipListScenario {
                 done += body(UnsafeRawBufferPointer(key), UInt64(number) + 1) ? 1 : 0
             }
         }
-        timing.seconds += MonotonicClock.seconds(from: start, to: MonotonicClock.now())
-        timing.operations += done
+        timing.addPass(operations: done, seconds: MonotonicClock.seconds(from: start, to: MonotonicClock.now()))
         live.add(ok: UInt64(done))
         guard done == entries else { throw .failed("the skip list could \(operation) \(done) of \(entries) entries") }
     }
@@ -166,6 +176,7 @@ package struct SkipListScenario {
     ) throws {
         try Interruption.check()
         var (key, batch) = ([UInt8](repeating: 0, count: Self.keyBytes), WriteBatch())
+        var seconds = 0.0
         for first in stride(from: 0, to: numbers.count, by: Self.batchPuts) {
             batch.removeAll()
             // The buffer is used only during the call.
@@ -179,9 +190,9 @@ package struct SkipListScenario {
             guard list.insert(batch, firstSequence: UInt64(first) + 1) else {
                 throw LoadGenError.failed("the skip list could put \(first) of \(entries) entries")
             }
-            timing.seconds += MonotonicClock.seconds(from: start, to: MonotonicClock.now())
+            seconds += MonotonicClock.seconds(from: start, to: MonotonicClock.now())
         }
-        timing.operations += numbers.count
+        timing.addPass(operations: numbers.count, seconds: seconds)
         live.add(ok: UInt64(numbers.count))
     }
 
@@ -191,11 +202,13 @@ package struct SkipListScenario {
         let rate = Double(timing.operations) / timing.seconds
         var how = (isRandom ? "at random" : "in key order") + (hasIndex ? ", with the hash index" : "")
         if hasIndex, operation == "put" { how += ", in batches of \(Self.batchPuts)" }
-        return ScenarioResult(
+        var row = ScenarioResult(
             scenario: "skiplist_\(hasIndex ? "hash_" : "")\(operation)\(isRandom ? "_random" : "")",
             operation: operation, title: "1 thread, \(contents), \(how)", loop: .inProcess, clients: 1,
             windowSeconds: timing.seconds, counts: OperationCounts(ok: UInt64(timing.operations)),
             operationsPerSecond: rate, payloadBytesPerSecond: rate * Double(Self.keyBytes + Self.valueBytes))
+        row.scatter = Sample(timing.passes).scatter
+        return row
     }
 
     private func freeing(_ tally: Tally) -> ScenarioResult {

@@ -51,6 +51,37 @@ private func status(_ result: ComparisonReport) throws -> LoadCore.ExitStatus {
         #expect(try status(short) == .undecided)
     }
 
+    @Test func oneRunThatRefusesWorkIsNotExcusedLikeNoise() throws {
+        func result(_ name: String) -> ComparisonReport {
+            let rows = [ComparedRow("a", .rate, isPrimary: true)]
+            let work = Measurement(name: "a", sides: ["x", "y"], rows: rows) { side, _, seed throws(LoadGenError) in
+                let check = Check(name, passed: side == 0 || seed % 10 > 0, detail: "90 not done")
+                return SideOutcome(figures: [100], checks: [check])
+            }
+            var result = SimulatedMachine().compare([work], .blocks(10))
+            result.slowdownLimit = 0.1
+            return result
+        }
+        let refusing = result("kv_write_outcomes")
+        #expect(try status(refusing) == .undecided)
+        #expect(RegressionGate(refusing)?.markdown.contains("90 not done, in 1 of 10 runs of a on y") == true)
+        #expect(try status(result("no_steal")) == .success && result("no_steal").failedChecks.isEmpty)
+        #expect(RegressionGate(result("no_other_load"))?.markdown.contains("other programs ran") == true)
+    }
+
+    @Test func aPassSaysWhatItLeavesOut() throws {
+        let rows = [ComparedRow("a", .rate, isPrimary: true), ComparedRow("a p99", .latency)]
+        let work = Measurement(name: "a", sides: ["x", "y"], rows: rows) { side, _, seed throws(LoadGenError) in
+            SideOutcome(figures: [100, side == 0 ? 1 : 3 + Double(seed % 3) / 100])
+        }
+        var result = SimulatedMachine().compare([work], .blocks(10))
+        result.slowdownLimit = 0.1
+        #expect(RegressionGate(result)?.summary.hasSuffix("not judged by the gate: y in “a p99”.") == true)
+        result.rows[0].low = 0.84
+        let summary = try #require(RegressionGate(result)).summary
+        #expect(summary.contains("allows a loss of up to 16") && !summary.contains("no side is slower"), "\(summary)")
+    }
+
     @Test func aDoubtfulDetailDoesNotProlongAClearResult() throws {
         let rows = [ComparedRow("a", .rate, isPrimary: true), ComparedRow("b", .count, detail: RowDetail())]
         let work = Measurement(name: "a", sides: ["x", "y"], rows: rows) { side, _, seed throws(LoadGenError) in

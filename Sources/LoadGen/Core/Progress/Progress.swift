@@ -68,7 +68,8 @@ package final class Progress: Sendable {
         recorder.begin(name, live, loop: loop, seconds: seconds)
         state.withLock { state in
             clear(&state)
-            let number = (state.scenario?.number ?? 0) + 1
+            // A scenario that is measured again keeps its number.
+            let number = (state.scenario?.number ?? 0) + (state.scenario?.name == name ? 0 : 1)
             state.scenario = Scenario(
                 number: number, name: name, note: note, seconds: seconds, started: now, live: live, lastOK: 0,
                 lastTime: now)

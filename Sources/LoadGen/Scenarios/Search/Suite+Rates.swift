@@ -35,9 +35,7 @@ extension Suite {
             let row = "\(name)_\(rates.isSearch ? "sustained" : "knee")"
             rows[rate] = load.rows(result, named: row, of: workload, rate: rate)
             bottlenecks[rate] = rows[rate]?.first.flatMap { meter.endWindow(clients: $0.clients) }
-            if result.unconnected > 0, !report.checks.contains(where: { $0.check == "\(name)_connections" }) {
-                record.checkConnections(name, result)
-            }
+            record.add(CheckTable.connections(of: name, unconnected: result.unconnected, firstError: result.firstError))
             return RateTrial(offeredPerSecond: rate, result.all)
         }
         if let firstError { progress.say("the first error: \(firstError)") }
@@ -49,7 +47,7 @@ extension Suite {
             check.detail = "at \(NumberText.rate(rate))/s, \(check.detail)"
             record.add(check)
         }
-        conclude(rates, of: workload, rows: rows)
+        conclude(rates, of: workload, rows: rows, bound: failed, firstError: firstError)
         finish(load, of: workload)
     }
 
@@ -94,9 +92,13 @@ extension Suite {
         _ rate: Double, _ seconds: Double, _ plan: RatePlan, _ offer: Offer
     ) throws(LoadGenError) -> RatePoint {
         try target.cluster?.checkAlive()
-        var point = try offer(rate, seconds).point(plan.objective)
-        point.cost = meter.lap()
-        record.add(point: point)
+        try measureUndisturbed { () throws(LoadGenError) in
+            record.beginWindow()
+            var point = try offer(rate, seconds).point(plan.objective)
+            point.cost = meter.lap()
+            record.add(point: point)
+        }
+        guard let point = report.curve?.points.last else { throw .failed("a rate was measured and not recorded") }
         let p99 = point.response.value(at: 0.99) ?? point.response.maximum
         progress.say(
             "\(NumberText.rate(rate))/s  \(point.isSustained ? "ok" : "FAILS")  p99 \(NumberText.milliseconds(p99)) ms"
@@ -105,7 +107,11 @@ extension Suite {
     }
 
     /// Adds the sustained rate or the knee to the report, with its checks.
-    private func conclude(_ rates: RatePlan, of workload: WorkloadPlan, rows: [Double: [ScenarioResult]]) {
+    /// - Parameter bound: the lowest rate that failed. If noise made it fail, the answer is too low.
+    private func conclude(
+        _ rates: RatePlan, of workload: WorkloadPlan, rows: [Double: [ScenarioResult]], bound: Double?,
+        firstError: String?
+    ) {
         guard let answer = rates.isSearch ? report.curve?.sustained : report.curve?.knee,
             var rows = rows[answer.offeredPerSecond]
         else { return record.addThresholdCheck(misses: ["no rate keeps \(rates.objective)"]) }
@@ -114,7 +120,12 @@ extension Suite {
         // A released search of writes names its operation so.
         if workload.mix == KeyValueMix(update: 100) { rows[0].operation = "put" }
         record.checkThresholds(workload.thresholds, of: rows)
-        record.add(rows: rows)
-        record.checkLateness(of: answer)
+        let failed = report.curve?.points.last { $0.offeredPerSecond == bound }
+        var evidence = RowEvidence(rows[0])
+        evidence.row.noise = WindowNoise.worst(of: [answer.noise, failed?.noise].compactMap(\.self))
+        (evidence.purpose, evidence.pace) = (.objective, answer)
+        if answer.counts.error + answer.counts.unknown > 0 { evidence.firstError = firstError }
+        record.add(load: evidence)
+        record.add(rows: rows.dropFirst())
     }
 }

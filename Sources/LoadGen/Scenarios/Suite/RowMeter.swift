@@ -12,11 +12,6 @@ final class RowMeter {
     private var profiler: Profiler?
     private var written: WrittenKind?
 
-    /// A time without any answer is a warning if it is longer than this share of the window, and than this.
-    private static let stallShareMax: Double = 0.1
-    private static let stallSecondsMin: Double = 0.2
-    /// More misses than this share of the reads are a warning.
-    private static let missedShareMax: Double = 0.1
     /// Random arrivals stray from their rate by a few per cent in a short window.
     private static let keptRateShare: Double = 0.95
 
@@ -28,6 +23,7 @@ final class RowMeter {
     /// Starts the meters. Call it just before the load whose operations `live` counts.
     /// - Parameter kind: nil for a load whose writes are not timed by stage.
     func begin(_ live: LiveCounters, writing kind: WrittenKind? = nil, warmupSeconds: Double = 0) {
+        record.beginWindow(warmupSeconds: warmupSeconds)
         costs.begin(live)
         written = kind
         beginWindow(warmupSeconds: warmupSeconds)
@@ -54,39 +50,37 @@ final class RowMeter {
     /// Returns the cost of an operation since the last lap, for a load that has several windows.
     func lap() -> OperationCost? { costs.lap() }
 
-    /// Adds a finished row with its cost, and checks whether its outcomes allow a valid run.
-    /// - Parameter writeSeconds: the mean time of one write for its client, if that is known.
-    func add(_ result: ScenarioResult, firstError: String? = nil, writeSeconds: Double? = nil) {
-        var result = result
-        result.generatorSecondsPerOperation = costs.generatorSecondsPerOperation
-        let reading = window.take()?.finish()
-        result.cost = costs.lap()
-        result.stages = written.flatMap { reading?.stages(of: $0, clientSeconds: writeSeconds) }
-        let keptRate = result.offeredPerSecond.map { result.operationsPerSecond >= Self.keptRateShare * $0 }
-        result.bottleneck = reading?.bottleneck(clients: result.clients, keptRate: keptRate ?? false)
-        record.add(rows: [result])
-        record.checkOutcomes(result, firstError)
-        record.add(result.stages?.check(scenario: result.scenario))
-        if let profiler = profiler.take() {
-            if let calls = profiler.finishSystemCalls() { record.note(systemCalls: calls) }
-            if let profile = profiled(try profiler.finish()) { record.attach(profile, as: \.profile) }
-        }
-        guard let reads = result.reads, reads.missedShare > Self.missedShareMax else { return }
-        record.warn("\(result.scenario)_misses", detail: reads.text)
+    /// Adds a finished row with its cost.
+    /// - Parameters:
+    ///   - tally: of the row's operations, if a loop ran them.
+    ///   - writeSeconds: the mean time of one write for its client, if that is known.
+    func add(_ result: ScenarioResult, tally: LoopTally? = nil, firstError: String? = nil, writeSeconds: Double? = nil)
+    {
+        var evidence = RowEvidence(result, tally)
+        evidence.firstError = firstError
+        add(evidence, writeSeconds: writeSeconds)
     }
 
-    /// Adds the row of a loop, with the checks of its connections and its longest stall.
+    /// Adds the row of a loop.
     func add(_ result: ScenarioResult, _ loop: LoopResult, writeSeconds: Double? = nil) {
-        add(result, firstError: loop.firstError, writeSeconds: writeSeconds)
-        record.checkConnections(result.scenario, loop)
-        record.add(result.offeredPerSecond.flatMap(loop.clientCheck))
-        // At a low rate, long gaps between arrivals are no stall.
-        let (stall, tally) = (loop.all.stallSeconds, loop.all)
-        guard stall > max(Self.stallShareMax * tally.windowSeconds, Self.stallSecondsMin),
-            stall < 2 * Double(tally.latencies.maximum) / 1e9
-        else { return }
-        let detail = "\(result.scenario) got no answer for \(NumberText.milliseconds(stall)) ms"
-        record.warn("\(result.scenario)_stall", detail: detail)
+        var evidence = RowEvidence(result, loop.all)
+        (evidence.firstError, evidence.unconnected) = (loop.firstError, loop.unconnected)
+        evidence.clients = result.offeredPerSecond.flatMap(loop.clientCheck)
+        add(evidence, writeSeconds: writeSeconds)
+    }
+
+    private func add(_ given: RowEvidence, writeSeconds: Double?) {
+        var evidence = given
+        let (row, reading) = (given.row, window.take()?.finish())
+        evidence.row.generatorSecondsPerOperation = costs.generatorSecondsPerOperation
+        evidence.row.cost = costs.lap()
+        evidence.row.stages = written.flatMap { reading?.stages(of: $0, clientSeconds: writeSeconds) }
+        let keptRate = row.offeredPerSecond.map { row.operationsPerSecond >= Self.keptRateShare * $0 }
+        evidence.row.bottleneck = reading?.bottleneck(clients: row.clients, keptRate: keptRate ?? false)
+        record.add(load: evidence)
+        guard let profiler = profiler.take() else { return }
+        if let calls = profiler.finishSystemCalls() { record.note(systemCalls: calls) }
+        if let profile = profiled(try profiler.finish()) { record.attach(profile, as: \.profile) }
     }
 
     /// Ends the meters of a load that has failed before it had a row.

@@ -6,9 +6,6 @@ extension RunRecord {
     static let preparedCheck: String = "data_prepared"
     /// Time limit of the linearizability check.
     private static let judgeSeconds = 30.0
-    /// The generator's lateness distorts a result if it exceeds both this fraction of the p99 and a millisecond.
-    private static let lagShareMax = 0.1
-    private static let lagSecondsMax = 0.001
 
     /// Adds a check whose failure voids the run.
     func check(_ name: String, passed: Bool, detail: String, isAboutData: Bool = false) {
@@ -50,23 +47,6 @@ extension RunRecord {
             let passed = verdict == .linearizable && !history.isEmpty
             check("history_linearizable", passed: passed, detail: size, isAboutData: true)
         }
-    }
-
-    /// Without a fault every operation has to succeed.
-    func checkOutcomes(_ result: ScenarioResult, _ firstError: String?) {
-        let failed = result.counts.error + result.counts.unknown
-        check(
-            "\(result.scenario)_outcomes", passed: failed == 0 && result.counts.ok > 0,
-            detail: "\(result.counts.ok) ok, \(result.counts.error) not done, \(result.counts.unknown) unknown"
-                + (firstError.map { "; first: \($0)" } ?? ""))
-    }
-
-    func checkConnections(_ scenario: String, _ loop: LoopResult) {
-        guard loop.unconnected > 0 else { return }
-        let detail =
-            "\(NumberText.counted(loop.unconnected, "connection")) never opened"
-            + (loop.firstError.map { ": \($0)" } ?? "")
-        check("\(scenario)_connections", passed: false, detail: detail)
     }
 
     /// Adds a check that every read of a scenario returned a correct value.
@@ -111,20 +91,12 @@ extension RunRecord {
         check(Self.preparedCheck, passed: false, detail: detail + (result.firstError.map { ": \($0)" } ?? ""))
     }
 
-    /// Whether the generator itself was in time.
-    func checkLateness(of point: RatePoint) {
-        let p99 = point.response.value(at: 0.99) ?? point.response.maximum
-        warn(
-            "generator_on_time",
-            unless: point.latenessP99Seconds <= max(Self.lagSecondsMax, Self.lagShareMax * p99),
-            detail: "operations began p99 \(NumberText.milliseconds(point.latenessP99Seconds)) ms late, which is "
-                + "part of their response time: the true rate may be higher")
-    }
-
     /// Adds what was read back, with its checks.
     /// - Parameter note: names what was not read back.
     func add(_ result: VerificationResult, note: String? = nil) {
         attach(result, as: \.verification)
+        // Nothing of nothing is lost, which is no pass. The table says that nothing was read back.
+        guard result.keysChecked + result.recordsChecked + result.lost + result.corrupt > 0 else { return }
         check(
             "acknowledged_writes_present", passed: result.lost == 0 && result.corrupt == 0,
             detail: "\(result.lost) lost, \(result.corrupt) corrupt of "

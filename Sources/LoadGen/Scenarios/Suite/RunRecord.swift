@@ -1,5 +1,5 @@
-// The report of a run while it grows. Each new measurement ends a span of the noise log, and is saved at once, so
-// that a killed run leaves what it had measured.
+// The report of a run while it grows. Every row enters here, gets the noise of its window and the checks of the table,
+// and is saved at once, so that a killed run leaves what it had measured.
 import Base
 import LabCluster
 import LabKit
@@ -7,40 +7,160 @@ import LoadCore
 
 final class RunRecord {
     private(set) var report: RunReport {
-        didSet {
-            assert(report.measurements >= oldValue.measurements, "a run never takes a measurement back")
-            guard report.measurements > oldValue.measurements else { return }
-            let rate = report.curve?.points.last.map { "\(NumberText.rate($0.offeredPerSecond))/s" }
-            noise.mark(rate ?? report.scenarios.last?.scenario ?? "", processes: servers())
-            partial?.save(report, seconds: seconds)
-        }
+        didSet { if report.measurements > oldValue.measurements { partial?.save(report, seconds: seconds) } }
     }
     let progress: LoadCore.Progress
     /// Returns the servers' processes, which change when nodes restart.
     let servers: () -> [Int32]
+    private let plan: SuitePlan
+    private let machine: any NoiseMeter
     /// Nil if no results are written.
     private var partial: PartialRun?
-    private var noise: NoiseLog
+    private var window: Window = Window()
+    /// The earlier windows of the figure that is being measured again.
+    private var discarded: [String] = []
+    /// The warm-up of each row that has a series of its own.
+    private var warmups: [String: Double] = [:]
+    private var fastestSyncSeconds: Double?
+    private var hasWrites: Bool = false
     private let startedAt: UInt64 = MonotonicClock.now()
 
-    /// Checks of the machine and the build. This process runs them itself and drops the generators' copies.
-    private static let ownChecks: Set<String> = [
-        "release_build", "no_other_load", "no_steal", "no_memory_pressure", "steady_processor",
+    /// The window that is being measured, or whose rows are being added.
+    private struct Window {
+        var warmupSeconds: Double?
+        var hasEnded: Bool = false
+        var noise: WindowNoise?
+        /// The row of all operations.
+        var whole: RowEvidence?
+    }
+
+    /// The operations of rows that wait for the servers' logs.
+    private static let writes: Set<String> = [
+        "put", "update", "insert", "modify", "delete", "produce", "produce to consume", "commit",
     ]
 
-    init(_ report: RunReport, progress: LoadCore.Progress, partial: PartialRun?, servers: @escaping () -> [Int32]) {
-        (self.report, self.progress, self.partial, self.servers) = (report, progress, partial, servers)
-        noise = NoiseLog(processes: servers())
+    init(
+        _ report: RunReport, of plan: SuitePlan, on machine: any NoiseMeter, progress: LoadCore.Progress,
+        partial: PartialRun?, servers: @escaping () -> [Int32]
+    ) {
+        (self.report, self.plan, self.machine) = (report, plan, machine)
+        (self.progress, self.partial, self.servers) = (progress, partial, servers)
     }
 
     private var seconds: Double { MonotonicClock.seconds(from: startedAt, to: MonotonicClock.now()) }
 
-    func add(rows: some Sequence<ScenarioResult>) { report.scenarios += rows }
-    func add(checks: [Check]) { report.checks += checks }
-    func add(_ check: Check?) { if let check { report.checks.append(check) } }
+    /// Call it just before a load. What came before does not count as its noise.
+    /// - Parameter warmupSeconds: nil for a load whose rate is not meant to be steady.
+    func beginWindow(warmupSeconds: Double? = nil) {
+        window = Window(warmupSeconds: warmupSeconds)
+        machine.beginWindow()
+    }
+
+    /// Returns the noise of the window, which ends with the first call.
+    @discardableResult func endWindow() -> WindowNoise? {
+        guard !exchange(&window.hasEnded, with: true) else { return window.noise }
+        window.noise = machine.endWindow()
+        if !discarded.isEmpty { window.noise?.discarded = exchange(&discarded, with: []) }
+        return window.noise
+    }
+
+    /// Adds the row of all operations of a window, with its checks.
+    func add(load: RowEvidence) {
+        let evidence = completed(load)
+        window.whole = evidence
+        if let seconds = window.warmupSeconds { warmups[load.row.scenario] = seconds }
+        add(evidence)
+    }
+
+    /// Adds further rows of the window, with their checks. After ``add(load:)`` they are parts of that row.
+    func add(rows: some Sequence<ScenarioResult>) {
+        for row in rows {
+            var evidence = RowEvidence(row)
+            if let whole = window.whole {
+                (evidence.whole, evidence.firstError, evidence.purpose) = (whole.row, whole.firstError, whole.purpose)
+                evidence.row.noise = whole.row.noise
+            }
+            add(completed(evidence))
+        }
+    }
+
+    private func add(_ evidence: RowEvidence) {
+        report.add(CheckTable.findings(of: evidence))
+        report.scenarios.append(evidence.row)
+    }
+
+    /// Adds what only the run knows about a row: its noise, its durability and the disk.
+    private func completed(_ given: RowEvidence) -> RowEvidence {
+        var evidence = given
+        let (row, workload) = (given.row, plan.workload)
+        let mixWrites = row.operation == "mixed" && workload?.writtenKind != nil
+        let onlyWrites =
+            mixWrites && row.reads == nil && row.replay == nil && workload?.mix.read == 0 && workload?.mix.scan == 0
+        let isWrite = row.loop != .inProcess && (onlyWrites || Self.writes.contains(row.operation))
+        var noise = row.noise ?? endWindow()
+        if given.whole == nil, !isWrite, !mixWrites, workload?.pageCache != .cold { noise?.diskStall = nil }
+        evidence.row.noise = noise
+        if plan.isAboutFaults || row.scenario == "failover" { evidence.purpose = .faults }
+        guard isWrite else { return evidence }
+        hasWrites = true
+        evidence.durability = row.durability ?? report.identity.durability
+        guard evidence.isDurable else { return evidence }
+        // The disk may have been slow while it was probed, so a suspicion gets another probe.
+        let fastest = (row.response ?? row.service)?.minimum ?? .infinity
+        if fastestSyncSeconds.map({ fastest < $0 }) ?? true {
+            let known = [fastestSyncSeconds, report.floor?.minimumSeconds, machine.probeSync()]
+            fastestSyncSeconds = known.compactMap(\.self).min()
+        }
+        evidence.fastestSyncSeconds = fastestSyncSeconds
+        if fastestSyncSeconds != nil { evidence.fileSystem = report.environment.fileSystem }
+        return evidence
+    }
+
+    func add(checks: [Check]) { report.add(checks.map(CheckFinding.judged)) }
+    func add(_ check: Check?) { if let check { add(checks: [check]) } }
+
+    /// What disturbed the figures that were added since `earlier`, if measuring them again is the remedy. It is not
+    /// for a window in which something else went wrong: that must stay in the report.
+    func disturbance(since earlier: RunReport) -> (text: String, leads: Bool)? {
+        let news = report.checks.filter { $0.isFailure && $0.check != Check.threshold && !earlier.checks.contains($0) }
+        guard news.isEmpty else { return nil }
+        let rows = report.scenarios.dropFirst(earlier.scenarios.count)
+        let points = (report.curve?.points ?? []).dropFirst(earlier.curve?.points.count ?? 0)
+        for row in rows {
+            guard let noise = MeasuredFigure(row).severest else { continue }
+            let gap = row.scenario == "failover" ? report.failover?.gaps.maximum : nil
+            let p99 = row.response?.value(at: 0.99).map { "p99 \(NumberText.milliseconds($0)) ms" }
+            let value =
+                gap.map { "\(NumberText.milliseconds($0)) ms" } ?? p99
+                ?? "\(NumberText.rate(row.operationsPerSecond))/s"
+            return ("\(row.scenario) gave \(value) while \(noise.text)", report.leads(row.scenario))
+        }
+        guard let point = points.first, let noise = MeasuredFigure(point).severest else { return nil }
+        return ("\(point.name) was \(point.isSustained ? "kept" : "missed") while \(noise.text)", true)
+    }
+
+    /// Takes back what was added since `earlier`, and measures it again. If that fails, the first result stays.
+    func measureAgain(
+        since earlier: RunReport, because reason: String, _ measure: () throws(LoadGenError) -> Void
+    ) throws(LoadGenError) {
+        let disturbed = report
+        (report, discarded) = (earlier, (window.noise?.discarded ?? []) + [reason])
+        defer {
+            discarded = []
+            if report.measurements == earlier.measurements {
+                let checks = report.checks
+                report = disturbed
+                add(checks: checks)
+            }
+        }
+        try measure()
+    }
 
     func add(point: RatePoint) {
         assert(report.curve != nil, "a search attaches its curve before its first trial")
+        var point = point
+        point.noise = endWindow()
+        if plan.workload?.writtenKind == nil, plan.workload?.pageCache != .cold { point.noise?.diskStall = nil }
         report.curve?.points.append(point)
     }
 
@@ -67,10 +187,18 @@ final class RunRecord {
         report.nameRun(started: started)
     }
 
-    /// Adds what the run's generators have measured.
+    /// Adds what the run's generators have measured. This process judges the machine, its disk and the build itself.
     func merge(_ parts: [RunReport]) throws(LoadGenError) {
-        try LoadGenError.wrapping(RunMerge.add(parts, to: &report))
-        report.checks.removeAll { Self.ownChecks.contains($0.check) }
+        var merged = report
+        try LoadGenError.wrapping(RunMerge.add(parts, to: &merged))
+        merged.checks.removeAll { $0.check == "release_build" || CheckTable.isAboutMachine($0.check) }
+        merged.unchecked = nil
+        let rows = exchange(&merged.scenarios, with: [])
+        report = merged
+        for (place, var row) in rows.enumerated() {
+            row.noise = nil
+            if place == 0 { add(load: RowEvidence(row)) } else { add(rows: [row]) }
+        }
     }
 
     func fail(_ error: LoadGenError) {
@@ -78,16 +206,31 @@ final class RunRecord {
         if error != .interrupted { report.failure = error.description }
     }
 
-    /// Judges the noise of the machine. It also saves the report, because stopping the servers takes a while.
-    func endLoad(knowsServers: Bool) {
-        add(checks: noise.checks(knowsServers: knowsServers))
+    /// Judges the whole run. It also saves the report, because stopping the servers takes a while.
+    func endLoad(series: RunSeries, elections: (groups: Int, count: UInt64)?, diskText: String?) {
+        report.series = series
+        // Only the last window of a row that was measured again has its chart.
+        for row in report.scenarios where row.noise?.discarded != nil {
+            let name = row.loop == .inProcess ? "skiplist" : row.scenario
+            let places = (report.series?.scenarios ?? []).enumerated().filter { $1.scenario == name }.map(\.offset)
+            for place in places.dropLast().reversed() { report.series?.scenarios.remove(at: place) }
+        }
+        let steadyRows = plan.expectsSteadyLoad ? warmups : [:]
+        for (place, row) in report.scenarios.enumerated() {
+            guard let seconds = steadyRows[row.scenario] else { continue }
+            report.scenarios[place].scatter = series.scatter(of: row, after: seconds)
+        }
+        var evidence = RunEvidence(report)
+        (evidence.steadyRows, evidence.elections, evidence.diskText) = (steadyRows, elections, diskText)
+        evidence.hasWrites = hasWrites
+        if report.measurements == 0 { evidence.noise = endWindow() }
+        report.add(CheckTable.findings(of: evidence))
         partial?.save(report, seconds: seconds)
     }
 
-    func finish(series: RunSeries) -> RunReport {
+    func finish() -> RunReport {
         let detail = "LoadGen was built for \(report.environment.build)"
         report.checks.insert(Check("release_build", passed: !RunEnvironment.isDebugBuild, detail: detail), at: 0)
-        report.series = series
         report.seconds = seconds
         return report
     }

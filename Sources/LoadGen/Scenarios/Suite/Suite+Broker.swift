@@ -47,9 +47,14 @@ extension Suite {
     /// Measures one row on a new topic.
     private func produce(_ row: String, _ note: String, _ plan: IngestPlan, rate: Double? = nil) throws(LoadGenError) {
         var load = try TopicLoad(plan)
-        let result = try load.run(rate: rate, live: beginRow(row, note, loop: rate == nil ? .closed : .open))
-        let seconds = plan.readers == 0 ? result.writeSeconds() : nil
-        meter.add(load.row(result.all, scenario: row, rate: rate), result, writeSeconds: seconds)
+        let asked = AskedDurability(acks: plan.acks, settings: plan.settings, replicas: plan.replicas.map(Int.init))
+        let durability = asked.label(promised: report.identity.durability, nodes: report.nodes)
+        try measureUndisturbed { () throws(LoadGenError) in
+            let loop = try load.run(rate: rate, live: beginRow(row, note, loop: rate == nil ? .closed : .open))
+            var result = load.row(loop.all, scenario: row, rate: rate)
+            if durability != report.identity.durability { result.durability = durability }
+            meter.add(result, loop, writeSeconds: plan.readers == 0 ? loop.writeSeconds() : nil)
+        }
     }
 
     private func ingestAtTargetRate(capacity: Double) throws(LoadGenError) {
@@ -71,10 +76,11 @@ extension Suite {
     }
 
     private func read(_ form: ReadScenarioPlan.Form, of ingest: IngestPlan) throws(LoadGenError) {
-        let live = beginRow("consume_\(form.rawValue)", "what ingest wrote, from its beginning", writes: false)
         let plan = ReadScenarioPlan(ingest: ingest, form: form, secondsMax: plan.rowSeconds)
-        let result = try Blocking.run { try await ReadScenario.run(plan, live: live) }
-        meter.add(result)
+        try measureUndisturbed { () throws(LoadGenError) in
+            let live = beginRow("consume_\(form.rawValue)", "what ingest wrote, from its beginning", writes: false)
+            meter.add(try Blocking.run { try await ReadScenario.run(plan, live: live) })
+        }
     }
 
     /// Measures delivery latency. `rate` is half of ingest's, because saturation would only show queueing time.
@@ -90,9 +96,11 @@ extension Suite {
             endpoints: target.grpcEndpoints, topic: "records-\(inFlight)-\(codec.tagText)", partitions: partitions,
             loop: LoopPlan(clients: inFlight, warmupSeconds: plan.rowWarmupSeconds, windowSeconds: plan.rowSeconds))
         try records.createTopic()
-        let result = try records.run(
-            live: beginRow("produce_record_\(inFlight)", "\(inFlight) senders, each waits for its record"))
-        meter.add(records.row(result), result)
+        try measureUndisturbed { () throws(LoadGenError) in
+            let result = try records.run(
+                live: beginRow("produce_record_\(inFlight)", "\(inFlight) senders, each waits for its record"))
+            meter.add(records.row(result), result)
+        }
     }
 
     /// Measures without batching: each record has its own message, batch and log entry.

@@ -20,6 +20,7 @@ extension Suite {
     /// Disturbs a running cluster under load. What was recorded is judged even when the cluster did not come back.
     func chaos(_ cluster: EmbeddedCluster) throws(LoadGenError) {
         let live = begin("chaos", "faults of seed \(plan.seed) under load", seconds: plan.chaosSeconds, loop: .open)
+        record.beginWindow()
         let faults = Nemesis.possible(plan.chaosFaults, on: cluster)
         try explain(plan.chaosFaults.subtracting(faults), remaining: faults)
         let load = ChaosLoad(self, cluster: cluster, live: live)

@@ -8,20 +8,31 @@ extension Suite {
 
     /// Disturbs nodes again and again, and checks what clients saw meanwhile.
     func failover(_ cluster: EmbeddedCluster) throws(LoadGenError) {
-        var scenario = failoverScenario(cluster)
+        var rounds: UInt32 = 0
+        try measureUndisturbed { () throws(LoadGenError) in
+            try failover(cluster, round: rounds)
+            rounds += 1
+        }
+    }
+
+    /// Each round has keys and a topic of its own, and the checkers judge all rounds.
+    private func failover(_ cluster: EmbeddedCluster, round: UInt32) throws(LoadGenError) {
+        var scenario = failoverScenario(cluster, round: round)
+        let tag = round == 0 ? codec.tagText : "\(round)-\(codec.tagText)"
         // A comparison needs only the gaps.
         if plan.isSample { return try conclude(try scenario.run(progress: progress), of: scenario) }
-        let recorder = HistoryRecorder(prefix: "history-\(codec.tagText)")
+        let recorder = HistoryRecorder(prefix: "history-\(tag)")
         let (endpoints, seed) = (target.grpcEndpoints, plan.seed)
         let clients = Task { try await recorder.run(endpoints: endpoints, seed: seed) }
         defer { recorder.stop() }
-        let sessions = SessionWorkload(prefix: "sessions-\(codec.tagText)")
+        let sessions = SessionWorkload(prefix: "sessions-\(tag)")
         let counting = Task { try await sessions.run(endpoints: endpoints) }
         defer { sessions.stop() }
-        let records = recordLogWorkload(seconds: Double(plan.trials) * FailoverScenario.trialSecondsMax)
+        let records = recordLogWorkload(seconds: Double(plan.trials) * FailoverScenario.trialSecondsMax, tag: tag)
         let writing = Task { try await records.run(endpoints: endpoints) }
         defer { records.stop() }
         let outcome = try scenario.run(progress: progress)
+        record.endWindow()
         // The finished trials are kept. The checkers would need a healthy cluster.
         guard !Interruption.isRequested else { return try conclude(outcome, of: scenario) }
         recorder.stop()
@@ -69,32 +80,41 @@ extension Suite {
         return failover
     }
 
-    private func failoverScenario(_ cluster: any DisturbableCluster) -> FailoverScenario {
+    private func failoverScenario(_ cluster: any DisturbableCluster, round: UInt32 = 0) -> FailoverScenario {
         let live = begin(
             "failover",
             "\(plan.fault.rawValue) of \(plan.fault.victim) ×\(plan.trials) under "
                 + "\(NumberText.rate(failoverPlan.writesPerSecond)) writes/s",
             seconds: Double(plan.trials) * (plan.settleSeconds + 2), loop: .open)
         // In an embedded cluster nodes restart and the checkers add load, so the cost of a write stays unknown.
-        if target.running != nil { meter.begin(live) }
-        return FailoverScenario(failoverPlan, cluster: cluster, codec: codec, live: live)
+        if target.running != nil { meter.begin(live) } else { record.beginWindow() }
+        var failover = failoverPlan
+        failover.round = round
+        return FailoverScenario(failover, cluster: cluster, codec: codec, live: live)
     }
 
     private func conclude(_ outcome: FailoverOutcome, of scenario: FailoverScenario) throws(LoadGenError) {
         written.add([outcome.ledger])
         guard !outcome.failover.trials.isEmpty else {
             guard plan.kind != .failover else { throw scenario.tooSlow }
-            return record.check("failover_rate", passed: false, detail: "\(scenario.tooSlow)")
+            return record.add(
+                Check("failover_rate", passed: false, detail: "\(scenario.tooSlow)").concerning(["failover"]))
         }
-        record.add(rows: [outcome.result])
+        let (gaps, lateness) = (outcome.failover.gaps, outcome.latenessSeconds)
+        var row = outcome.result
+        if let shortest = gaps.minimum, let longest = gaps.maximum, longest > 0 {
+            row.scatter = min(1, max((longest - shortest) / 2, lateness) / longest)
+        }
+        record.add(rows: [row])
         record.attach(outcome.failover, as: \.failover)
         if let rate = outcome.result.offeredPerSecond, rate < FailoverPlan.writesPerSecondUsual {
             let detail = "the machine is too busy or too slow for 1 000 writes/s, so it got \(NumberText.rate(rate))"
-            record.warn("failover_rate", detail: detail)
+            record.add(Check("failover_rate", passed: false, detail: detail, voidsRun: false).concerning(["failover"]))
         }
-        record.check(
-            "failover_gap_measured", passed: !outcome.failover.isCensored,
-            detail: "a gap that outlasts its trial is only a lower bound")
+        let bound = "a gap that outlasts its trial is only a lower bound"
+        record.add(
+            Check("failover_gap_measured", passed: !outcome.failover.isCensored, detail: bound).concerning(["failover"])
+        )
         if plan.fault.leavesNodeTalking {
             let trials = outcome.failover.trials
             let unmoved = trials.count { $0.replacedSeconds == nil }
@@ -105,8 +125,10 @@ extension Suite {
         record.warn(
             "failover_errors", unless: outcome.result.counts.error == 0,
             detail: outcome.firstError ?? "no write was refused for good")
-        record.warn(
-            "generator_on_time", unless: outcome.latenessSeconds <= Suite.latenessSecondsMax,
-            detail: "open-loop writes began p99 \(NumberText.milliseconds(outcome.latenessSeconds)) ms late")
+        // Restarting nodes always delay the generator. That is part of the scatter, unless it could be the gap itself.
+        let isOnTime = lateness <= max(Suite.latenessSecondsMax, gaps.maximum ?? 0)
+        let detail = "open-loop writes began p99 \(NumberText.milliseconds(lateness)) ms late"
+        record.add(
+            Check("generator_on_time", passed: isOnTime, detail: detail, voidsRun: false).concerning(["failover"]))
     }
 }

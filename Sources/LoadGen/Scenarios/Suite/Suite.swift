@@ -20,8 +20,11 @@ package final class Suite {
     let record: RunRecord
     let meter: RowMeter
     let written: WrittenData
+    let noise: LocalNoiseMeter
+    var repeatBudget: RepeatBudget = RepeatBudget()
     /// Counts elections until faults begin.
-    private var elections: ElectionWatch?
+    private var electionWatch: ElectionWatch?
+    private var elections: (groups: Int, count: UInt64)?
 
     var report: RunReport { record.report }
 
@@ -44,9 +47,11 @@ package final class Suite {
                 + "\(machine.dirty ? "-dirty" : "") · seed \(plan.seed)",
             scenarios: scenarios.reduce(0) { $0 + $1.steps }, style: plan.progress,
             expectedSeconds: plan.expectedSeconds(isEmbedded: target.cluster != nil))
-        record = RunRecord(report, progress: progress, partial: partial) {
-            target.cluster?.processes.map(\.pid) ?? plan.serverProcesses
-        }
+        let servers: () -> [Int32] = { target.cluster?.processes.map(\.pid) ?? plan.serverProcesses }
+        noise = LocalNoiseMeter(
+            folder: target.cluster?.folder, knowsServers: target.cluster != nil || !plan.serverProcesses.isEmpty,
+            servers: servers)
+        record = RunRecord(report, of: plan, on: noise, progress: progress, partial: partial, servers: servers)
         meter = RowMeter(target, record: record)
         written = WrittenData(on: target, codec: codec, record: record)
     }
@@ -60,7 +65,6 @@ package final class Suite {
 
     /// Runs everything. Never throws: failures end up in the report.
     package func run() -> RunReport {
-        let disk = target.cluster.flatMap { DiskWatch(folder: $0.folder) }
         do throws(LoadGenError) {
             try measure()
         } catch {
@@ -68,15 +72,13 @@ package final class Suite {
         }
         closeWatch()
         meter.stop()
-        let probed = disk?.stop()
-        record.add(probed?.check)
-        record.endLoad(knowsServers: target.cluster != nil || !plan.serverProcesses.isEmpty)
+        let probed = noise.stop()
         written.remove()
         var series = course(progress.stop())
         series.disk = probed?.points
-        if plan.expectsSteadyLoad { record.add(series.steadyRate(of: report.scenarios, after: plan.warmupSeconds)) }
+        record.endLoad(series: series, elections: elections, diskText: probed?.text)
         target.cluster?.close(keepLogs: report.state == .failed || report.dataCheckFailed)
-        return record.finish(series: series)
+        return record.finish()
     }
 
     /// Shows that a step begins, and returns the counters for its load.
@@ -94,6 +96,7 @@ package final class Suite {
     }
 
     private func measure() throws(LoadGenError) {
+        if target.cluster == nil { label(promised: report.identity.durability) }
         if let cluster = target.running {
             progress.recorder.identify(report.identity)
             progress.say(
@@ -112,6 +115,11 @@ package final class Suite {
         for scenario in scenarios {
             // Load alone must cause no election; faults and restarts do.
             if [.failover, .verify].contains(scenario) { closeWatch() }
+            // The last of the broker's rows leaves its records to the kernel, which would write them during these.
+            if scenario == .keyWrites, target.cluster != nil {
+                progress.recorder.begin("", nil)
+                Writeback.finish()
+            }
             try run(scenario)
             // An interrupted scenario may have returned, to keep its row.
             try Interruption.check()
@@ -124,7 +132,7 @@ package final class Suite {
         if let security = cluster.security { ClusterAccess.current = try security.admitClients(to: cluster) }
         let leader = try cluster.waitForLeader()
         watchNodes()
-        if plan.expectsSteadyLoad { elections = ElectionWatch(cluster.nodes.map(\.probe)) }
+        if plan.expectsNoElection { electionWatch = ElectionWatch(cluster.nodes.map(\.probe)) }
         let facts = ServerFacts.ask(cluster.nodes[leader].probe)
         if facts.backend == "posix", plan.serverArguments.contains(["--io", "uring"]) {
             progress.say(
@@ -132,18 +140,20 @@ package final class Suite {
                     + "says why")
         }
         record.identify(started: started) {
-            ($0.backend, $0.allocator, $0.durability) = (facts.backend, facts.allocator, facts.durability)
+            ($0.backend, $0.allocator) = (facts.backend, facts.allocator)
             ($0.engine, $0.transport, $0.fault) = (facts.engine, facts.transport, facts.fault)
         }
+        label(promised: facts.durability)
         progress.recorder.identify(report.identity)
     }
 
-    /// Stops the election watch and checks that load alone caused no election.
+    private func label(promised: String) {
+        let durability = plan.askedDurability.label(promised: promised, nodes: report.nodes)
+        record.identify(started: started) { $0.durability = durability }
+    }
+
     private func closeWatch() {
-        guard let (groups, elections) = elections.take()?.stop() else { return }
-        record.warn(
-            "no_needless_election", unless: elections == 0,
-            detail: "\(elections) elections in \(groups) groups without a fault")
+        if let (groups, count) = electionWatch.take()?.stop() { elections = (groups, count) }
     }
 
     func watchNodes() { progress.watch(target.cluster?.processes ?? []) }
@@ -151,31 +161,38 @@ package final class Suite {
     func skipList() throws(LoadGenError) {
         let isAlone = plan.workload?.workload == .skiplist
         let seconds = isAlone ? plan.writeSeconds : RunEnvironment.isDebugBuild ? 0.1 : 1
-        let live = begin(
-            "skiplist", isAlone ? "at random, in process" : "at random and in key order, in process",
-            seconds: SkipListScenario.expectedSeconds(seconds, isHeadlineOnly: isAlone))
         if isAlone {
             let setting = report.serverSettings?.first { $0.name == "allocator" }
             record.identify(started: started) { $0.allocator = setting?.value ?? AllocatorKind.arena.rawValue }
         }
         // The servers have said which allocator they use, unless they run elsewhere and can't be asked.
         let allocator = AllocatorKind(rawValue: report.identity.allocator) ?? .arena
-        // Added together: the noise of the machine is judged per addition, and one list may take only milliseconds.
-        let rows = try SkipListScenario.run(
-            allocator: allocator.rawValue, seconds: seconds, isHeadlineOnly: isAlone, seed: plan.seed, live: live)
-        record.add(rows: rows)
+        try measureUndisturbed { () throws(LoadGenError) in
+            let live = begin(
+                "skiplist", isAlone ? "at random, in process" : "at random and in key order, in process",
+                seconds: SkipListScenario.expectedSeconds(seconds, isHeadlineOnly: isAlone))
+            // All lists share one window of noise, because one list may take only milliseconds.
+            record.beginWindow()
+            record.add(
+                rows: try SkipListScenario.run(
+                    allocator: allocator.rawValue, seconds: seconds, isHeadlineOnly: isAlone, seed: plan.seed,
+                    live: live))
+        }
     }
 
     func ingestRecords() throws(LoadGenError) {
         let plan = topicPlan(
             "ingest", partitions: plan.partitions, warmupSeconds: plan.warmupSeconds, seconds: plan.ingestSeconds)
         var load = try TopicLoad(plan)
-        let live = begin(
-            "ingest", "100 B records, batches of 1000, acks=quorum", seconds: plan.warmupSeconds + plan.windowSeconds)
-        meter.begin(live, writing: .records, warmupSeconds: plan.warmupSeconds)
-        let result = try load.run(onInterruption: .endWindow, live: live)
+        try measureUndisturbed { () throws(LoadGenError) in
+            let live = begin(
+                "ingest", "100 B records, batches of 1000, acks=quorum",
+                seconds: plan.warmupSeconds + plan.windowSeconds)
+            meter.begin(live, writing: .records, warmupSeconds: plan.warmupSeconds)
+            let result = try load.run(onInterruption: .endWindow, live: live)
+            meter.add(load.row(result.all, scenario: "ingest"), result, writeSeconds: result.writeSeconds())
+        }
         written.add(load)
-        meter.add(load.row(result.all, scenario: "ingest"), result, writeSeconds: result.writeSeconds())
     }
 
     private func keyValuePlan(_ route: Route, _ name: String, _ seconds: Double) -> KeyValuePlan {
@@ -196,20 +213,18 @@ package final class Suite {
 
     func writeKeys() throws(LoadGenError) {
         try written.cover { $0.written = KeyValueScenario.keys }
-        let live = begin(
-            "kv_write", "\(NumberText.counted(plan.clients, "client")), closed loop",
-            seconds: plan.warmupSeconds + plan.writeSeconds)
-        let writes = try leaderPlan(plan.writeSeconds)
-        meter.begin(live, writing: .keys, warmupSeconds: plan.warmupSeconds)
-        let done = try KeyValueScenario.write(writes, codec: codec, live: live)
-        written.add(done.ledgers)
-        meter.add(done.result, done.loop, writeSeconds: done.loop.writeSeconds())
-        record.add(report.scenarios.last?.cost?.syncCheck(durability: report.identity.durability))
-        guard let floor = report.floor, let p50 = done.result.service?.value(at: 0.5) else { return }
-        record.check(
-            "above_disk_floor", passed: p50 >= floor.minimumSeconds,
-            detail: "kv_write p50 \(NumberText.milliseconds(p50)) ms, fastest fdatasync "
-                + "\(NumberText.milliseconds(floor.minimumSeconds)) ms: below it nothing was made durable")
+        var writers: [KeyValueWriter] = []
+        try measureUndisturbed { () throws(LoadGenError) in
+            let writes = try leaderPlan(plan.writeSeconds)
+            let live = begin(
+                "kv_write", "\(NumberText.counted(plan.clients, "client")), closed loop",
+                seconds: plan.warmupSeconds + plan.writeSeconds)
+            meter.begin(live, writing: .keys, warmupSeconds: plan.warmupSeconds)
+            let done = try KeyValueScenario.write(writes, codec: codec, continuing: writers, live: live)
+            writers = done.writers
+            meter.add(done.result, done.loop, writeSeconds: done.loop.writeSeconds())
+        }
+        written.add(writers.map(\.ledger))
     }
 
     func readFromFollowers() throws(LoadGenError) {
@@ -220,25 +235,29 @@ package final class Suite {
     }
 
     func readKeys(_ scenario: String, _ reads: KeyValuePlan) throws(LoadGenError) {
-        let live = begin(
-            scenario, "\(NumberText.counted(plan.clients, "client")), linearizable",
-            seconds: reads.warmupSeconds + reads.windowSeconds)
-        meter.begin(live)
-        let read = try KeyValueScenario.read(reads, scenario: scenario, codec: codec, ledgers: written.keys, live: live)
-        meter.add(read.result, read.loop)
-        record.checkValues(scenario, read.findings)
+        try measureUndisturbed { () throws(LoadGenError) in
+            let live = begin(
+                scenario, "\(NumberText.counted(plan.clients, "client")), linearizable",
+                seconds: reads.warmupSeconds + reads.windowSeconds)
+            meter.begin(live, warmupSeconds: reads.warmupSeconds)
+            let read = try KeyValueScenario.read(
+                reads, scenario: scenario, codec: codec, ledgers: written.keys, live: live)
+            meter.add(read.result, read.loop)
+            record.checkValues(scenario, read.findings)
+        }
     }
 
     /// - Parameter seconds: the workload's maximum duration.
-    func recordLogWorkload(seconds: Double) -> RecordLogWorkload {
+    func recordLogWorkload(seconds: Double, tag: String? = nil) -> RecordLogWorkload {
         RecordLogWorkload(
-            topic: "record-log-\(codec.tagText)", seed: plan.seed, seconds: seconds,
+            topic: "record-log-\(tag ?? codec.tagText)", seed: plan.seed, seconds: seconds,
             deleteRetentionMilliseconds: plan.recordLogDeleteRetentionMilliseconds)
     }
 
     /// Kills and starts all nodes of the embedded cluster, so that what is read back comes from their disks.
     func restartNodes() throws(LoadGenError) {
         guard let cluster = target.cluster else { return }
+        closeWatch()
         progress.say("verify: killing and restarting all \(plan.nodes) nodes, then reading back")
         cluster.killTogether(Array(cluster.nodes.indices))
         try cluster.startAll()

@@ -141,8 +141,15 @@ package struct SuitePlan: Hashable, Sendable {
     }
 
     var valueSizes: ClosedRange<Int> { (valueBytesLeast ?? valueBytes)...valueBytes }
-    /// Whether the run checks that its rates are steady, and that no election happens without a fault.
-    var expectsSteadyLoad: Bool { [.main, .quick, .run].contains(kind) }
+    /// Whether the rate of each row should be the same throughout its window.
+    var expectsSteadyLoad: Bool { rates == nil && !isAboutFaults }
+    /// Whether the run begins with load alone, which must cause no election.
+    var expectsNoElection: Bool { !isAboutFaults && kind != .partitions }
+    /// Whether a second window would measure the same as the first. A comparison has its blocks instead.
+    var mayRepeatWindows: Bool {
+        guard !isSample, !isAboutFaults else { return false }
+        return workload.map { $0.meeting == nil && !$0.isProfiled && $0.mix.insert == 0 } ?? true
+    }
     /// Whether the run loads the cluster only to test faults.
     var isAboutFaults: Bool { kind == .failover || kind == .chaos }
 }

@@ -10,7 +10,7 @@ final class WrittenData {
     private let record: RunRecord
     private(set) var keys: [KeyValueLedger] = []
     private(set) var topics: (plan: IngestPlan, ledgers: [IngestLedger])?
-    private var recordLog: RecordLogWorkload?
+    private var recordLogs: [RecordLogWorkload] = []
     private var transactions: (any TransactionalWorkload)?
     private var replay: TraceReplay?
     /// Nil unless the target is a running cluster of Strata.
@@ -51,10 +51,7 @@ final class WrittenData {
         topics = (load.plan, load.ledgers)
     }
 
-    func add(_ workload: RecordLogWorkload) {
-        assert(recordLog == nil, "the earlier record log would not be judged")
-        recordLog = workload
-    }
+    func add(_ workload: RecordLogWorkload) { recordLogs.append(workload) }
 
     func add(_ workload: any TransactionalWorkload) {
         assert(transactions == nil, "the earlier transactions would not be judged")
@@ -88,7 +85,7 @@ final class WrittenData {
         } else if let topics {
             try IngestVerification.run(topics.plan, ledgers: topics.ledgers, live: live, into: &result)
         }
-        if let recordLog {
+        for recordLog in recordLogs {
             let endpoints = target.grpcEndpoints
             record.judge(try Blocking.run { try await recordLog.verdict(endpoints: endpoints) })
         }

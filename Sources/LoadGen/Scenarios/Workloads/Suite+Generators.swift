@@ -39,6 +39,7 @@ extension Suite {
         progress.begin(
             workload.workload.row, "\(generators) generators", seconds: plan.warmupSeconds + plan.writeSeconds + 10,
             live: nil)
+        record.beginWindow(warmupSeconds: plan.warmupSeconds)
         let results = (0..<generators).map { "\(folder)/\($0)" }
         do throws(LoadGenError) {
             _ = try ChildRun.together(

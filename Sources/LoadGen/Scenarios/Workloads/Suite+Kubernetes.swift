@@ -35,9 +35,8 @@ extension Suite {
             workload.phase(warmupSeconds: plan.warmupSeconds, windowSeconds: plan.writeSeconds, seed: plan.seed),
             live: live)
         let rows = Self.rows(of: outcome, load.shape, rate: workload.rate)
-        meter.add(rows[0], firstError: outcome.firstError)
+        meter.add(rows[0], tally: outcome.calls, firstError: outcome.firstError)
         record.add(rows: rows.dropFirst())
-        for row in rows.dropFirst() where row.counts.error > 0 { record.checkOutcomes(row, outcome.firstError) }
         guard !Interruption.isRequested else { return }
         record.checkThresholds(workload.thresholds, of: rows)
     }

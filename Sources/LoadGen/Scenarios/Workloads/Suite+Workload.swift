@@ -73,23 +73,16 @@ extension Suite {
         defer { eviction?.stop() }
         try meetOthers()
         let note = workload.rate.map { "\(NumberText.rate($0))/s" } ?? "closed loop"
-        let live = begin(workload, note, loop: workload.rate == nil ? .closed : .open)
-        let result = try load.run(
-            rate: workload.rate, seconds: plan.writeSeconds, onInterruption: .endWindow, live: live)
-        let rows = load.rows(result, named: workload.workload.row, of: workload, rate: workload.rate)
-        let mix = workload.workload.mix == nil ? nil : workload.mix
-        meter.add(rows[0], result, writeSeconds: workload.readers == 0 ? result.writeSeconds(of: mix) : nil)
-        record.add(rows: rows.dropFirst())
-        guard !Interruption.isRequested else { return finish(load, of: workload) }
-        if let rate = workload.rate {
-            let point = RateTrial(offeredPerSecond: rate, result.all).point()
-            record.warn(
-                "rate_reached", unless: point.misses.isEmpty,
-                detail: point.misses.isEmpty
-                    ? "what was due was done, and no queue grew" : point.misses.joined(separator: "; "))
-            record.checkLateness(of: point)
+        try measureUndisturbed { () throws(LoadGenError) in
+            let live = begin(workload, note, loop: workload.rate == nil ? .closed : .open)
+            let result = try load.run(
+                rate: workload.rate, seconds: plan.writeSeconds, onInterruption: .endWindow, live: live)
+            let rows = load.rows(result, named: workload.workload.row, of: workload, rate: workload.rate)
+            let mix = workload.workload.mix == nil ? nil : workload.mix
+            meter.add(rows[0], result, writeSeconds: workload.readers == 0 ? result.writeSeconds(of: mix) : nil)
+            record.add(rows: rows.dropFirst())
+            if !Interruption.isRequested { record.checkThresholds(workload.thresholds, of: rows) }
         }
-        record.checkThresholds(workload.thresholds, of: rows)
         finish(load, of: workload)
     }
 
@@ -193,7 +186,7 @@ extension Suite {
         let load = TransactLoad(transact, ingest: ingest, producers: producers)
         let (result, rows) = try load.run(live: begin(workload, "closed loop"))
         written.add(load)
-        meter.add(rows[0], firstError: result.firstError)
+        meter.add(rows[0], result)
         record.add(rows: rows.dropFirst())
         if !Interruption.isRequested { record.checkThresholds(workload.thresholds, of: rows) }
     }

@@ -1,0 +1,56 @@
+// What disturbed one measured window, and the limits that it is judged by.
+
+/// Each value is a share: of the processors, of the window, or of a speed.
+package struct WindowNoise: Codable, Hashable, Sendable {
+    /// Nil if the servers' processes are unknown, and so would look like other programs.
+    package var otherLoad: Double?
+    package var steal: Double?
+    package var memoryStall: Double?
+    /// How much slower the processor was than at its best in the run.
+    package var slowdown: Double?
+    /// Nil if the load does not wait for the disk, or if LoadGen does not probe it.
+    package var diskStall: Double?
+    /// For people: the earlier windows of this figure, which were disturbed and measured again.
+    package var discarded: [String]?
+
+    package init(
+        otherLoad: Double? = nil, steal: Double? = nil, memoryStall: Double? = nil, slowdown: Double? = nil,
+        diskStall: Double? = nil
+    ) {
+        (self.otherLoad, self.steal, self.memoryStall) = (otherLoad, steal, memoryStall)
+        (self.slowdown, self.diskStall) = (slowdown, diskStall)
+    }
+
+    /// The worst of each kind, for a figure that rests on several windows; nil without any.
+    package static func worst(of all: [WindowNoise]) -> WindowNoise? {
+        guard !all.isEmpty else { return nil }
+        var worst = WindowNoise(
+            otherLoad: all.compactMap(\.otherLoad).max(), steal: all.compactMap(\.steal).max(),
+            memoryStall: all.compactMap(\.memoryStall).max(), slowdown: all.compactMap(\.slowdown).max(),
+            diskStall: all.compactMap(\.diskStall).max())
+        worst.discarded = all.lazy.compactMap(\.discarded).first
+        return worst
+    }
+}
+
+/// One kind of noise. Above `flagged` it makes a figure less certain, and above `voiding` it disturbs the figure.
+package struct NoiseLimit: Hashable, Sendable {
+    package let check: String
+    package let flagged: Double
+    package let voiding: Double
+    private let what: String
+
+    package static let otherLoad = NoiseLimit(
+        check: "no_other_load", flagged: 0.03, voiding: 0.1, what: "of the processors worked for other programs")
+    package static let steal = NoiseLimit(
+        check: "no_steal", flagged: 0.02, voiding: 0.1, what: "of the processors went to other guests of the host")
+    package static let memory = NoiseLimit(
+        check: "no_memory_pressure", flagged: 0.01, voiding: 0.1, what: "of the time somebody waited for memory")
+    package static let processor = NoiseLimit(
+        check: "steady_processor", flagged: 0.05, voiding: 0.25, what: "between the fastest and the slowest processor")
+    package static let disk = NoiseLimit(
+        check: "steady_disk", flagged: 0.02, voiding: 0.05, what: "of the time the disk stalled")
+
+    /// `12.0 % of the processors worked for other programs`.
+    package func text(_ share: Double) -> String { "\(NumberText.fixed(share * 100, 1)) % \(what)" }
+}

@@ -1,0 +1,69 @@
+// What the checks of honesty look at. A command describes its figures with these types, and never chooses its checks.
+
+/// What is known of one row when its window has ended.
+package struct RowEvidence: Sendable {
+    /// Why the load ran, which decides what it must keep.
+    package enum Purpose: CaseIterable, Sendable {
+        /// Nothing may fail.
+        case steady
+        /// The answer of a search or a sweep, whose objective may allow failures.
+        case objective
+        /// Failures and stalls are expected, and are judged by the checks of the faults.
+        case faults
+    }
+
+    package var row: ScenarioResult
+    package var purpose: Purpose = .steady
+    /// The row of all operations, if `row` has only some of them.
+    package var whole: ScenarioResult?
+    /// The durability of the row's operations if they all write; else nil.
+    package var durability: String?
+    package var firstError: String?
+    /// Connections that never opened.
+    package var unconnected: Int = 0
+    /// The longest time without an answer, if the row does not have it.
+    package var stallSeconds: Double?
+    /// How an open loop kept up with its arrivals.
+    package var pace: RatePoint?
+    /// The failed check of an open loop that had too few clients.
+    package var clients: Check?
+    /// The fastest durable write of the servers' disk; nil if they run elsewhere.
+    package var fastestSyncSeconds: Double?
+    /// That of the servers' data; nil if they run elsewhere.
+    package var fileSystem: String?
+
+    package init(_ row: ScenarioResult) { self.row = row }
+
+    /// Whether each operation was acknowledged only after a sync.
+    package var isDurable: Bool { durability?.hasSuffix("fsync") == true && row.counts.ok > 0 }
+
+    var latency: LatencySummary? { row.response ?? row.service }
+}
+
+/// What is known of a run when its load has ended.
+package struct RunEvidence: Sendable {
+    package var report: RunReport
+    /// The warm-up of each row whose rate should be steady.
+    package var steadyRows: [String: Double] = [:]
+    /// Nil unless they were counted.
+    package var elections: (groups: Int, count: UInt64)?
+    package var hasWrites: Bool = false
+    /// What the probe of the disk saw; nil if there was none.
+    package var diskText: String?
+    /// The noise of a run that has no rows.
+    package var noise: WindowNoise?
+
+    package init(_ report: RunReport) { self.report = report }
+}
+
+/// A check that applies to a figure, but could not be made.
+package struct SkippedCheck: Codable, Hashable, Sendable {
+    package var check: String
+    package var reason: String
+}
+
+/// What one rule makes of its evidence.
+package enum CheckFinding: Hashable, Sendable {
+    case judged(Check)
+    case skipped(SkippedCheck)
+}

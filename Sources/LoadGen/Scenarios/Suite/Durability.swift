@@ -1,0 +1,36 @@
+// The label of what an acknowledged write survives. The servers promise the most; a load on topics can ask for less.
+import LabCluster
+import LoadCore
+import UserInput
+
+/// What a load on topics asks of its writes.
+struct AskedDurability: Hashable, Sendable {
+    var acks: ProducerAcks = .quorum
+    /// The topics' settings.
+    var settings: [String: String] = [:]
+    var replicas: Int?
+    /// False for a topic that the run did not make: its settings may ask for anything.
+    var knowsSettings: Bool = true
+
+    /// Ends with `fsync` only if a write is synced before it is acknowledged.
+    /// - Parameter promised: the servers' own label.
+    func label(promised: String, nodes: Int) -> String {
+        guard acks == .quorum else { return acks == .leader ? "leader-only" : "none" }
+        guard knowsSettings else { return ServerFacts.unknown }
+        let copies = replicas == 1 && nodes > 1 ? "unreplicated" : "quorum"
+        switch settings["flush"].map(TypedValue.word) {
+        case "os": return copies + "-unsynced"
+        case "interval": return copies + "-every-second"
+        default: return copies == "quorum" ? promised : promised.hasSuffix("fsync") ? copies + "-fsync" : copies
+        }
+    }
+}
+
+extension SuitePlan {
+    var askedDurability: AskedDurability {
+        guard let workload, workload.workload.isAboutTopics else { return AskedDurability() }
+        return AskedDurability(
+            acks: workload.acks, settings: workload.settings, replicas: workload.replicas,
+            knowsSettings: workload.existingTopic == nil)
+    }
+}

@@ -1,0 +1,28 @@
+// Bounds how often, and for how long, a run measures disturbed windows again.
+
+struct RepeatBudget: Hashable, Sendable {
+    /// Further windows for one figure.
+    static let repeatsMax: Int = 2
+    /// For all further windows of a run, and the waits before them. Rows that don't lead may use a third.
+    static let secondsMax: Double = 60
+    /// A shorter window is a smoke test.
+    static let windowSecondsMin: Double = 2
+    /// How long a run waits for the machine to become quiet. After one wait in vain, it only takes a look.
+    static let waitSecondsMax: Double = 4
+
+    private var spentSeconds: Double = 0
+    private var hasWaitedInVain: Bool = false
+
+    /// How long to wait for a quiet machine before a further window; nil if there must be none.
+    /// - Parameter repeats: the further windows that the figure has had.
+    func waitSeconds(windowSeconds: Double, repeats: Int, leads: Bool) -> Double? {
+        let left = (leads ? Self.secondsMax : Self.secondsMax / 3) - spentSeconds - windowSeconds
+        guard repeats < Self.repeatsMax, windowSeconds >= Self.windowSecondsMin, left >= 0 else { return nil }
+        return hasWaitedInVain ? (leads ? 0 : nil) : min(left, Self.waitSecondsMax)
+    }
+
+    mutating func spend(seconds: Double, wasQuiet: Bool) {
+        spentSeconds += seconds
+        hasWaitedInVain = !wasQuiet
+    }
+}
