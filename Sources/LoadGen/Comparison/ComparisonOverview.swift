@@ -11,6 +11,8 @@ struct ComparisonOverview {
     let subject: String?
     let head: [String]
     let rows: [[String]]
+    /// The columns that are aligned as numbers.
+    let numbers: Range<Int>
     /// How to read the table.
     let caption: String
 
@@ -18,6 +20,7 @@ struct ComparisonOverview {
         let name = result.workloadName ?? result.kind.rawValue
         title = result.curve?.title ?? (result.rows.isEmpty ? "Compared: \(name)" : "\(name): \(result.sidesText)")
         subject = Self.questions[result.kind] ?? ComparisonText.command(result)
+        numbers = result.curve?.numberColumns ?? 0..<0
         if let curve = result.curve {
             (head, rows) = curve.table(rows: result.rows)
             caption =

@@ -39,7 +39,7 @@ package enum ComparisonPage {
         text += "</div>\n" + Page.paragraphs([RegressionGate(result)?.summary].compactMap(\.self), style: "summary")
         text += result.curve?.html ?? ""
         if !overview.rows.isEmpty {
-            let columns = overview.head.map { Page.Column($0, isText: true) }
+            let columns = overview.head.enumerated().map { Page.Column($1, isText: !overview.numbers.contains($0)) }
             text += Page.table(columns, overview.rows.map { $0.map(Page.escaped) })
         }
         let remarks =

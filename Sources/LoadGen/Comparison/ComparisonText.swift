@@ -104,8 +104,9 @@ enum ComparisonText {
         let line = command(result).map { "    " + $0.split(whereSeparator: \.isNewline).joined(separator: " ") }
         var parts = [line ?? "", plain(surroundings(result))]
         parts += [settings.map(plain).joined(separator: "\n")] + (isForTerminal ? result.notes.map(plain) : [])
-        if isForTerminal, let (head, lines) = result.curve?.table(rows: result.rows) {
-            parts.append(padded(head, lines, numbers: 1..<head.count - 1, plain))
+        if isForTerminal, let curve = result.curve {
+            let (head, lines) = curve.table(rows: result.rows)
+            parts.append(padded(head, lines, numbers: curve.numberColumns, plain))
         } else {
             parts.append(table(result, plain))
         }
@@ -125,7 +126,7 @@ enum ComparisonText {
         guard !isForTerminal else {
             return joined([title] + parts + caveats + [result.answer.map(plain).joined(separator: "\n"), gate])
         }
-        let summary = padded(overview.head, overview.rows, numbers: 0..<0, plain)
+        let summary = padded(overview.head, overview.rows, numbers: overview.numbers, plain)
         let first = [title, plain(overview.subject ?? ""), plain(result.conclusion), gate, summary, overview.caption]
         return joined(first + caveats + result.notes.map(plain)) + "\n"
             + MarkdownReport.folded("All rows, and what was run", joined(parts))

@@ -30,7 +30,7 @@ extension Curve {
         }
         for (verdicts, words) in [([Verdict.same], "the same"), ([.unclear, .none], "not clearly different")] {
             let values = found.filter { verdicts.contains($0.row.verdict) }.map(\.value)
-            if !values.isEmpty { clauses.append("\(words) at \(option.label(values.joined(separator: ", ")))") }
+            if !values.isEmpty { clauses.append("\(words) at \(option.label(ComparisonText.listed(values)))") }
         }
         return "Against \(baseline), \(side) is \(ComparisonText.listed(clauses))."
     }
@@ -66,7 +66,7 @@ extension Curve {
         ]
         let near = points.filter { $0 != best && !beaten.contains($0) }.map(\.value)
         if !near.isEmpty {
-            sentences.append("It is not clearly worse at \(option.label(near.joined(separator: ", "))).")
+            sentences.append("It is not clearly worse at \(option.label(ComparisonText.listed(near))).")
         }
         if figure != "p99", let before = point("p99", of: side, at: last.value),
             let after = point("p99", of: side, at: best.value)
@@ -100,7 +100,7 @@ extension ComparisonReport {
         }
         sentences += curve.findings(rows: rows)
         if !missing.isEmpty, !curve.points.isEmpty {
-            sentences.append("Nothing was measured at \(curve.option.label(missing.joined(separator: ", "))).")
+            sentences.append("Nothing was measured at \(curve.option.label(ComparisonText.listed(missing))).")
         }
         return sentences
     }

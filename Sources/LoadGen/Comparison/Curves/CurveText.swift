@@ -12,7 +12,10 @@ extension Curve {
     /// - Parameter rows: the comparisons of the sides.
     func table(rows: [ComparisonRow]) -> (head: [String], lines: [[String]]) {
         let (figures, hasSides) = (figures, sides.count > 1)
-        let units = figures.map { name in "\(name) (\(points.first { $0.figure == name }?.quantity.rawValue ?? ""))" }
+        let units = figures.map { name in
+            let unit = points.first { $0.figure == name }?.quantity.rawValue ?? ""
+            return "\(name) (\(unit.trimmingPrefix("CPU ")))"
+        }
         let lines = option.values.flatMap { value in
             sides.compactMap { side -> [String]? in
                 let found = figures.map { point($0, of: side, at: value) }
@@ -26,6 +29,12 @@ extension Curve {
         }
         let verdict = hasSides ? ["against \(sides[0])"] : []
         return ([option.name] + (hasSides ? ["side"] : []) + units + ["blocks"] + verdict, lines)
+    }
+
+    /// The columns of the table that hold numbers.
+    var numberColumns: Range<Int> {
+        let first = sides.count > 1 ? 2 : 1
+        return first..<first + figures.count + 1
     }
 
     /// A chart for each figure, for the body of a page.
