@@ -80,7 +80,7 @@ class Bounds:
 
     def compare(self, base: Sampler, sides: Mapping[str, Sampler], figures: Sequence[str] = RATE_AND_COST,
                 least: float = 0, most: float = math.inf) -> None:
-        """As `sides`, where each sample needs a preparation. The bound is for its first figure, divided by that of `base`."""
+        """As `sides`, where each sample needs a preparation. The bound is for the first figure."""
         words = ["programs", *(f"--figure={figure}" for figure in figures)]
         for number, name in enumerate(["baseline", *sides]):
             # The samplers hold nodes and connections of this process, so the command only asks for a sample.
