@@ -92,6 +92,7 @@ import Testing
         arguments: [
             ([], 33e9), (["--replicas", "1"], 11e9), (["--compression", "zstd"], 16.5e9),
             (["--topic-setting", "retention.ms=10000"], 0.3e9), (["--topic-setting", "retention.bytes=-1"], 33e9),
+            (["--compression", "zstd", "--compressibility", "90%"], 3.3e9),
             (["--topic-setting", "retention.bytes=100000000"], 1.8e9),
         ] as [([String], Double)])
     func recordsThatCannotFitTheDiskAreRefused(options: [String], bytes: Double) throws {

@@ -118,12 +118,22 @@ package struct WorkloadPlan: Hashable, Sendable {
         return (rates.rates.min() ?? rates.firstRate, seconds * Double(max(1, rates.rates.count)))
     }
 
-    /// The initial and the inserted keys on all nodes. Their values don't compress.
+    /// The least share of a value that compression leaves; nil for the usual values. A file may hold anything.
+    private var compressedShare: Double? {
+        switch payload {
+        case .compressible(let share): 1 - share
+        case .file: 0.05
+        case nil: nil
+        }
+    }
+
+    /// The initial and the inserted keys on all nodes. Their usual values don't compress.
     private func spaceOfKeys(in suite: SuitePlan) -> Double {
         let (perSecond, seconds) = offered(in: suite)
         let initial = isPreloaded ? Double(keys) * (suite.dataSet?.isStored == false ? 2 : 1) : 0
-        let each = keyBytes + (suite.valueSizes.lowerBound + suite.valueSizes.upperBound) / 2
-        return (initial + perSecond * seconds * mix.insert / 100) * Double(each) * Double(min(suite.nodes, 3))
+        let value = (suite.valueSizes.lowerBound + suite.valueSizes.upperBound) / 2
+        let each = Double(keyBytes) + Double(value) * (compressedShare ?? 1)
+        return (initial + perSecond * seconds * mix.insert / 100) * each * Double(min(suite.nodes, 3))
     }
 
     /// The records that all replicas keep at the end.
@@ -134,7 +144,7 @@ package struct WorkloadPlan: Hashable, Sendable {
         let (perSecond, seconds) = offered(in: suite)
         var records = perSecond * min(seconds, limit("retention.ms") / 1000)
         if IngestPlan.compacts(settings) { records = min(records, Double(shape.keys) * Double(topics)) }
-        let bytes = records * Double(shape.meanRecordBytes) * (shape.compression == .none ? 1 : 0.5)
+        let bytes = records * Double(shape.meanRecordBytes) * (shape.compression == .none ? 1 : compressedShare ?? 0.5)
         let retained = limit("retention.bytes") * Double(topics) * Double(suite.partitions)
         return min(bytes, retained) * Double(replicas ?? min(suite.nodes, 3))
     }
