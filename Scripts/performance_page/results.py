@@ -84,6 +84,9 @@ def flaws(document: Document) -> list[str]:
     if document.get("schema") == "strata.run/1":
         if document.get("valid") is not True:
             found += voiding or ["LoadGen calls it invalid"]
+        else:
+            found += [f"{figure['figure']}: {figure.get('reason')}" for figure in document.get("figures", [])
+                      if not figure["quotable"]]
     elif document.get("schema") == "strata.compare/2":
         found += document.get("failures", []) + voiding
         if not document.get("is_interleaved") or not document.get("rows"):

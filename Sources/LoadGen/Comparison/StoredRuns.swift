@@ -57,6 +57,10 @@ struct StoredRuns {
         if !missing.isEmpty {
             notes.append("Left out, because a run has no figure for it: \(missing.joined(separator: ", ")).")
         }
+        let disturbed = Set(all.filter(\.valid).flatMap(\.figureVerdicts).filter { !$0.quotable }.map(\.figure))
+        if !disturbed.isEmpty {
+            notes.append("Disturbed by the machine in a run: \(disturbed.sorted().joined(separator: ", ")).")
+        }
         for (name, runs) in [("A", baseline), ("B", other)] {
             notes += Set(runs.flatMap(\.notes)).sorted().map { "Note on \(name): \($0)" }
         }

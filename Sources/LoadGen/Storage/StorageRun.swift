@@ -32,8 +32,12 @@ package enum StorageRun {
         StandardError.write(header(plan, backend, folder))
         var outcomes: [StorageOutcome] = []
         var failure: LoadGenError?
+        var (log, noises): (NoiseLog?, [WindowNoise?]) = (command.noWrite ? nil : NoiseLog(), [])
         do throws(LoadGenError) {
-            try measure(plan, backend, folder: folder) { outcomes.append($0) }
+            try measure(plan, backend, folder: folder) { outcome in
+                outcomes.append(outcome)
+                noises.append(log?.endWindow(processes: []))
+            }
         } catch {
             failure = error
         }
@@ -44,6 +48,8 @@ package enum StorageRun {
         }
         var report = emptyReport(command, plan, backend, arguments, started: started)
         report.scenarios = outcomes.map { $0.result(title: title(plan)) }
+        for (place, noise) in noises.enumerated() { report.scenarios[place].noise = noise }
+        report.add(CheckTable.findings(of: RunEvidence(report)))
         report.seconds = MonotonicClock.seconds(from: begun, to: MonotonicClock.now())
         if let failure {
             if case .usage = failure { throw failure }
