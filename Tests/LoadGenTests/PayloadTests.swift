@@ -94,6 +94,15 @@ import Testing
         #expect(pieces.allSatisfy { Self.text.firstRange(of: $0) != nil } && Set(pieces).count > 15)
     }
 
+    @Test func whatCompressesNeedsLessOfTheDisk() throws {
+        func fits(_ percent: String) throws -> Bool {
+            let load = "produce --rate 1k --duration 9 --record-size 1000 --compression zstd --nodes 1"
+            let suite = try plan(load.split(separator: " ").map(String.init) + ["--compressibility", percent])
+            return (try? suite.workload?.checkSpace(in: suite, freeBytes: 2e6)) != nil
+        }
+        #expect(try fits("90") && !fits("50"))
+    }
+
     @Test func theOptionsChooseThePayloadAndAFileItsSize() throws {
         let folder = try TemporaryFolder()
         defer { withExtendedLifetime(folder) {} }

@@ -161,6 +161,7 @@ extension Suite {
             (ingest.topic, ingest.isExisting) = (topic, true)
         } else {
             written.cover(ifForeign: .topics(ingest))
+            if ingest.topicCount > 100 { progress.say("making \(ingest.topicCount) topics, which may take minutes") }
         }
         return try TopicLoad(ingest)
     }
