@@ -24,7 +24,7 @@ import Testing
         for (older, listed) in [(Workload.put, Workload.keyWrite), (.get, .keyRead), (.e2e, .deliver)] {
             #expect(older.summary == listed.summary && older.needsRate == listed.needsRate)
         }
-        let others: [Workload] = [.keysE, .ingest, .skiplist, .compact, .transact, .append, .command]
+        let others: [Workload] = [.keysE, .ingest, .replay, .skiplist, .compact, .transact, .append, .command]
         #expect(Workload.listed.count == Workload.distinct.count + others.count)
     }
 }

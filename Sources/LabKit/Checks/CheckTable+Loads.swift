@@ -64,6 +64,10 @@ extension CheckTable {
 
     static func rateReached(_ evidence: RowEvidence) -> CheckFinding? {
         guard let misses = evidence.pace?.misses else { return nil }
+        if let course = evidence.row.course, misses.isEmpty {
+            let verdict = course.rateReached()
+            return warning("rate_reached", unless: verdict.isReached, verdict.detail)
+        }
         let detail = misses.isEmpty ? "what was due was done, and no queue grew" : misses.joined(separator: "; ")
         return warning("rate_reached", unless: misses.isEmpty, detail)
     }

@@ -81,7 +81,7 @@ enum CourseReport {
             $0.seconds == nil ? 0 : 1
         }
         fall("loadgen_recovery_seconds", "Time to recover; all the time observed if it did not.") {
-            $0.seconds ?? $0.observedSeconds
+            $0.secondsAtLeast
         }
         guard let replay = row.replay else { return }
         let name = "loadgen_replay_commands_total"

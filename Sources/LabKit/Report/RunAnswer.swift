@@ -65,7 +65,8 @@ struct RunAnswer {
 
     private static func rate(of result: ScenarioResult) -> String {
         let rate = NumberText.threeDigits(result.operationsPerSecond)
-        var text = "The rate was \(rate) operations a second "
+        let recovery = result.course?.slowestRecovery.map { $0.text + " " } ?? ""
+        var text = recovery + "The \(result.course == nil ? "" : "mean ")rate was \(rate) operations a second "
         text +=
             result.offeredPerSecond.map { "of \(NumberText.threeDigits($0)) offered" } ?? "with \(result.clientsText)"
         if let p99 = (result.response ?? result.service)?.value(at: 0.99) {

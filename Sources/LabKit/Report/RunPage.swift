@@ -29,6 +29,7 @@ public enum RunPage {
             let chart = figures([RunFigures.curve(report)].compactMap(\.self))
             text += Page.folded("Each rate", chart + points(curve, isSearch: report.isSearch), isOpen: true)
         }
+        text += CourseReport.section(report)
         if !report.scenarios.isEmpty {
             let chart = figures([RunFigures.latencies(report)].compactMap(\.self))
             text += Page.folded("Results", scenarios(report) + chart, isOpen: !hasOtherAnswer)

@@ -22,6 +22,11 @@ extension LoadCourse {
     private static let calmSeconds: Double = 1
     /// Rates that differ by less than this share have the same usual latency.
     private static let sameRateShare: Double = 0.25
+    /// An interval with few operations has none as fast as the fastest of a whole run, even without a queue.
+    private static let queuelessFactor: Double = 5
+
+    /// One that never ended comes before all others.
+    package var slowestRecovery: Recovery? { recoveries.max { $0.seconds ?? .infinity < $1.seconds ?? .infinity } }
 
     /// Nil unless the rate falls at the beginning of this phase.
     func recovery(inPhase index: Int) -> Recovery? {
@@ -42,9 +47,13 @@ extension LoadCourse {
         recovery.limitSeconds = limit
         func isCalm(_ interval: Interval) -> Bool { interval.failed == 0 && Self.p90(of: interval) <= limit }
         var slowUntil = start
-        for (place, interval) in own.enumerated() where interval.due > 0 {
+        // New operations may pass an old queue, on another partition or from another generator.
+        let waitingMax = usualWaiting + Self.usualFactor * limit * phase.fromPerSecond
+        for (place, interval) in own.enumerated() {
+            let hasQueue = Double(interval.waiting) > waitingMax
+            guard hasQueue || interval.due > 0 else { continue }
             let following = own[place...].prefix { $0.fromSeconds < interval.fromSeconds + Self.calmSeconds }
-            if isCalm(interval), isCalm(Interval(joining: Array(following))) {
+            if !hasQueue, isCalm(interval), isCalm(Interval(joining: Array(following))) {
                 recovery.seconds = slowUntil - start
                 break
             }
@@ -68,7 +77,7 @@ extension LoadCourse {
         let since = last.untilSeconds - share * (last.untilSeconds - first.fromSeconds)
         let tail = phase.filter { $0.untilSeconds > since }
         guard !tail.isEmpty else { return nil }
-        // The median of the intervals' own p90s ignores one stall, and the end of the queue.
+        // Medians over the intervals ignore one stall.
         let timed = tail.filter { $0.due > 0 }
         let least = timed.map { Double($0.latencies.minimum) / 1e9 }
         guard let typical = Sample(least).median, typical <= Self.queuelessFactor * Self.limit(for: fastestSeconds)
@@ -76,16 +85,15 @@ extension LoadCourse {
         return Sample(timed.map(Self.p90)).median
     }
 
-    /// An interval with few operations has none as fast as the fastest of a whole run.
-    private static let queuelessFactor: Double = 5
-
     private static func limit(for seconds: Double) -> Double { max(usualFactor * seconds, seconds + usualSlackSeconds) }
 
     private static func p90(of interval: Interval) -> Double { Double(interval.latencies.value(at: 0.9)) / 1e9 }
 }
 
 extension LoadCourse.Recovery {
-    /// One sentence.
+    /// All the time that was observed, if the servers did not recover.
+    package var secondsAtLeast: Double { seconds ?? observedSeconds }
+
     package var text: String {
         let fall =
             "At \(LoadCourse.text(seconds: atSeconds)) s the rate fell from \(NumberText.rate(fromPerSecond))/s to "

@@ -90,6 +90,7 @@ package struct LoadCourse: Codable, Hashable, Sendable {
     private static let partsOfWindow: Double = 10
     /// A load has fallen behind if more operations wait than become due in this time.
     private static let behindSeconds: Double = 0.1
+    private static let requestsInFlight: Double = 16
 
     package init(phases: [RatePhase], intervals: [Interval], fastestSeconds: Double) {
         (self.phases, self.intervals, self.fastestSeconds) = (phases, intervals, fastestSeconds)
@@ -151,9 +152,15 @@ package struct LoadCourse: Codable, Hashable, Sendable {
         return stretches
     }
 
+    /// So many waiting operations are no queue at any rate. A batch counts with its records.
+    var usualWaiting: Double {
+        let weight = intervals.first { $0.due > 0 }.map { $0.due / max(1, $0.latencies.count) } ?? 1
+        return Self.requestsInFlight * Double(weight)
+    }
+
     /// Judges whether the servers did what was due. A queue may build up in a burst, if it is gone by the end.
-    /// - Parameter inFlight: so many waiting operations are no queue at any rate.
-    package func rateReached(allowing inFlight: Double) -> (isReached: Bool, detail: String) {
+    package func rateReached() -> (isReached: Bool, detail: String) {
+        let inFlight = usualWaiting
         func isBehind(_ part: Interval) -> Bool {
             Double(part.waiting) > inFlight + part.offeredPerSecond * (Self.behindSeconds + 2 * fastestSeconds)
         }

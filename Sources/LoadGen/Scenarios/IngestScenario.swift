@@ -244,14 +244,16 @@ struct TopicLoad: Sendable {
     /// Runs one window on the calling thread.
     /// - Parameter rate: records per second; nil for a closed loop.
     mutating func run(
-        rate: Double? = nil, seconds: Double? = nil, control: LoopControl? = nil,
+        rate: Double? = nil, profile: RateProfile? = nil, seconds: Double? = nil, control: LoopControl? = nil,
         onInterruption: InterruptionRule = .fail, live: LiveCounters
     ) throws(LoadGenError) -> LoopResult {
         var loop = LoopPlan(
             clients: plan.clients, warmupSeconds: plan.warmupSeconds, windowSeconds: seconds ?? plan.windowSeconds)
         trials += 1
         loop.pace = rate.map {
-            Pace(arrivals: .poisson(seed: plan.seed &+ trials), perSecond: $0 / Double(plan.shape.records))
+            Pace(
+                arrivals: .poisson(seed: plan.seed &+ trials), perSecond: $0 / Double(plan.shape.records),
+                profile: profile)
         }
         (loop.giveUpSeconds, loop.control, loop.onInterruption) = (plan.giveUpSeconds, control, onInterruption)
         if plan.client != .grpc { try DescriptorLimit.require(connections: writer.logs.count * (1 + plan.readers)) }

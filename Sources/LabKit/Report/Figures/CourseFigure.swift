@@ -69,7 +69,7 @@ struct CourseFigure {
         _ drawing: inout Drawing
     ) {
         for recovery in course.recoveries {
-            let until = recovery.atSeconds + (recovery.seconds ?? recovery.observedSeconds)
+            let until = recovery.atSeconds + recovery.secondsAtLeast
             drawing.rectangle(
                 "fault", (time.place(recovery.atSeconds), scale.from), (time.place(until), scale.to),
                 title: recovery.text)

@@ -25,6 +25,7 @@ struct WorkloadFile {
         "mix", "distribution", "keys", "value-size", "ttl", "scan-length", "topics", "partitions", "replicas",
         "topic-setting", "record-size", "record-keys", "batch", "compression", "acks", "readers", "slo", "rates",
         "page-cache", "tombstones", "commit-interval", "transaction-records", "aborts", "transactions", "key-size",
+        "speed", "preload", "key-order",
         "compressibility",
     ]
     private static let workloadKey: String = "workload"
@@ -118,12 +119,13 @@ struct WorkloadFile {
                 item.value = pair.name + "=" + item.value
                 items.append(item)
             }
-        case ("threshold", .array(let values)), ("topic-setting", .array(let values)), ("rates", .array(let values)):
+        case ("threshold", .array(let values)), ("topic-setting", .array(let values)), ("rates", .array(let values)),
+            ("rate", .array(let values)):
             for (index, value) in values.enumerated() { items.append(try entry(key, value, at: line("\(index)"))) }
         default: items = [try entry(key, field.value, at: line())]
         }
         guard !items.isEmpty else { throw failure("'\(key)' is empty; give a value or leave it out", at: line()) }
-        if key == "mix" || key == "rates" {
+        if key == "mix" || key == "rates" || key == "rate" {
             items = [Entry(key: key, value: items.map(\.value).joined(separator: ","), line: line())]
         }
         for item in items { try check(item) }

@@ -14,13 +14,15 @@ enum RunFigure: Equatable, Sendable {
     case generatorProcessor
     /// The median time without an acknowledged write around a fault.
     case gap
+    /// The longest time to recover after the rate fell; all the time observed if the servers did not recover.
+    case recovery
     // These measure a memtable in the process of LoadGen.
     case memtablePuts, memtableGets, memtableFree, memtableMemory
 
     var quantity: Quantity {
         switch self {
         case .rate, .memtablePuts, .memtableGets: .rate
-        case .p50, .p99, .p999, .meanLatency, .latency, .stage, .gap, .memtableFree: .latency
+        case .p50, .p99, .p999, .meanLatency, .latency, .stage, .gap, .recovery, .memtableFree: .latency
         case .processor, .userTime, .kernelTime, .generatorProcessor: .cost
         case .contextSwitches, .pageFaults, .systemCalls, .syncs, .diskFlushes: .count
         case .diskBytes, .networkBytes: .bytes
@@ -59,6 +61,9 @@ enum RunFigure: Equatable, Sendable {
         case .peakMemory: return mebibytes(cost?.memory?.peakResidentBytes)
         case .anonymousMemory: return mebibytes(cost?.memory?.anonymousBytes)
         case .gap: return report.failover.flatMap { Sample($0.trials.map { $0.gapSeconds * 1000 }).median }
+        case .recovery:
+            // A run can't tell a shorter time from none, and a ratio needs one above zero.
+            return report.scenarios.first?.course?.slowestRecovery.map { max(10, 1000 * $0.secondsAtLeast) }
         case .memtablePuts: return scenario("skiplist_hash_put_random")?.operationsPerSecond
         case .memtableGets: return scenario("skiplist_hash_get_random")?.operationsPerSecond
         case .memtableFree: return scenario("skiplist_free")?.service.map { $0.mean * 1000 }

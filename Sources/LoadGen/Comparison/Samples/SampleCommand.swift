@@ -83,9 +83,11 @@ struct SampleCommand {
     /// Runs a workload. It returns the report of a failed run too, because that may tell of lost data.
     func runWorkload(folder: String, seed: UInt64) throws(LoadGenError) -> RunReport {
         let loadSeconds = ["duration", "warmup"].compactMap(options.value).compactMap { try? TypedOption.seconds($0) }
+        // Phases and traces bring their own duration.
+        let ownSeconds = options.value(of: "duration") == nil ? RateProfile.secondsMax : 0
         let output = try ChildRun.together(
             side.executable, [(arguments(folder: folder, seed: seed), folder + ".log")],
-            secondsMax: Self.preparationSecondsMax + 2 * loadSeconds.reduce(0, +),
+            secondsMax: Self.preparationSecondsMax + 2 * loadSeconds.reduce(ownSeconds, +),
             accepting: Set(Self.reportingStatuses.map(\.rawValue)))[0]
         guard let report = try? StoredRun.read(readsBack ? StoredRun.only(in: folder) : folder + "/run.json") else {
             throw .failed("\(side.name) gave no result: \(output.split(separator: "\n").last ?? "no output")")

@@ -51,6 +51,7 @@ struct Sampler {
         if isPaced { figures.swapAt(0, 1) }
         switch subject {
         case .failover: (figures, lengths) = ([("", .gap)], [.trials(size.trials)])
+        case .run(.replay): lengths = []
         case .run(.transact): figures += [(" p50", .p50), (" generator CPU", .generatorProcessor)]
         case .run(.skiplist):
             figures = [
@@ -64,14 +65,18 @@ struct Sampler {
             let detail = figure.1 == .processor && !countsCosts ? RowDetail() : nil
             return ComparedRow(name + figure.suffix, of: figure.1, isPrimary: place == 0, detail: detail)
         }
-        let rows = usual + more
+        let rates = sides.compactMap { (options + $0.options).value(of: "rate") }
+        let recovery = rates.contains(where: RateProfile.isMeant) ? ComparedRow(name + " recovery", of: .recovery) : nil
+        let rows = usual + [recovery].compactMap(\.self) + more
         // A debug build must not rebuild itself here. Its check release_build voids the comparison.
         let flags: [RunOption] = size.isQuick ? [.debugOk, .quick] : [.debugOk]
         // Only reading back shows that transactions were atomic.
         let readsBack = readsBack || subject == .run(.transact)
         let commands = sides.map { side in
             let given = options + side.values(of: compared.filter { side.changed[$0] != nil }) + side.options
-            let defaults = lengths.filter { given.value(of: $0.name) == nil }
+            // Phases with times bring their own duration.
+            let hasPhases = given.value(of: "rate")?.contains(":") == true
+            let defaults = lengths.filter { given.value(of: $0.name) == nil && !(hasPhases && $0.name == "duration") }
             return SampleCommand(side: side, subject: subject, options: defaults + given + flags, readsBack: readsBack)
         }
         return measurement(name, rows, commands) { side, folder, seed throws(LoadGenError) in
@@ -100,7 +105,10 @@ struct Sampler {
                 throw .usage("--profile compares sides under one load: leave it or --vary out")
             }
         }
-        let hasRate = sides.contains { (options + $0.options).value(of: "rate") != nil }
+        let hasRate =
+            sides.contains { (options + $0.options).value(of: "rate") != nil }
+            || known == .replay
+                && sides.contains { (options + $0.options).value(of: "speed").map(TypedValue.word) != "max" }
         var details = known == .skiplist || subject == .failover ? [] : Self.details(of: known, name: name)
         if point != nil { details.removeAll { $0.figure != .p50 && $0.figure != .residentMemory } }
         var measurement = workload(

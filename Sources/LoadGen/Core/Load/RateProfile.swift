@@ -30,7 +30,7 @@ package struct RateProfile: Hashable, Sendable {
         }
         var phases = duration == nil ? given : []
         var left = duration ?? 0
-        while left >= Self.phaseSecondsMin / 2, !given.isEmpty, phases.count <= Self.phasesMax {
+        while left >= Self.phaseSecondsMin, !given.isEmpty, phases.count <= Self.phasesMax {
             var phase = given[phases.count % given.count]
             if left < phase.seconds {
                 phase.toPerSecond += (phase.fromPerSecond - phase.toPerSecond) * (1 - left / phase.seconds)

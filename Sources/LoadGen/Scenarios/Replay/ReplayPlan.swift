@@ -26,6 +26,26 @@ struct ReplayOptions: ParsableArguments {
         help: "For replay: off lets operations on one key overlap and overtake each other (default: on).",
         transform: TypedValue.word)
     var keyOrder: String?
+
+    /// The options of other workloads on keys that a trace replaces, or that need several generators.
+    static let replacedNames: Set<String> = [
+        "mix", "distribution", "keys", "key-size", "ttl", "scan-length", "data-set", "page-cache", "workers", "meet",
+    ]
+
+    var given: [(name: String, isGiven: Bool)] {
+        [("trace", trace != nil), ("speed", speed != nil), ("preload", preload != nil), ("key-order", keyOrder != nil)]
+    }
+
+    /// Gives `plan` its trace, and `suite` the trace's length.
+    func describe(_ plan: inout WorkloadPlan, _ suite: inout SuitePlan, _ options: LabOptions, warmup: Double?)
+        throws(LoadGenError)
+    {
+        suite.warmupSeconds = warmup ?? 0
+        let replay = try ReplayPlan(
+            self, duration: options.duration, warmupSeconds: suite.warmupSeconds, isOnlyChecked: options.checkOnly)
+        (plan.replay, plan.mix, plan.keys) = (replay, replay.mix, UInt32(clamping: replay.preloadedKeys))
+        if replay.speed != nil { suite.writeSeconds = replay.windowSeconds(after: suite.warmupSeconds) }
+    }
 }
 
 struct ReplayPlan: Hashable, Sendable {
@@ -85,7 +105,11 @@ struct ReplayPlan: Hashable, Sendable {
 
     var mix: KeyValueMix {
         let all = Double(survey.counts.reduce(0, +))
-        func percent(_ kind: OperationKind) -> Double { 100 * Double(survey.counts[kind.rawValue]) / all }
+        func percent(_ kind: OperationKind) -> Double {
+            let exact = 100 * Double(survey.counts[kind.rawValue]) / all
+            // A rare kind must not become none.
+            return (1...99).contains(exact) ? (exact * 10).rounded() / 10 : exact
+        }
         return KeyValueMix(read: percent(.read), update: percent(.update), delete: percent(.delete))
     }
 

@@ -84,7 +84,8 @@ final class TraceReader {
                 return nil
             }
         }
-        guard first != UInt8(ascii: "#") else { return nil }
+        // A spreadsheet's #N/A is no comment, and neither is a key that begins with that sign.
+        guard !line.starts(with: "# ".utf8), !line.elementsEqual("#".utf8) else { return nil }
         return findings.format == .monitor ? try MonitorLine.command(line) : try table?.command(line)
     }
 

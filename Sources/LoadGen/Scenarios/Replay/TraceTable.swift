@@ -135,7 +135,7 @@ struct TraceTable {
         let text = String(decoding: field, as: UTF8.self)
         if let number = Double(text) {
             // Programs write small times as 1e-05. A spreadsheet's 1.7E+09 has lost its digits.
-            if (0..<1).contains(number) { return UInt64(number * Double(unit)) }
+            if (0..<1e6).contains(number) { return UInt64((number * Double(unit)).rounded()) }
         } else if field.dropFirst().contains(UInt8(ascii: "-")) || field.contains(UInt8(ascii: "/")) {
             let milliseconds = try TypedValue.timestamp(text)
             if milliseconds < Int64.max / 1_000_000 { return UInt64(milliseconds) * 1_000_000 }

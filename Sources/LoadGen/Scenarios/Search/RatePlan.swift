@@ -37,6 +37,9 @@ package struct RateOptions: ParsableArguments {
         _ suite: inout SuitePlan, _ workload: WorkloadOptions, _ options: LabOptions, rates: String? = nil
     ) throws(LoadGenError) {
         let name = workload.workload.row
+        guard workload.workload != .replay else {
+            throw .usage("a trace has its own rate; try faster ones with \(ProgramName.loadGen) run replay --speed")
+        }
         guard workload.workload.takesRate else {
             throw .usage(
                 "\(name) runs as fast as it can and has no rate to vary; measure it with "

@@ -16,7 +16,7 @@ package struct RateTrial: Sendable {
 
     /// Backlog growth is ignored up to this fraction of the due operations, or up to `growthMin` operations.
     private static let growthShareMax = 0.01
-    static let growthMin = 16.0
+    private static let growthMin = 16.0
     /// The fraction of due operations that must complete. Arrivals are random, so the nominal rate is not the base.
     private static let achievedShareMin = 0.95
 

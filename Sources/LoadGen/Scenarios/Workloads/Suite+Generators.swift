@@ -90,7 +90,8 @@ extension Suite {
         line += ["--endpoints", target.grpcEndpoints.joined(separator: ","), "--results", results]
         line += ["--seed", "\(plan.seed &+ UInt64(number))", "--meet", "\(codec.tagText)/\(generators)"]
         line += ClusterAccess.current.arguments
-        if let rate = workload.rate { line += ["--rate", "\(rate / Double(generators))"] }
+        let share = workload.rateProfile?.scaled(by: 1 / Double(generators)).argument
+        if let rate = workload.rate { line += ["--rate", share ?? "\(rate / Double(generators))"] }
         return RunEnvironment.isDebugBuild ? line + ["--debug-ok"] : line
     }
 }

@@ -11,19 +11,21 @@ enum PreparedLoad {
     case keys(KeyValuePlan, [MixedClients], title: String)
     case topics(TopicLoad)
 
-    /// - Parameter rate: nil for a closed loop.
+    /// - Parameter rate: nil for a closed loop; the mean of a `profile`.
     mutating func run(
-        rate: Double?, seconds: Double, onInterruption: InterruptionRule = .fail, live: LiveCounters
+        rate: Double?, profile: RateProfile? = nil, seconds: Double, onInterruption: InterruptionRule = .fail,
+        live: LiveCounters
     ) throws(LoadGenError) -> LoopResult {
         switch self {
         case .keys(var plan, var clients, let title):
             (plan.rate, plan.windowSeconds, plan.seed) = (rate, seconds, plan.seed &+ 1)
-            plan.onInterruption = onInterruption
+            (plan.profile, plan.onInterruption) = (profile, onInterruption)
             defer { self = .keys(plan, clients, title: title) }
             return try plan.run(&clients, live: live)
         case .topics(var load):
             defer { self = .topics(load) }
-            return try load.run(rate: rate, seconds: seconds, onInterruption: onInterruption, live: live)
+            return try load.run(
+                rate: rate, profile: profile, seconds: seconds, onInterruption: onInterruption, live: live)
         }
     }
 
@@ -66,18 +68,24 @@ extension Suite {
     /// Measures the workload of a plan.
     func measure(_ workload: WorkloadPlan) throws(LoadGenError) {
         if workload.generators > 1 { return try measure(workload, by: workload.generators) }
+        if let trace = workload.replay { return try replay(trace, of: workload) }
         if workload.workload.reads { return try readTopic(workload) }
         if let transactions = workload.transactions { return try transact(transactions, of: workload) }
         var load = try prepare(workload, seconds: plan.warmupSeconds + plan.writeSeconds)
         let eviction = try evictPages(for: workload)
         defer { eviction?.stop() }
         try meetOthers()
-        let note = workload.rate.map { "\(NumberText.rate($0))/s" } ?? "closed loop"
+        let note = workload.rateProfile?.text ?? workload.rate.map { "\(NumberText.rate($0))/s" } ?? "closed loop"
         try measureUndisturbed { () throws(LoadGenError) in
             let live = begin(workload, note, loop: workload.rate == nil ? .closed : .open)
             let result = try load.run(
-                rate: workload.rate, seconds: plan.writeSeconds, onInterruption: .endWindow, live: live)
-            let rows = load.rows(result, named: workload.workload.row, of: workload, rate: workload.rate)
+                rate: workload.rate, profile: workload.rateProfile, seconds: plan.writeSeconds,
+                onInterruption: .endWindow, live: live)
+            var rows = load.rows(result, named: workload.workload.row, of: workload, rate: workload.rate)
+            if let profile = workload.rateProfile {
+                rows[0].course = result.all.course?.course(of: profile.phases)
+                rows[0].title += "; \(profile.text)"
+            }
             let mix = workload.workload.mix == nil ? nil : workload.mix
             meter.add(rows[0], result, writeSeconds: workload.readers == 0 ? result.writeSeconds(of: mix) : nil)
             record.add(rows: rows.dropFirst())
@@ -86,7 +94,7 @@ extension Suite {
         finish(load, of: workload)
     }
 
-    private func begin(_ workload: WorkloadPlan, _ note: String, loop: ScenarioResult.Loop = .closed) -> LiveCounters {
+    func begin(_ workload: WorkloadPlan, _ note: String, loop: ScenarioResult.Loop = .closed) -> LiveCounters {
         // Reading a topic has no warm-up.
         if workload.isProfiled {
             meter.profile(
@@ -230,7 +238,10 @@ extension Suite {
     /// New keys that each thread may write.
     static func insertCapacity(_ workload: WorkloadPlan, seconds: Double, threads: Int) -> UInt32 {
         guard workload.mix.insert > 0 else { return 0 }
-        let perSecond = (workload.rate ?? operationsPerSecondMax) * workload.mix.insert / 100
+        // The warm-up of a changing rate may be faster than its mean.
+        let perSecond =
+            max(workload.rate ?? operationsPerSecondMax, workload.rateProfile?.firstPerSecond ?? 0)
+            * workload.mix.insert / 100
         let due = perSecond * seconds / Double(threads)
         let capacityMax = Double(KeyValueCodec.firstOfferedKey - workload.keys) / Double(threads)
         return UInt32(min(due * (1 + spareKeys.share) + spareKeys.count, capacityMax))

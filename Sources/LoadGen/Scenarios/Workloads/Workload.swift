@@ -17,17 +17,18 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
     case keyWrite = "kv_write"
     case keyRead = "kv_read"
     case keysE = "kv-e"
+    case replay
     case ingest, skiplist, compact, transact, append, command
 
     /// Each workload once, under the name that help and documents use.
     package static let listed: [Workload] = [
         .produce, .ingest, .compact, .transact, .consume, .backlog, .deliver, .fanout, .keyWrite, .keyRead, .keysA,
-        .keysB, .keysC, .keysD, .keysE, .keysF, .skiplist, .append, .command,
+        .keysB, .keysC, .keysD, .keysE, .keysF, .replay, .skiplist, .append, .command,
     ]
     /// What `suite full` runs, under the names of its results. `suite main` has ingest and the skip list, scans
     /// need servers with history, compact waits for the cleaning, and transact needs servers with transactions.
     package static let distinct: [Workload] = allCases.filter {
-        ![.deliver, .keyWrite, .keyRead, .keysE, .ingest, .skiplist, .compact, .transact].contains($0)
+        ![.deliver, .keyWrite, .keyRead, .keysE, .ingest, .skiplist, .compact, .transact, .replay].contains($0)
             && !$0.isSingleRequests
     }
 
@@ -46,7 +47,8 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
         switch self {
         case .produce, .ingest, .compact, .transact, .consume, .e2e, .deliver, .backlog, .fanout, .skiplist: nil
         case .append, .command: nil
-        case .keysA: KeyValueMix(read: 50, update: 50)
+        // A replay's own mix is that of its trace.
+        case .keysA, .replay: KeyValueMix(read: 50, update: 50)
         case .keysB: KeyValueMix(read: 95, update: 5)
         case .keysC, .get, .keyRead: KeyValueMix(read: 100)
         case .keysD: KeyValueMix(read: 95, insert: 5)
@@ -69,7 +71,7 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
     package var needsRate: Bool { self == .e2e || self == .deliver || self == .fanout }
     /// Whether a topic is filled first and then read as fast as it comes.
     package var reads: Bool { self == .consume || self == .backlog }
-    package var takesRate: Bool { !reads && self != .skiplist && self != .transact && !isSingleRequests }
+    package var takesRate: Bool { !reads && ![.skiplist, .transact, .replay].contains(self) && !isSingleRequests }
     var isAboutTopics: Bool { mix == nil && self != .skiplist && !isSingleRequests }
     /// Whether its clients repeat one kind of request, whose data is not read back.
     var isSingleRequests: Bool { self == .append || self == .command }
@@ -91,6 +93,7 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
         case .skiplist: "random puts and gets on the server's memtable, in this process"
         case .append: "single records to one log: a partition, a Redis stream or a NATS subject"
         case .command: "your own command of Redis's protocol, with random keys"
+        case .replay: "the reads, writes and deletions of a --trace, at its own or another --speed"
         default: (mix?.text ?? "") + "; keys: " + distribution.text
         }
     }

@@ -18,7 +18,8 @@ package struct WorkloadOptions: ParsableArguments {
     @Option(
         help: """
             Operations due per second: an open loop with Poisson arrivals, whose latencies count from the due moment \
-            (default: as fast as --clients get their answers; deliver and fanout: 10k).
+            (default: as fast as --clients get their answers; deliver and fanout: 10k). For run also a ramp, \
+            1k..20k:30s, or steps and bursts, 1k:5s,20k:1s,1k:10s.
             """)
     package var rate: String?
 
@@ -132,6 +133,8 @@ package struct WorkloadOptions: ParsableArguments {
 
     @OptionGroup var requests: RequestOptions
 
+    @OptionGroup var replay: ReplayOptions
+
     @Option(help: "Processes that load the cluster together, each with --clients clients; --rate is that of all.")
     var workers = 1
 
@@ -194,7 +197,7 @@ package struct WorkloadOptions: ParsableArguments {
         suite.warmupSeconds = warmup ?? suite.warmupSeconds
         var plan = WorkloadPlan(workload: workload, wireProtocol: wireProtocol)
         (plan.isDryRun, plan.isProfiled, plan.hasDataSet) = (dryRun, profile, dataSet != nil)
-        if let rate { plan.rate = try RateOptions.rate(rate, of: "rate") }
+        try describeRate(&plan, &suite, options, variesRate: variesRate)
         if workload.needsRate { plan.rate = plan.rate ?? WorkloadPlan.rateUsual }
         plan.payload = try content.payload()
         if workload.mix != nil, options.valueSize == nil {
@@ -202,6 +205,7 @@ package struct WorkloadOptions: ParsableArguments {
             suite.valueBytes = try plan.payload?.wholeSize(within: sizes, else: "value-size") ?? suite.valueBytes
         }
         if workload.mix != nil { try describeKeys(&plan, suite, options) }
+        if workload == .replay { try replay.describe(&plan, &suite, options, warmup: warmup) }
         if workload.isAboutTopics { try describeTopics(&plan, suite, options) }
         if workload.isSingleRequests {
             try requests.describe(&plan, suite, options, keys: keys, recordSize: recordSize, connections: connections)
@@ -226,6 +230,16 @@ package struct WorkloadOptions: ParsableArguments {
         }
         suite.workload = plan
         if let dataSet { suite.dataSet = try suite.dataSet(in: dataSet, for: plan, options) }
+    }
+
+    private func describeRate(
+        _ plan: inout WorkloadPlan, _ suite: inout SuitePlan, _ options: LabOptions, variesRate: Bool
+    ) throws(LoadGenError) {
+        guard let rate else { return }
+        guard RateProfile.isMeant(by: rate) else { return plan.rate = try RateOptions.rate(rate, of: "rate") }
+        guard !variesRate else { throw .usage("a --rate that changes is for run; search and sweep choose their rates") }
+        let changing = try RateProfile(parsing: rate, duration: options.duration, usualSeconds: suite.writeSeconds)
+        (plan.rate, plan.rateProfile, suite.writeSeconds) = (changing.meanPerSecond, changing, changing.seconds)
     }
 
     private func describePageCache(_ plan: inout WorkloadPlan, _ suite: inout SuitePlan, _ options: LabOptions)
@@ -412,7 +426,7 @@ package struct WorkloadOptions: ParsableArguments {
         let (hasKeys, hasTopics) = (workload.mix != nil, workload.isAboutTopics)
         let (hasServers, isSingle) = (workload != .skiplist, workload.isSingleRequests)
         let isShared = hasServers && !variesRate && !isSingle
-        return [
+        let uses: [(name: String, isGiven: Bool, isOfUse: Bool)] = [
             ("mix", mix != nil, hasKeys), ("distribution", distribution != nil, hasKeys),
             ("keys", keys != nil, hasKeys || workload == .command), ("key-size", keySize != nil, hasKeys),
             ("connections", connections != nil, hasKeys || workload == .backlog || isSingle),
@@ -446,6 +460,9 @@ package struct WorkloadOptions: ParsableArguments {
             ("page-cache", pageCache == "cold", hasKeys || workload.reads),
             ("trials", options.trials != nil, false), ("no-failover", options.noFailover, false),
         ]
+        let replaced = workload == .replay ? ReplayOptions.replacedNames : []
+        return uses.map { ($0.name, $0.isGiven, $0.isOfUse && !replaced.contains($0.name)) }
+            + replay.given.map { ($0.name, $0.isGiven, workload == .replay) }
     }
 
     /// The names of the options that a workload has no use for.

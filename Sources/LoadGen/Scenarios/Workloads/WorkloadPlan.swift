@@ -23,6 +23,10 @@ package struct WorkloadPlan: Hashable, Sendable {
     package var wireProtocol: WireProtocol?
     /// Operations due per second; nil for a closed loop.
     package var rate: Double?
+    /// Set if the rate changes; `rate` is then its mean.
+    var rateProfile: RateProfile?
+    /// Set for `replay`.
+    var replay: ReplayPlan?
     var thresholds: [Threshold] = []
     var giveUpSeconds: Double = LoopPlan.giveUpSecondsUsual
     /// Processes that load the cluster together.
@@ -84,7 +88,7 @@ package struct WorkloadPlan: Hashable, Sendable {
     static let rateUsual = 10_000.0
 
     /// Whether the initial keys are written before the measured step.
-    var isPreloaded: Bool { mix.needsKeys || hasDataSet }
+    var isPreloaded: Bool { replay.map { $0.preloadedKeys > 0 } ?? (mix.needsKeys || hasDataSet) }
 
     /// Whether a step comes before the measured one, which writes keys or fills topics.
     var prepares: Bool { workload.reads || isPreloaded }
@@ -169,7 +173,10 @@ package struct WorkloadPlan: Hashable, Sendable {
                 ("aborts", transactions.isTransactional ? "\(transactions.abortPercent)" : nil),
             ]
         }
-        if workload.mix != nil {
+        if let replay {
+            values += replay.values + [("value-size", size(suite.valueSizes)), ("clients", "\(suite.clients)")]
+            values.append(("connections", connections.map(String.init)))
+        } else if workload.mix != nil {
             let shares = mix.shares.filter { $0.percent > 0 }
                 .map { "\($0.kind)=\(KeyValueMix.text(percent: $0.percent))" }
             values += [
@@ -202,10 +209,11 @@ package struct WorkloadPlan: Hashable, Sendable {
         let limits = thresholds.map { "\"\($0.kind.map { "\($0):" } ?? "")\($0.objective)\"" }
         values += [
             ("page-cache", pageCache == .cold ? pageCache.rawValue : nil),
-            ("rate", rate.map { $0 == $0.rounded() ? "\(Int($0))" : "\($0)" }), ("duration", "\(suite.writeSeconds)s"),
+            ("rate", rateProfile?.argument ?? rate.map { $0 == $0.rounded() ? "\(Int($0))" : "\($0)" }),
+            ("duration", rateProfile == nil && replay == nil ? "\(suite.writeSeconds)s" : nil),
             ("warmup", workload == .skiplist ? nil : "\(suite.warmupSeconds)s"),
             ("threshold", limits.isEmpty ? nil : "[\(limits.joined(separator: ", "))]"),
         ]
-        return values.compactMap { name, value in value.map { "\(name): \($0)\n" } }.joined()
+        return values.compactMap { name, value in value.map { "\(name): \($0)\n" } }.joined() + (replay?.remarks ?? "")
     }
 }
