@@ -35,6 +35,8 @@ def parts(programs: str) -> dict[str, list[Job]]:
         "growth": [Job("growth", Lane.ALONE, f"Scripts/growth {folder}")],
         # It compares the latencies of two runs.
         "memory": [check("memory", programs, "", lane=Lane.ALONE)],
+        # It compares the times of arrivals with their plan.
+        "traffic": [Job("check-traffic", Lane.ALONE, f"Tests/Scripts/check-traffic {folder}/LoadGen", minutes_max=60)],
         "kafka": checks("kafka"),
         "applications": checks("applications", places=2),
         "transactions": checks("exactly-once"),
