@@ -46,7 +46,7 @@ struct TraceFile {
         "0,set,a,10,60\n0.25,get,a\n1.5,del,\"b,c\"",
         "\u{feff}Time,Op,Key,Size,TTL\r\n0,SET,a,10,60\r\n0.25,GET,a,,\r\n\r\n1.5,DELETE,\"b,c\",,\r\n,,,,\r\n",
         "sep=;\nMy trace\nkey;ttl;value size;command;timestamp\na;60;10;put;7,00\na;;;read;7,25\nb,c;;;remove;8,5\n",
-        "# recorded today\rtime_ms\top\tkey\tbytes\tttl\r0\tset\ta\t10.0\t60\r250\tget\ta\r# later\r1.5E+03\tdel\tb,c\r",
+        "# today\rtime_ms\top\tkey\tbytes\tttl\r0\tset\ta\t10.0\t60\r250\tget\ta\r# later\r1.5E+03\tdel\tb,c\r",
         "ts, op, key, value, ttl\n1700000000000, set, a, 0123456789, 60\n1700000000250, get, a\n"
             + "ts, op, key, value, ttl\n1700000001500, del, \"b,c\", , -1\n",
         "time,op,key,size,ttl\n2026-01-31T12:00:00Z,set,a,10,60\n2026-01-31T12:00:00.250Z,get,a\n"
