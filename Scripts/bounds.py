@@ -75,7 +75,7 @@ class Bounds:
             report = json.load(output)
         require_correct(report)
         if not report["scenarios"]:
-            raise RuntimeError("the load was over before its window began")
+            raise RuntimeError("what the load should run beside was over before LoadGen had started; give it more work")
         return dict(report["scenarios"][0])
 
     def compare(self, base: Sampler, sides: Mapping[str, Sampler], figures: Sequence[str] = RATE_AND_COST,
