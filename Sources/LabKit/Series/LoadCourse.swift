@@ -177,7 +177,7 @@ package struct LoadCourse: Codable, Hashable, Sendable {
             )
         }
         guard let worst = parts.filter(isBehind).max(by: { $0.waiting < $1.waiting }) else {
-            return (true, "what was due was done, and no queue grew")
+            return (true, "what was due was done, and no queue was left")
         }
         return (
             true,
