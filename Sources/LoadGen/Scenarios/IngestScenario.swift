@@ -231,6 +231,9 @@ struct TopicLoad: Sendable {
     private var writer: BatchWriter
     private var trials: UInt64 = 0
 
+    /// Up to so many partitions, each producer looks for its own leader.
+    private static let lookupsMax: Int = 100
+
     /// Creates the topics.
     init(_ plan: IngestPlan) throws(LoadGenError) {
         self.plan = plan
@@ -259,11 +262,13 @@ struct TopicLoad: Sendable {
         if plan.client != .grpc { try DescriptorLimit.require(connections: writer.logs.count * (1 + plan.readers)) }
         writer.prepare(for: loop)
         let client = try plan.connect(timeoutSeconds: plan.giveUpSeconds)
-        let wire = TopicWire(writer.logs, by: client, acks: plan.acks, readers: plan.readers)
-        defer {
-            wire.close()
-            try? Blocking.run { await client.close() }
+        defer { try? Blocking.run { await client.close() } }
+        // One answer tells the client all leaders. Thousands of producers and readers that each ask would stall it.
+        if writer.logs.count > Self.lookupsMax, let strata = client as? StrataClient {
+            _ = try Blocking.run { [topics = plan.topics] in try await strata.topics(topics) }
         }
+        let wire = TopicWire(writer.logs, by: client, acks: plan.acks, readers: plan.readers)
+        defer { wire.close() }
         return try LoadLoop.run(loop, &writer, over: wire, live: live)
     }
 
