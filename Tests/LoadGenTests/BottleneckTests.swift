@@ -39,12 +39,14 @@ import Testing
         return node
     }
 
-    private func judged(_ nodes: [Node], generator: Double = 0.2, clients: Int = 64, kept: Bool = false) -> Bottleneck {
+    private func judged(_ nodes: [Node], generator: Double = 0.2, clients: Int = 64, pace: Bottleneck.Pace = .clients)
+        -> Bottleneck
+    {
         let (uses, write) = NodeLoad.cluster(
             nodes.compactMap { NodeLoad(from: $0.page(5), to: $0.page(7), seconds: 2) })
         return Bottleneck(
             uses: [.init(.generator, busy: generator, running: generator)] + uses, logWriteSeconds: write,
-            clients: clients, keptRate: kept)
+            clients: clients, pace: pace)
     }
 
     @Test func aSaturatedThreadIsNamedAlsoOnABusyMachine() {
@@ -75,7 +77,8 @@ import Testing
 
     @Test func throttlingAndAGivenRateAreNamed() {
         #expect(judged([node { $0.held = 0.6 }]).limit == .compaction)
-        #expect(judged([node { $0.log = 0.98 }], kept: true).limit == .rate)
+        #expect(judged([node { $0.log = 0.98 }], pace: .kept).limit == .rate)
+        #expect(judged([node()], pace: .missed).finding.hasPrefix("Nothing was saturated"))
     }
 
     @Test func withoutTheServersCountersOnlyLoadGenIsJudged() {

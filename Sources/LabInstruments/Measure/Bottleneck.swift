@@ -39,7 +39,17 @@ package struct Bottleneck: Codable, Hashable, Sendable {
         }
     }
 
-    /// Nil if the servers report too little, and LoadGen was not saturated.
+    /// What held the load's operations back in LoadGen.
+    package enum Pace: Sendable {
+        /// They waited for a client, as they always do in a closed loop.
+        case clients
+        /// An open loop reached its rate.
+        case kept
+        /// An open loop missed its rate or its objective, although it had clients to spare.
+        case missed
+    }
+
+    /// Nil if nothing that is known explains the rate.
     package var limit: Resource?
     package var uses: [Use]
     /// The mean time of one write of the log with its sync, on the node that stands for the disk.
@@ -55,10 +65,10 @@ package struct Bottleneck: Codable, Hashable, Sendable {
     private static let slowSyncSeconds: Double = 0.001
     private static let queueingClients: Int = 8
 
-    /// - Parameter keptRate: whether the load had a fixed rate and reached it.
-    package init(uses: [Use], logWriteSeconds: Double?, clients: Int, keptRate: Bool) {
+    package init(uses: [Use], logWriteSeconds: Double?, clients: Int, pace: Pace) {
         (self.uses, self.logWriteSeconds) = (uses, logWriteSeconds)
-        limit = keptRate ? .rate : saturated(clients: clients) ?? (busy(.loop) == nil ? nil : .clients)
+        let lacksClients = pace == .clients && busy(.loop) != nil
+        limit = pace == .kept ? .rate : saturated(clients: clients) ?? (lacksClients ? .clients : nil)
     }
 
     package func busy(_ resource: Resource) -> Double? { uses.first { $0.resource == resource }?.busy }
@@ -99,7 +109,8 @@ extension Bottleneck {
             "The number of clients is the limit: nothing here was saturated. Raise --clients. "
                 + "If that does not help, look at the network and at reads from disk."
         case .rate: "The given rate is the limit, and it was reached."
-        case nil: "LoadGen is not the limit. The servers don't report how busy they are."
+        case nil where busy(.loop) == nil: "LoadGen was not saturated. The servers don't report how busy they are."
+        case nil: "Nothing was saturated on average. Look for stalls in the chart over time."
         }
     }
 

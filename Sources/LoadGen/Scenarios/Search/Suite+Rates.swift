@@ -34,7 +34,9 @@ extension Suite {
             clientChecks[rate] = result.clientCheck(rate: rate)
             let row = "\(name)_\(rates.isSearch ? "sustained" : "knee")"
             rows[rate] = load.rows(result, named: row, of: workload, rate: rate)
-            bottlenecks[rate] = rows[rate]?.first.flatMap { meter.endWindow(clients: $0.clients) }
+            bottlenecks[rate] = rows[rate]?.first.flatMap {
+                meter.endWindow(clients: $0.clients, lacksClients: clientChecks[rate] != nil)
+            }
             record.add(CheckTable.connections(of: name, unconnected: result.unconnected, firstError: result.firstError))
             return RateTrial(offeredPerSecond: rate, result.all)
         }

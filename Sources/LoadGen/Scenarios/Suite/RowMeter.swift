@@ -12,9 +12,6 @@ final class RowMeter {
     private var profiler: Profiler?
     private var written: WrittenKind?
 
-    /// Random arrivals stray from their rate by a few per cent in a short window.
-    private static let keptRateShare: Double = 0.95
-
     init(_ target: Target, record: RunRecord) {
         (self.target, self.record) = (target, record)
         costs = CostMeter { target.counters(processes: record.servers()) }
@@ -36,8 +33,8 @@ final class RowMeter {
     }
 
     /// Ends such a window, and returns what would limit a higher rate.
-    func endWindow(clients: Int) -> Bottleneck? {
-        window.take()?.finish()?.bottleneck(clients: clients, keptRate: false)
+    func endWindow(clients: Int, lacksClients: Bool) -> Bottleneck? {
+        window.take()?.finish()?.bottleneck(clients: clients, pace: lacksClients ? .clients : .missed)
     }
 
     /// Samples the servers until the next row is added. Without perf or the permission, the run goes on and warns.
@@ -75,12 +72,17 @@ final class RowMeter {
         evidence.row.generatorSecondsPerOperation = costs.generatorSecondsPerOperation
         evidence.row.cost = costs.lap()
         evidence.row.stages = written.flatMap { reading?.stages(of: $0, clientSeconds: writeSeconds) }
-        let keptRate = row.offeredPerSecond.map { row.operationsPerSecond >= Self.keptRateShare * $0 }
-        evidence.row.bottleneck = reading?.bottleneck(clients: row.clients, keptRate: keptRate ?? false)
+        evidence.row.bottleneck = reading?.bottleneck(clients: row.clients, pace: Self.pace(of: given))
         record.add(load: evidence)
         guard let profiler = profiler.take() else { return }
         if let calls = profiler.finishSystemCalls() { record.note(systemCalls: calls) }
         if let profile = profiled(try profiler.finish()) { record.attach(profile, as: \.profile) }
+    }
+
+    private static func pace(of evidence: RowEvidence) -> Bottleneck.Pace {
+        guard evidence.row.loop == .open else { return .clients }
+        if evidence.clients != nil { return .clients }
+        return evidence.pace?.misses.isEmpty ?? true ? .kept : .missed
     }
 
     /// Ends the meters of a load that has failed before it had a row.

@@ -76,7 +76,7 @@ struct WindowReading {
     }
 
     /// Returns nil for a window that was too short.
-    func bottleneck(clients: Int, keptRate: Bool) -> Bottleneck? {
+    func bottleneck(clients: Int, pace: Bottleneck.Pace) -> Bottleneck? {
         guard let generator else { return nil }
         let seconds = MonotonicClock.seconds(from: first.time, to: last.time)
         let nodes = zip(first.pages, last.pages).compactMap {
@@ -85,7 +85,7 @@ struct WindowReading {
         // A node that is left out may have been the limit.
         let (uses, logWriteSeconds) = NodeLoad.cluster(nodes.count == last.pages.count ? nodes : [])
         return Bottleneck(
-            uses: [generator] + uses, logWriteSeconds: logWriteSeconds, clients: clients, keptRate: keptRate)
+            uses: [generator] + uses, logWriteSeconds: logWriteSeconds, clients: clients, pace: pace)
     }
 }
 
