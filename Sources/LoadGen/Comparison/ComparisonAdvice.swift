@@ -57,7 +57,7 @@ struct LoadAdvice {
     }
 
     fileprivate static func tie(_ loads: [AdvisedLoad]) -> String {
-        "No difference that matters was found \(ComparisonText.listed(loads.map { "for " + $0.purpose }))."
+        "No clear choice was found \(ComparisonText.listed(loads.map { "for " + $0.purpose }))."
     }
 
     private var causes: [String] { choice.map { ComparisonCause(of: $0.lead, among: part.rows).clauses } ?? [] }
@@ -68,7 +68,7 @@ struct LoadAdvice {
         switch (part.kind, choice.side, load.name) {
         case (.backends, "uring", "cold reads"), (.backends, "uring", "catch-up"):
             return "it hands many reads to the disk at once, while posix waits for each"
-        case (.allocators, "arena", _):
+        case (.allocators, "arena", "skiplist"):
             return "it takes and frees a memtable's memory in one piece, not entry by entry"
         default: return causes.first
         }
@@ -125,7 +125,7 @@ extension ComparisonReport {
         if advice.count > 1, winners.count == 1, winners[0] != baselineName,
             !sideRows.contains(where: { $0.otherSide == winners[0] && $0.verdict == .worse })
         {
-            sentences.append("For a mix of loads, use \(winners[0]): none was clearly worse with it.")
+            sentences.append("If in doubt, use \(winners[0]): it was not clearly worse under any load.")
         }
         var rest = self
         rest.rows = rows.filter { $0.load == nil }

@@ -36,7 +36,7 @@ struct ComparisonOverview {
             rows = advice.map { each in
                 [each.load.purpose, each.choice?.side ?? "any"] + sides.map { Self.summary(of: $0, in: each) }
             }
-            caption = "Each cell begins with the rate. " + brackets
+            caption = "Each cell first compares the operations per second. " + brackets
             return
         }
         let all = result.sideRows
@@ -54,9 +54,10 @@ struct ComparisonOverview {
     }
 
     private static let questions: [ComparisonKind: String] = [
-        .backends: "How should a server reach its disk (--io): by ordinary system calls (posix), or by io_uring?",
+        .backends: "How should a server reach its disk (--io): by ordinary system calls (posix, the default), "
+            + "or by io_uring?",
         .allocators: "How should the store get the memory of its memtables, which hold the newest writes "
-            + "(--allocator): from an arena, from jemalloc, or from the system's malloc?",
+            + "(--allocator): from an arena (the default), from jemalloc, or from the system's malloc?",
         .engines: "Which engine should the store have (--engine)?",
         .transports: "How should the nodes talk to each other (--transport)?",
         .security: "What do TLS (tls) and TLS with permissions (full) cost?",

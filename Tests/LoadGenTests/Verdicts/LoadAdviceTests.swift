@@ -36,7 +36,7 @@ private func result(_ words: String..., factors: [String: [Double]], blocks: Int
             found.conclusion.hasPrefix(
                 "Use uring for pipelined reads that miss every cache: it is 2.5 times as fast as posix, because it "
                     + "hands many reads to the disk at once, while posix waits for each. Use posix for a consumer "
-                    + "that catches up from the disk: uring is 40 % slower. No difference that matters was found for "))
+                    + "that catches up from the disk: uring is 40 % slower. No clear choice was found for "))
         let advice = Dictionary(uniqueKeysWithValues: found.loadAdvice.map { ($0.load.name, $0.text) })
         let (reads, writes) = (try #require(advice["cold reads"]), try #require(advice["kv_write"]))
         #expect(reads.contains("uring is 2.5× faster (") && reads.contains("is also better in processor time (40 %)."))
@@ -46,18 +46,18 @@ private func result(_ words: String..., factors: [String: [Double]], blocks: Int
     }
 
     @Test(arguments: [
-        (["small entries": [1, 1.5, 2.5]], "Use jemalloc for small values through many flushes:"),
+        (["small entries": [1, 1.5, 2.5]], "Use jemalloc for heavy writes of 32-byte values:"),
         (
             ["small entries": [1, 1.5, 2.5], "small entries peak memory": [1, 1, 3]],
-            "Use arena for small values through many flushes:"
+            "Use arena for heavy writes of 32-byte values:"
         ),
         (
             ["small entries": [1, 1.5, 1], "small entries p99.9": [1, 3, 1]],
-            "Use arena for small values through many flushes, unless “p99.9” matters most:"
+            "Use arena for heavy writes of 32-byte values, unless “p99.9” matters most:"
         ),
         (
             ["small entries peak memory": [1.0, 1, 3]],
-            "Use system for small values through many flushes: jemalloc needs 3.0 times more peak memory."
+            "Use system for heavy writes of 32-byte values: jemalloc needs 3.0 times more peak memory."
         ),
     ])
     func aSideWithoutALossGoesFirst(factors: [String: [Double]], choice: String) throws {

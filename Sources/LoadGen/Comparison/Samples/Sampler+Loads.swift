@@ -42,7 +42,7 @@ extension Sampler {
         let smallStore = RunOption.serverFlags(["--store-memory", "32MiB"])
         return [
             advised(
-                .skiplist, for: "a memtable without a server",
+                .skiplist, for: "a microbenchmark of the memtable",
                 "An arena is one reservation, and is freed at once. The others allocate and free each entry."),
             advised(
                 .keyWrite, for: "durable writes to three nodes", stage: "apply",
@@ -50,11 +50,11 @@ extension Sampler {
                 "The allocator serves only the store, so it can't shorten the time in sockets, syncs and replication."),
             advised(
                 .keyWrite, Self.pipelined + [.keys(2_000_000), .valueBytes(32), smallStore, window],
-                name: "small entries", for: "small values through many flushes", stage: "apply", adding: tails,
+                name: "small entries", for: "heavy writes of 32-byte values", stage: "apply", adding: tails,
                 "Without an arena, each entry is allocated in apply, and freed by itself after its flush."),
             advised(
                 .keyWrite, Self.pipelined + [.valueSizes(32...4096), window], name: "large entries",
-                for: "values of up to 4 KiB through many flushes", stage: "apply", adding: tails,
+                for: "heavy writes of values from 32 bytes to 4 KiB", stage: "apply", adding: tails,
                 "An entry is one allocation whatever its size, while the work of copying and writing it grows."),
         ]
     }
