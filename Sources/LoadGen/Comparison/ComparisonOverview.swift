@@ -24,7 +24,7 @@ struct ComparisonOverview {
         if let curve = result.curve {
             (head, rows) = curve.table(rows: result.rows)
             caption =
-                "The true value lies in the range in brackets. A chart shows that range as a bar, which ends in "
+                "The true value likely lies in the brackets. A chart shows that range as a bar, which ends in "
                 + "an arrow if it goes beyond the axis."
             return
         }

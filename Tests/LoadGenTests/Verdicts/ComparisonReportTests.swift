@@ -127,7 +127,7 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
         ("backends", "Use uring for pipelined reads that miss every cache: it is 2.3 times as fast as posix, because"),
         (
             "allocators",
-            "Use arena for a microbenchmark of the memtable: it is 36 % faster than system in “put”, because"
+            "Use arena for a memtable without a server: it is 36 % faster than system in “put”, because"
         ),
     ])
     func theFirstScreenIsShortAndHasTheAnswer(name: String, answer: String) throws {
