@@ -30,7 +30,8 @@ extension SuitePlan {
         return DataSet(
             in: folder,
             description: "\(workload.keys) keys of \(workload.keyBytes) B in \(threads) ranges with \(spare) spare, "
-                + "values of \(valueSizes.sizeText)\(content), \(nodes) nodes on \(network.rawValue), \(serverArguments), "
+                + "values of \(valueSizes.sizeText)\(content), \(nodes) nodes on \(network.rawValue), "
+                + "\(serverArguments), "
                 + "settings \(DataSet.digest(variables.map { "\($0)=\($1)" }.sorted().joined())), "
                 + "\(server) of \(built?.timeIntervalSince1970 ?? 0)")
     }
