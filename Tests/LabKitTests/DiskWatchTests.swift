@@ -39,6 +39,15 @@ import Testing
         #expect(Writeback.waitingBytes(in: text) == 131_072 && Writeback.waitingBytes(in: "Dirty:") == 0)
     }
 
+    @Test func theWaitForWritebackEndsWithItsTimeOrAnInterruption() {
+        let disk = DispatchSemaphore(value: 0)
+        let interrupted = Writeback.wait(seconds: 600, isInterrupted: { true }, for: { disk.wait() })
+        let late = Writeback.wait(seconds: 0.02, isInterrupted: { false }, for: { disk.wait() })
+        for _ in 0..<2 { disk.signal() }
+        let done = Writeback.wait(seconds: 600, isInterrupted: { false }, for: {})
+        #expect(!interrupted && !late && done)
+    }
+
     @Test func itRecordsWritesAndLeavesNoFile() throws {
         let folder = NSTemporaryDirectory() + "/disk-watch-\(UUID().uuidString)"
         #expect(DiskWatch(folder: folder) == nil)

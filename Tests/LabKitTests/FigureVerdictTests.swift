@@ -62,11 +62,26 @@ private func suite(_ noise: [String: WindowNoise]) -> RunReport {
     }
 
     @Test(arguments: [
-        (WindowNoise(steal: 0.15), true), (WindowNoise(steal: 0.3), false), (WindowNoise(otherLoad: 0.15), false),
-        (WindowNoise(diskStall: 0.015), false),
+        (WindowNoise(steal: 0.09), true), (WindowNoise(steal: 0.15), false), (WindowNoise(otherLoad: 0.15), false),
+        (WindowNoise(diskStall: 0.015), true), (WindowNoise(diskStall: 0.06), false),
     ])
-    func theScatterOfGapsExcusesOnlySomeStolenTime(noise: WindowNoise, isQuotable: Bool) {
+    func aFailoverHasTheUsualLimits(noise: WindowNoise, isQuotable: Bool) {
         #expect(suite(["failover": noise]).verdict(on: "failover").quotable == isQuotable)
+    }
+
+    @Test(arguments: [("kv_write", true), ("chaos", false), ("chaos_ingest", false)])
+    func aShortStallDisturbsAnOpenLoopWithoutFaults(name: String, isDisturbed: Bool) {
+        var row = ReportFixture.report().scenarios[0]
+        (row.scenario, row.loop, row.noise) = (name, .open, WindowNoise(diskStall: 0.015))
+        #expect((MeasuredFigure(row).severest != nil) == isDisturbed)
+    }
+
+    @Test func stallsOfAnUnknownDeviceOnlyWarn() throws {
+        var noise = WindowNoise(diskStall: 0.3)
+        noise.isDeviceUnknown = true
+        let report = suite(["kv_write": try #require(WindowNoise.worst(of: [noise]))])
+        #expect(report.valid && report.verdict(on: "kv_write").warnings == ["steady_disk"])
+        #expect(try JSONReport.decode(JSONReport.encode(report)) == report)
     }
 
     @Test func onlyAWrongFigureIsNotValid() {

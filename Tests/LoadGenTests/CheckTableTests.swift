@@ -19,10 +19,11 @@ private final class ScriptedMachine: NoiseMeter {
 
 private func record(
     _ kind: SuitePlan.Kind, _ workload: Workload? = nil, on machine: ScriptedMachine = ScriptedMachine(),
-    durability: String = "quorum-fsync", fileSystem: String = "ext4"
+    durability: String = "quorum-fsync", fileSystem: String = "ext4", command: [String]? = nil
 ) -> RunRecord {
     var plan = SuitePlan(kind, seed: 1, command: [])
     plan.workload = workload.map { WorkloadPlan(workload: $0, mix: $0.mix ?? KeyValueMix()) }
+    plan.workload?.requests = command.map { .command(words: $0, keys: 1) }
     let environment = RunEnvironment(
         host: "h", kernel: "6", cpu: "c", vcpus: 2, memoryBytes: 1 << 30, hypervisor: "kvm", fileSystem: fileSystem,
         mountOptions: "rw", swift: "6", build: "release", commit: "0", branch: "main", dirty: false)
@@ -86,6 +87,29 @@ extension RunRecord {
         #expect(run.failed.isEmpty)
         run.add(rows: [row("kv_b_update", "update")])
         #expect(run.failed == Self.ofSyncs)
+    }
+
+    @Test(arguments: [("set", true), ("XADD", true), ("EVAL", false)])
+    func aCommandIsJudgedAsAWriteOrNamedAsNotChecked(word: String, isWrite: Bool) {
+        let machine = ScriptedMachine()
+        machine.windows = [WindowNoise(diskStall: 0.3)]
+        let run = record(.run, .command, on: machine, command: [word, "k"])
+        run.measure(row("command", "command"))
+        #expect(run.failed == (isWrite ? Self.ofSyncs : []) && run.report.scenarios[0].noise?.diskStall == 0.3)
+        #expect(Set((run.report.unchecked ?? []).map(\.check)) == (isWrite ? [] : Self.ofSyncs))
+    }
+
+    @Test func aRowWithErrorsIsNeverQuotable() {
+        let run = record(.kubernetes, durability: "none")
+        run.measure(row("load", "update", errors: 1))
+        run.add(rows: [row("load_read", "read", errors: 1), row("lists", "list", errors: 1), row("events", "watch")])
+        #expect(run.failed == ["load_outcomes", "lists_outcomes"])
+        #expect(run.report.figureVerdicts.map(\.reason).map { $0 != nil } == [true, true, true, false])
+    }
+
+    @Test(arguments: [(0.004, 0.001, true), (0.04, 0.2, true), (0.06, 0.2, false)])
+    func aFailoversWritesMayBeLateByAQuarterOfItsGap(lateness: Double, gap: Double, isOnTime: Bool) {
+        #expect(LabScenarios.Suite.isOnTime(latenessSeconds: lateness, gapSeconds: gap) == isOnTime)
     }
 
     @Test func theRowsOfSeveralGeneratorsAreJudgedByThisDisk() throws {
@@ -209,6 +233,49 @@ extension RunRecord {
         #expect(run.report.scenarios.map(\.scenario) == ["refused", "kv_read"] && run.failed == ["refused_outcomes"])
     }
 
+    @Test(arguments: [(0, true, true), (1, true, false), (0, false, false)] as [(UInt64, Bool, Bool)])
+    func aFailoverWithErrorsOrWithoutAVerdictStays(errors: UInt64, isJudged: Bool, isRepeated: Bool) {
+        let machine = ScriptedMachine()
+        machine.windows = [WindowNoise(steal: 0.2)]
+        let run = record(.main, on: machine, durability: "none")
+        let earlier = run.report
+        run.measure(row("failover", "put", errors: errors))
+        run.warn("history_judged", unless: isJudged, detail: "")
+        #expect((run.disturbance(since: earlier) != nil) == isRepeated)
+    }
+
+    @Test(arguments: [(0, 0), (1, 0), (0, 1)] as [(UInt64, UInt64)])
+    func aPointWithFailuresStays(errors: UInt64, unknown: UInt64) {
+        let machine = ScriptedMachine()
+        machine.windows = [WindowNoise(otherLoad: 0.4)]
+        let run = record(.sweep, .keyRead, on: machine)
+        run.attach(RateCurve(workload: "kv_read", objective: ""), as: \.curve)
+        let earlier = run.report
+        var point = RatePoint(row("kv_read", "mixed"))
+        point.counts = OperationCounts(ok: 9, error: errors, unknown: unknown)
+        run.add(point: point)
+        #expect((run.disturbance(since: earlier) == nil) == (errors + unknown > 0))
+    }
+
+    @Test func aLoadThatRemovesKeysIsNotRepeated() {
+        var plan = SuitePlan(.run, seed: 1, command: [])
+        plan.workload = WorkloadPlan(workload: .keyWrite, mix: KeyValueMix(update: 100))
+        var (expiring, deleting) = (plan, plan)
+        expiring.workload?.expirySeconds = 5
+        deleting.workload?.mix.delete = 10
+        #expect([plan, expiring, deleting].map(\.mayRepeatWindows) == [true, false, false])
+    }
+
+    @Test func aShortRunStaysShort() {
+        var plan = SuitePlan(.main, seed: 1, command: [])
+        for (window, patience) in [(2.0, 0.0), (3, 9), (8, 24)] {
+            plan.writeSeconds = window
+            #expect(plan.patienceSeconds == patience)
+        }
+        #expect(RepeatBudget(patienceSeconds: 0).waitSeconds(windowSeconds: 3, repeats: 0, leads: true) == nil)
+        #expect(RepeatBudget(patienceSeconds: 2).waitSeconds(windowSeconds: 5, repeats: 0, leads: true) == 1)
+    }
+
     @Test func aStalledDiskHitsOnlyLoadsThatWaitForIt() {
         let machine = ScriptedMachine()
         machine.windows = [WindowNoise(diskStall: 0.3), WindowNoise(diskStall: 0.3)]
@@ -220,7 +287,7 @@ extension RunRecord {
     }
 
     @Test func repeatsHaveABound() {
-        var budget = RepeatBudget()
+        var budget = RepeatBudget(patienceSeconds: 60)
         #expect(budget.waitSeconds(windowSeconds: 9, repeats: 1, leads: true) == RepeatBudget.waitSecondsMax)
         for (seconds, repeats) in [(9.0, 2), (61, 0), (1, 0)] {
             #expect(budget.waitSeconds(windowSeconds: seconds, repeats: repeats, leads: true) == nil)

@@ -38,6 +38,8 @@ package final class DiskWatch: Sendable {
     static let pauseSeconds: Double = 0.05
 
     private let state: Mutex<State> = Mutex(State())
+    /// False on file systems such as overlayfs and btrfs, whose files name no device with counters.
+    package let knowsDevice: Bool
 
     /// Nil if no file can be made in the folder.
     package init?(folder: String) {
@@ -45,6 +47,7 @@ package final class DiskWatch: Sendable {
         let file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
         guard file >= 0 else { return nil }
         unlink(path)
+        knowsDevice = Self.deviceBytes(at: Self.counterPath(of: file)) != nil
         WorkerThread(name: "disk-probe") { [self] in
             probe(file)
             close(file)

@@ -10,6 +10,8 @@ package struct WindowNoise: Codable, Hashable, Sendable {
     package var slowdown: Double?
     /// Nil if the load does not wait for the disk, or if LoadGen does not probe it.
     package var diskStall: Double?
+    /// True if Linux has no counters for the disk, so that `diskStall` includes stalls from the run's own writes.
+    package var isDeviceUnknown: Bool?
     /// For people: the earlier windows of this figure, which were disturbed and measured again.
     package var discarded: [String]?
 
@@ -28,6 +30,7 @@ package struct WindowNoise: Codable, Hashable, Sendable {
             otherLoad: all.compactMap(\.otherLoad).max(), steal: all.compactMap(\.steal).max(),
             memoryStall: all.compactMap(\.memoryStall).max(), slowdown: all.compactMap(\.slowdown).max(),
             diskStall: all.compactMap(\.diskStall).max())
+        worst.isDeviceUnknown = all.max { $0.diskStall ?? 0 < $1.diskStall ?? 0 }?.isDeviceUnknown
         worst.discarded = all.lazy.compactMap(\.discarded).first
         return worst
     }

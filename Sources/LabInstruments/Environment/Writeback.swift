@@ -12,23 +12,47 @@ package final class Writeback: Sendable {
     /// After this time the measurement begins anyway, and its checks tell whether it was disturbed.
     package static let secondsMax: Double = 15
 
-    /// Waits until the kernel has written what is waiting, if that is much.
-    /// - Parameter announce: gets the waiting bytes first.
-    package static func finish(announce: (Double) -> Void = { _ in }) {
+    private typealias SyncCall = @convention(c) (Int32) -> Int32
+
+    /// Waits until the kernel has written what waits for the file system of `folder`, if much is waiting.
+    /// - Parameters:
+    ///   - seconds: bounds the wait, as ``secondsMax`` does.
+    ///   - announce: gets the waiting bytes first.
+    package static func finish(
+        folder: String, seconds: Double, isInterrupted: () -> Bool, announce: (Double) -> Void = { _ in }
+    ) {
         let text = String(decoding: FileManager.default.contents(atPath: "/proc/meminfo") ?? Data(), as: UTF8.self)
         let bytes = waitingBytes(in: text)
-        guard bytes >= bytesMin else { return }
+        guard bytes >= bytesMin, seconds > 0, !isInterrupted() else { return }
         announce(bytes)
+        wait(seconds: min(seconds, secondsMax), isInterrupted: isInterrupted) { syncFileSystem(of: folder) }
+    }
+
+    /// Runs `work` on a thread of its own, which goes on if the wait ends first.
+    /// - Returns: whether it has ended.
+    @discardableResult
+    static func wait(seconds: Double, isInterrupted: () -> Bool, for work: @escaping @Sendable () -> Void) -> Bool {
         let (task, began) = (Writeback(), MonotonicClock.now())
         WorkerThread(name: "writeback") {
-            sync()
+            work()
             task.isDone.store(true, ordering: .releasing)
         }
-        while !task.isDone.load(ordering: .acquiring),
-            MonotonicClock.seconds(from: began, to: MonotonicClock.now()) < secondsMax
-        {
+        while !task.isDone.load(ordering: .acquiring) {
+            guard !isInterrupted(), MonotonicClock.seconds(from: began, to: MonotonicClock.now()) < seconds else {
+                return false
+            }
             MonotonicClock.sleep(seconds: 0.01)
         }
+        return true
+    }
+
+    /// If this fails, the checks of the machine tell whether the pages have disturbed a window.
+    private static func syncFileSystem(of folder: String) {
+        let file = open(folder, O_RDONLY | O_CLOEXEC)
+        guard file >= 0 else { return }
+        defer { close(file) }
+        // Swift's Glibc lacks this call. The cast is safe, because its type is that of syncfs(2).
+        _ = dlsym(nil, "syncfs").map { unsafeBitCast($0, to: SyncCall.self)(file) }
     }
 
     static func waitingBytes(in meminfo: String) -> Double {

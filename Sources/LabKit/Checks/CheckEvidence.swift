@@ -16,8 +16,10 @@ package struct RowEvidence: Sendable {
     package var purpose: Purpose = .steady
     /// The row of all operations, if `row` has only some of them.
     package var whole: ScenarioResult?
-    /// The durability of the row's operations if they all write; else nil.
+    /// The durability of the row's operations if they all write, or may; else nil.
     package var durability: String?
+    /// Whether the operations are a command that may or may not write.
+    package var isUnknownCommand: Bool = false
     package var firstError: String?
     /// Connections that never opened.
     package var unconnected: Int = 0
@@ -60,6 +62,8 @@ package struct RunEvidence: Sendable {
 package struct SkippedCheck: Codable, Hashable, Sendable {
     package var check: String
     package var reason: String
+
+    package init(check: String, reason: String) { (self.check, self.reason) = (check, reason) }
 }
 
 /// What one rule makes of its evidence.

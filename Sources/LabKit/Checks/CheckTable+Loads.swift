@@ -9,6 +9,7 @@ extension CheckTable {
     /// The generator's lateness distorts a result if it exceeds both this fraction of the p99 and a millisecond.
     private static let lagShareMax: Double = 0.1
     private static let lagSecondsMax: Double = 0.001
+    private static let unknownCommand: String = "LoadGen can't tell whether the command writes"
 
     private static func warning(_ name: String, unless passed: Bool = false, _ detail: String) -> CheckFinding {
         .judged(Check(name, passed: passed, detail: detail, voidsRun: false))
@@ -21,7 +22,12 @@ extension CheckTable {
     /// Without a fault every operation has to succeed. A part is named only for failures that its whole lacks.
     static func outcomes(_ evidence: RowEvidence) -> CheckFinding? {
         let counts = evidence.row.counts
-        if let whole = evidence.whole?.counts, counts.error == 0 || whole.error > 0 { return nil }
+        if let whole = evidence.whole {
+            let isPart = ScenarioTable.isPart(evidence.row.scenario, of: whole.scenario)
+            if isPart, counts.error == 0 || whole.counts.error > 0 { return nil }
+            // A row beside the load, such as rare lists, may have had no operation in a short window.
+            if counts.error == 0, counts.unknown == 0 { return nil }
+        }
         let detail =
             "\(counts.ok) ok, \(counts.error) not done, \(counts.unknown) unknown"
             + (evidence.firstError.map { "; first: \($0)" } ?? "")
@@ -85,12 +91,14 @@ extension CheckTable {
 
     /// Under faults the counters begin again with each restart, and the restarts test the syncs.
     static func synced(_ evidence: RowEvidence) -> CheckFinding? {
+        if evidence.isUnknownCommand { return skipped("writes_synced", unknownCommand) }
         let cost = (evidence.whole ?? evidence.row).cost
         if let check = cost?.syncCheck(durability: evidence.durability ?? "") { return .judged(check) }
         return evidence.purpose == .faults ? nil : skipped("writes_synced", "the servers' syncs could not be counted")
     }
 
     static func aboveFloor(_ evidence: RowEvidence) -> CheckFinding? {
+        if evidence.isUnknownCommand { return skipped("above_disk_floor", unknownCommand) }
         guard let floor = evidence.fastestSyncSeconds else {
             return skipped("above_disk_floor", "LoadGen can't probe the servers' disk")
         }

@@ -29,8 +29,8 @@ package struct MeasuredFigure: Sendable {
 
     /// A stall of this share of an open loop's window reaches its p99.
     private static let openStallShareMax: Double = 0.01
-    /// No scatter of a failover's gaps excuses more stolen time than this.
-    private static let gapStealMax: Double = 0.25
+    /// These are open loops too, but their faults decide their tail.
+    private static let rowsOfFaults: Set<String> = ["failover", "chaos", "chaos_ingest"]
 
     package init(_ row: ScenarioResult) {
         (name, noise, isOpenLoop, scatter) = (row.scenario, row.noise, row.loop == .open, row.scatter)
@@ -48,8 +48,10 @@ package struct MeasuredFigure: Sendable {
             guard case .machine(let limit, let warns, let value) = rule.subject, let share = noise.flatMap(value) else {
                 return nil
             }
+            // Without the device's counters, a stall may come from the run's own writes.
+            let gravest: Disturbance.Degree = limit == .disk && noise?.isDeviceUnknown == true ? .warning : .severe
             let degree: Disturbance.Degree =
-                share > voiding(limit) ? .severe : share <= limit.flagged ? .none : warns ? .warning : .slight
+                share > voiding(limit) ? gravest : share <= limit.flagged ? .none : warns ? .warning : .slight
             return Disturbance(limit: limit, share: share, degree: degree)
         }
     }
@@ -58,11 +60,7 @@ package struct MeasuredFigure: Sendable {
     package var severest: Disturbance? { disturbances.filter { $0.degree == .severe }.max { $0.share < $1.share } }
 
     private func voiding(_ limit: NoiseLimit) -> Double {
-        if limit == .disk, isOpenLoop { return Self.openStallShareMax }
-        // A failover wakes idle processors all the time, and the host books each waking as stolen time. That can't
-        // matter while it is less than the gaps differ anyway.
-        guard limit == .steal, name == "failover" else { return limit.voiding }
-        return max(limit.voiding, min(scatter ?? 0, Self.gapStealMax))
+        limit == .disk && isOpenLoop && !Self.rowsOfFaults.contains(name) ? Self.openStallShareMax : limit.voiding
     }
 }
 
@@ -109,6 +107,9 @@ extension CheckTable {
         let hit = found.filter { $0.noise.degree >= .warning }
         var detail = "\(worst.noise.text), at worst (\(worst.figure.name))"
         if worst.noise.degree == .slight { detail += "; that is part of the figure's uncertainty" }
+        if limit == .disk, !hit.isEmpty, worst.figure.noise?.isDeviceUnknown == true {
+            detail += "; the device is unknown, so the run's own writes may be the cause"
+        }
         if limit == .disk, let text = evidence.diskText { detail += "; " + text }
         let check = Check(limit.check, passed: hit.isEmpty, detail: detail, voidsRun: !voiding.isEmpty)
         return .judged(figures.isEmpty ? check : check.concerning(hit.map(\.figure.name)))

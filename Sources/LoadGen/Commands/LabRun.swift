@@ -171,7 +171,10 @@ enum LabRun {
             claim = try DataClaim(data, keepsData: plan.keepData)
             // A comparison has done this before each of its samples.
             if !plan.isSample {
-                Writeback.finish { bytes in
+                Writeback.finish(
+                    folder: URL(fileURLWithPath: data).deletingLastPathComponent().path, seconds: plan.patienceSeconds,
+                    isInterrupted: { Interruption.isRequested }
+                ) { bytes in
                     guard plan.progress != .json, plan.progress != .silent else { return }
                     StandardError.write(
                         "waiting for the disk to write \(NumberText.fixed(bytes / 1e6, 0)) MB from before\n")

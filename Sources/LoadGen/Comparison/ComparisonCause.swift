@@ -20,6 +20,10 @@ struct ComparisonCause {
     private let costs: [ComparisonRow]
     /// How much the whole time of a write changed, in milliseconds.
     private let writeChange: Double
+    /// The whole time of a write on the side where it is shorter, in milliseconds.
+    private let writeTime: Double
+    /// False for a mix whose writes don't differ as the main row does.
+    private let writesAgree: Bool
 
     init(of main: ComparisonRow, among rows: [ComparisonRow]) {
         let pair = rows.filter { $0.otherSide == main.otherSide && $0.baselineSide == main.baselineSide }
@@ -34,8 +38,12 @@ struct ComparisonCause {
         let stages = details { $0.isStage ? " stage " : nil }.sorted { $0.change > $1.change }
         (self.main, self.stages) = (main, stages)
         costs = details { row in row.isStage ? nil : row.detail?.cause.map { " " + $0 } }
-        writeChange =
-            details { _ in " " + LoadAdvice.wholeWrite }.first?.change ?? stages.reduce(0) { $0 + $1.change }
+        let parts = details { _ in " " + LoadAdvice.wholeWrite }.first.map { [$0] } ?? stages
+        writeChange = parts.map(\.change).reduce(0, +)
+        writeTime = min(parts.map(\.baseline).reduce(0, +), parts.map(\.other).reduce(0, +))
+        func medians(_ kinds: [String]) -> [ComparisonRow] { kinds.flatMap { kind in details { _ in " \(kind) p50" } } }
+        let (reads, writes) = (medians(["read", "scan"]), medians(["update", "insert", "modify", "delete"]))
+        writesAgree = reads.isEmpty && writes.isEmpty || writes.contains { $0.verdict == main.verdict }
     }
 
     /// Whether counters were compared, so that it means something if none explains the difference.
@@ -57,10 +65,9 @@ struct ComparisonCause {
     private static func isUntimed(_ stage: ComparisonRow) -> Bool { stage.row.hasSuffix(" " + WriteStages.untimed) }
 
     private var causingStages: [ComparisonRow] {
-        guard main.quantity.isSpeed else { return [] }
-        return stages.filter {
-            $0.verdict == main.verdict && !Self.isUntimed($0) && $0.change >= Self.shareMin * writeChange
-        }
+        guard main.quantity.isSpeed, writesAgree else { return [] }
+        let changeMin = Self.shareMin * max(writeChange, (main.factor - 1) * writeTime)
+        return stages.filter { $0.verdict == main.verdict && !Self.isUntimed($0) && $0.change >= changeMin }
     }
 
     /// Processor time comes before counts, whose price is only a guess.

@@ -10,6 +10,8 @@ struct ComparisonChecks {
     private struct Source: Hashable {
         var name: String
         var unit: String
+        /// Nil for blocks.
+        var side: String?
     }
 
     private struct Failures {
@@ -27,8 +29,8 @@ struct ComparisonChecks {
 
     /// Adds the checks of one run or block.
     /// - Parameter unit: `run` or `block`.
-    mutating func add(_ checks: [Check], of name: String, unit: String) {
-        let source = Source(name: name, unit: unit)
+    mutating func add(_ checks: [Check], of name: String, unit: String, side: String? = nil) {
+        let source = Source(name: name, unit: unit, side: side)
         observations[source, default: 0] += 1
         for check in checks where !names.contains(check.check) { names.append(check.check) }
         // A run may repeat a check for each of its scenarios.
@@ -60,10 +62,11 @@ struct ComparisonChecks {
             let others = all.filter { $0.source != worst.source }.map(\.source.name)
             if !others.isEmpty { detail += ", and also in " + others.joined(separator: ", ") }
             // The sides take turns, so the usual noise of a shared machine widens the intervals and favours none.
-            if CheckTable.isUsualNoise(name), !isFrequent {
+            // A disk that stalls for one side alone may do so because of what that side does.
+            let isOneSided = name == NoiseLimit.disk.check && Set(all.compactMap(\.source.side)).count < 2
+            if CheckTable.isUsualNoise(name), all.allSatisfy({ $0.voiding == 0 }), !isOneSided {
                 return Check(name, passed: true, detail: detail + "; the intervals include that", voidsRun: false)
             }
-            // The disk may stall for one side because of what that side does.
             let isVoiding = isFrequent && name != NoiseLimit.disk.check
             return Check(
                 name, passed: false, detail: detail, voidsRun: isVoiding, isAboutData: worst.example.isAboutData)

@@ -12,6 +12,14 @@ package struct ComparisonReport: Codable, Sendable {
         var name: String
         /// What the side ran with.
         var settings: [String: String]
+        /// The names of the checks that one of its runs could not make; nil if there are none.
+        var unchecked: [String]?
+
+        mutating func add(_ skipped: [SkippedCheck]) {
+            for name in skipped.map(\.check) where unchecked?.contains(name) != true {
+                unchecked = (unchecked ?? []) + [name]
+            }
+        }
     }
 
     /// A row that was not measured, because the sides can't differ in it.
@@ -105,14 +113,29 @@ package struct ComparisonReport: Codable, Sendable {
     /// Whether the figures may be quoted.
     var isValid: Bool { voidingChecks.isEmpty }
 
-    /// One sentence on the checks; nil if there are none.
+    /// What the checks say; nil if there are none.
     var validity: String? {
         guard let checks, !checks.isEmpty else { return nil }
         if let first = voidingChecks.first {
             let more = voidingChecks.count > 1 ? ", and \(voidingChecks.count - 1) more" : ""
             return "Not valid, so don't act on it: \(first.detail) (check \(first.check)\(more))."
         }
-        return Check.caveats(of: failedChecks).map { "Valid, but \($0)." } ?? "Valid: every check passed."
+        let passed = uncheckedText == nil ? "Valid: every check passed." : "Valid: the checks that were made passed."
+        return [warningText ?? passed, uncheckedText].compactMap(\.self).joined(separator: " ")
+    }
+
+    /// The warnings of a valid comparison.
+    var warningText: String? { Check.caveats(of: failedChecks).map { "Valid, but \($0)." } }
+
+    /// `Not checked for A and B: writes_synced.` Sides that lack the same checks are named together.
+    var uncheckedText: String? {
+        let lacking = (sides ?? []).filter { $0.unchecked != nil }
+        let parts = lacking.compactMap { side -> String? in
+            let alike = lacking.filter { $0.unchecked == side.unchecked }.map(\.name)
+            guard alike.first == side.name, let names = side.unchecked else { return nil }
+            return "for \(alike.joined(separator: " and ")): \(names.joined(separator: ", "))"
+        }
+        return parts.isEmpty ? nil : "Not checked \(parts.joined(separator: "; "))."
     }
 
     /// Decodes the output of `encoded()`; nil for any other data.

@@ -177,7 +177,7 @@ final class ComparisonRun {
         let name = measurement.sides[side]
         let outcome = try measurement.measure(
             side, machine.prepareRun(block: block), (seed &+ UInt64(block)) % 1_000_000_000)
-        checks.add(outcome.checks, of: "\(measurement.name) on \(name)", unit: "run")
+        checks.add(outcome.checks, of: "\(measurement.name) on \(name)", unit: "run", side: name)
         if !outcome.functionTimes.isEmpty { functionTimes[name, default: []].append(outcome.functionTimes) }
         if let known = sides.firstIndex(where: { $0.name == name }) {
             sides[known].settings.merge(outcome.settings) { first, next in
@@ -186,6 +186,7 @@ final class ComparisonRun {
         } else {
             sides.append(ComparisonReport.Side(name: name, settings: outcome.settings))
         }
+        if let place = sides.firstIndex(where: { $0.name == name }) { sides[place].add(outcome.unchecked ?? []) }
         var figures: [Double?] = []
         for (index, row) in measurement.rows.enumerated() {
             let figure = (index < outcome.figures.count ? outcome.figures[index] : nil) ?? 0

@@ -107,6 +107,8 @@ struct SideOutcome {
     var figures: [Double?]
     /// The run's own checks; those that passed may be left out.
     var checks: [Check] = []
+    /// The checks that apply to the run, but could not be made.
+    var unchecked: [SkippedCheck]?
     /// What the side ran with.
     var settings: [String: String] = [:]
     /// With `--profile`: the microseconds that each function took for an operation.

@@ -74,15 +74,14 @@ struct RegressionGate {
             "Missed thresholds": result.failedChecks.filter { $0.check == Check.threshold }.map(\.detail),
         ]
         return lists.filter { !$1.isEmpty }.map { "\($0): \($1.joined(separator: ", "))." }
+            + [result.uncheckedText].compactMap(\.self)
     }
 
     /// What the comparison's conclusion says beside the gate, for readers who see only the gate.
     private var caveats: [String] {
-        let warnings = obstacle == nil && !result.failedChecks.isEmpty ? result.validity : nil
-        let made = Set((result.checks ?? []).map(\.check))
-        let loadsServers = result.sides?.contains { $0.settings["durability"] != nil } == true
-        let unmade = ["writes_synced", "above_disk_floor", "acknowledged_writes_present"].filter { !made.contains($0) }
-        let unchecked = loadsServers && !unmade.isEmpty ? "Not checked: \(unmade.joined(separator: ", "))." : nil
+        let warnings = obstacle == nil ? result.warningText : nil
+        // The summary of a pass has them already.
+        let unchecked = decision == .passed ? nil : result.uncheckedText
         return [result.inequality, warnings, unchecked].compactMap(\.self)
     }
 

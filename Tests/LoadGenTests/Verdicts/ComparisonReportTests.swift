@@ -113,6 +113,16 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
         #expect(network.shownFinding.hasSuffix("; of the whole machine"))
     }
 
+    @Test func aStageIsNoCauseIfItIsTooSmallOrTheWritesOfAMixDontDiffer() {
+        #expect(slowdown(grown("stage log", .latency, 1, 1.1)) == slower + unexplained)
+        let log = grown("stage log", .latency, 1, 2)
+        var (reads, writes) = (grown("read p50", .latency, 1, 3), grown("update p50", .latency, 1, 2))
+        (reads.detail, writes.detail) = (RowDetail(), RowDetail())
+        #expect(slowdown(log, reads, writes).contains("because a write spends"))
+        writes.verdict = .unclear
+        #expect(slowdown(log, reads, writes) == slower + unexplained)
+    }
+
     @Test func theConclusionNamesTheStagesThatAccountForTheDifference() {
         let (tripled, log) = (grown("stage apply", .latency, 0.01, 0.03), grown("stage log", .latency, 1, 1.4))
         let reason = ", because a write spends 0.400 ms more in the log's write and sync."

@@ -99,6 +99,19 @@ private func work(_ outcome: @escaping (Int, Int) throws(LoadGenError) -> SideOu
         #expect(try ComparisonStage.status(of: result, isStrict: false) == .success)
     }
 
+    @Test(arguments: [
+        ("no_steal", false, 1, false), ("no_steal", true, 2, true), ("steady_disk", false, 1, true),
+        ("steady_disk", false, 2, false), ("steady_disk", true, 2, true),
+    ])
+    func onlyHarmlessNoiseIsExcusedSilently(name: String, voids: Bool, sides: Int, warns: Bool) {
+        let noisy = work { side, run in
+            let check = Check(name, passed: side >= sides || run > 0, detail: "noise", voidsRun: voids)
+            return SideOutcome(figures: [1, 1], checks: [check])
+        }
+        let result = SimulatedMachine().compare([noisy], .blocks(8))
+        #expect(result.isValid && (result.validity != "Valid: every check passed.") == warns)
+    }
+
     @Test func theChecksOfOneSideCount() throws {
         func result(_ check: Check, runs: Int) -> ComparisonReport {
             let failing = work { SideOutcome(figures: [1, 1], checks: $0 == 1 && $1 < runs ? [check, check] : []) }

@@ -65,7 +65,7 @@ private func status(_ result: ComparisonReport) throws -> LoadCore.ExitStatus {
         let refusing = result("kv_write_outcomes")
         #expect(try status(refusing) == .undecided)
         #expect(RegressionGate(refusing)?.markdown.contains("90 not done, in 1 of 10 runs of a on y") == true)
-        #expect(try status(result("no_steal")) == .success && result("no_steal").failedChecks.isEmpty)
+        #expect(try status(result("no_steal")) == .success && result("no_steal").failedChecks.count == 1)
         #expect(RegressionGate(result("no_other_load"))?.markdown.contains("other programs ran") == true)
     }
 
@@ -80,6 +80,20 @@ private func status(_ result: ComparisonReport) throws -> LoadCore.ExitStatus {
         result.rows[0].low = 0.84
         let summary = try #require(RegressionGate(result)).summary
         #expect(summary.contains("allows a loss of up to 16") && !summary.contains("no side is slower"), "\(summary)")
+    }
+
+    @Test func checksThatWereNotMadeAreNamedForTheirSide() throws {
+        let rows = [ComparedRow("a", .rate, isPrimary: true)]
+        let work = Measurement(name: "a", sides: ["x", "y"], rows: rows) { side, _, _ throws(LoadGenError) in
+            SideOutcome(
+                figures: [100], checks: [Check("writes_synced", passed: true, detail: "")],
+                unchecked: side == 0 ? nil : [SkippedCheck(check: "writes_synced", reason: "")])
+        }
+        var result = SimulatedMachine().compare([work], .blocks(10))
+        result.slowdownLimit = 0.1
+        let stored = try #require(ComparisonReport.decoded(Data(result.encoded().utf8)))
+        #expect(stored.validity == "Valid: the checks that were made passed. Not checked for y: writes_synced.")
+        #expect(RegressionGate(stored)?.summary.hasSuffix(" Not checked for y: writes_synced.") == true)
     }
 
     @Test func aDoubtfulDetailDoesNotProlongAClearResult() throws {

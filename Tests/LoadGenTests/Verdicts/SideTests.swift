@@ -46,6 +46,13 @@ private func report() -> RunReport {
 }
 
 @Suite(.shared) struct SideTests {
+    @Test func aSampleKeepsWhatItsRunDidNotCheck() throws {
+        var run = report()
+        run.add([.skipped(SkippedCheck(check: "writes_synced", reason: "remote"))])
+        let outcome = try sampler(sides("", "")).workload(.run(.keyWrite)).outcome(of: run)
+        #expect(outcome.unchecked?.map(\.check) == ["writes_synced"])
+    }
+
     @Test func aSideKnowsEveryOptionOfRun() {
         let run = DeclaredCommand(RunCommand.self)
         #expect(RunWords.declared.optionNames == run.optionNames.subtracting(["vary"]))

@@ -49,6 +49,7 @@ struct PeerRuns: Sendable {
             try Self.requireCorrect(report.checks)
             outcome.figures += figures.map { $0.value(in: report) }
             outcome.checks += report.checks
+            outcome.unchecked = (outcome.unchecked ?? []) + (report.unchecked ?? [])
         }
         guard outcome.figures.allSatisfy({ $0 ?? 0 > 0 }) else { throw .failed("a run lacks one of its figures") }
         return outcome

@@ -120,7 +120,7 @@ struct SampleCommand {
         }
         var outcome = SideOutcome(
             figures: rows.map { $0.figure?.value(in: report) },
-            checks: report.checks + [rows[0].figure?.check(in: report)].compactMap(\.self))
+            checks: report.checks + [rows[0].figure?.check(in: report)].compactMap(\.self), unchecked: report.unchecked)
         guard subject != .run(.skiplist) else { return outcome }
         for (option, wanted) in side.changed where option.value(in: report.identity) != wanted {
             throw .failed("ran on \(option.value(in: report.identity)), not on \(wanted)")

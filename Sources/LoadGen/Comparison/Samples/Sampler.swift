@@ -182,7 +182,7 @@ struct Sampler {
                 wanted == .failover ? gap : report.scenarios.first { $0.scenario == wanted.name }?.operationsPerSecond
             }
             var outcome = try SideOutcome(all: figures, of: rows)
-            outcome.checks = report.checks
+            (outcome.checks, outcome.unchecked) = (report.checks, report.unchecked)
             outcome.settings = ComparisonReport.Side.settings(of: report, options: sides[side].options)
             return outcome
         }

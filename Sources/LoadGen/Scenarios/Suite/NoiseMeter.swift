@@ -47,6 +47,7 @@ final class LocalNoiseMeter: NoiseMeter {
         let stalled = disk?.stalledShare(ownBytes: windowBytes)
         guard var noise = log.endWindow(processes: servers()) else { return nil }
         noise.diskStall = stalled
+        if disk?.knowsDevice == false { noise.isDeviceUnknown = true }
         if !knowsServers { noise.otherLoad = nil }
         return noise
     }

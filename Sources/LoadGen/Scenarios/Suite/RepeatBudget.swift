@@ -10,13 +10,17 @@ struct RepeatBudget: Hashable, Sendable {
     /// How long a run waits for the machine to become quiet. After one wait in vain, it only takes a look.
     static let waitSecondsMax: Double = 4
 
+    private let seconds: Double
     private var spentSeconds: Double = 0
     private var hasWaitedInVain: Bool = false
+
+    /// A short run gets only three times its ``SuitePlan/patienceSeconds``.
+    init(patienceSeconds: Double) { seconds = min(Self.secondsMax, 3 * patienceSeconds) }
 
     /// How long to wait for a quiet machine before a further window; nil if there must be none.
     /// - Parameter repeats: the further windows that the figure has had.
     func waitSeconds(windowSeconds: Double, repeats: Int, leads: Bool) -> Double? {
-        let left = (leads ? Self.secondsMax : Self.secondsMax / 3) - spentSeconds - windowSeconds
+        let left = (leads ? seconds : seconds / 3) - spentSeconds - windowSeconds
         guard repeats < Self.repeatsMax, windowSeconds >= Self.windowSecondsMin, left >= 0 else { return nil }
         return hasWaitedInVain ? (leads ? 0 : nil) : min(left, Self.waitSecondsMax)
     }

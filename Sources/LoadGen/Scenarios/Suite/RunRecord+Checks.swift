@@ -4,6 +4,7 @@ import LoadCore
 
 extension RunRecord {
     static let preparedCheck: String = "data_prepared"
+    static let judgedCheck: String = "history_judged"
     /// Time limit of the linearizability check.
     private static let judgeSeconds = 30.0
 
@@ -42,7 +43,7 @@ extension RunRecord {
         case .unknown(let key): progress.say("linearizable: unknown, \(key) takes too long to judge (\(size))")
         }
         if case .unknown = verdict {
-            warn("history_judged", detail: size)
+            warn(Self.judgedCheck, detail: size)
         } else {
             let passed = verdict == .linearizable && !history.isEmpty
             check("history_linearizable", passed: passed, detail: size, isAboutData: true)

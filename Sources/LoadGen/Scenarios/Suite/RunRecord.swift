@@ -96,15 +96,17 @@ final class RunRecord {
         let mixWrites = row.operation == "mixed" && workload?.writtenKind != nil
         let onlyWrites =
             mixWrites && row.reads == nil && row.replay == nil && workload?.mix.read == 0 && workload?.mix.scan == 0
-        let isWrite = row.loop != .inProcess && (onlyWrites || Self.writes.contains(row.operation))
+        evidence.isUnknownCommand = workload?.requests?.isWrite == false
+        let mayWrite =
+            row.loop != .inProcess && (onlyWrites || Self.writes.contains(row.operation) || workload?.requests != nil)
         var noise = row.noise ?? endWindow()
-        if given.whole == nil, !isWrite, !mixWrites, workload?.pageCache != .cold { noise?.diskStall = nil }
+        if given.whole == nil, !mayWrite, !mixWrites, workload?.pageCache != .cold { noise?.diskStall = nil }
         evidence.row.noise = noise
         if plan.isAboutFaults || row.scenario == "failover" { evidence.purpose = .faults }
-        guard isWrite else { return evidence }
-        hasWrites = true
+        guard mayWrite else { return evidence }
+        if !evidence.isUnknownCommand { hasWrites = true }
         evidence.durability = row.durability ?? report.identity.durability
-        guard evidence.isDurable else { return evidence }
+        guard evidence.isDurable, !evidence.isUnknownCommand else { return evidence }
         // The disk may have been slow while it was probed, so a suspicion gets another probe.
         let fastest = (row.response ?? row.service)?.minimum ?? .infinity
         if fastestSyncSeconds.map({ fastest < $0 }) ?? true {
@@ -122,10 +124,14 @@ final class RunRecord {
     /// What disturbed the figures that were added since `earlier`, if measuring them again is the remedy. It is not
     /// for a window in which something else went wrong: that must stay in the report.
     func disturbance(since earlier: RunReport) -> (text: String, leads: Bool)? {
-        let news = report.checks.filter { $0.isFailure && $0.check != Check.threshold && !earlier.checks.contains($0) }
-        guard news.isEmpty else { return nil }
+        let news = report.checks.filter { !$0.passed && $0.check != Check.threshold && !earlier.checks.contains($0) }
+        guard !news.contains(where: { $0.isFailure || $0.check == Self.judgedCheck }) else { return nil }
         let rows = report.scenarios.dropFirst(earlier.scenarios.count)
         let points = (report.curve?.points ?? []).dropFirst(earlier.curve?.points.count ?? 0)
+        // A failover always leaves some outcomes unknown. In any other row they have failed a check.
+        guard rows.allSatisfy({ $0.counts.error == 0 }),
+            points.allSatisfy({ $0.counts.error == 0 && $0.counts.unknown == 0 })
+        else { return nil }
         for row in rows {
             guard let noise = MeasuredFigure(row).severest else { continue }
             let gap = row.scenario == "failover" ? report.failover?.gaps.maximum : nil

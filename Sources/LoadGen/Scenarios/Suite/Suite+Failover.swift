@@ -6,6 +6,11 @@ import LoadCore
 extension Suite {
     private static let latenessSecondsMax: Double = 0.005
 
+    /// Restarting nodes always delay the generator. That is part of the scatter, unless it is much of the longest gap.
+    static func isOnTime(latenessSeconds: Double, gapSeconds: Double) -> Bool {
+        latenessSeconds <= max(latenessSecondsMax, gapSeconds / 4)
+    }
+
     /// Disturbs nodes again and again, and checks what clients saw meanwhile.
     func failover(_ cluster: EmbeddedCluster) throws(LoadGenError) {
         var rounds: UInt32 = 0
@@ -125,8 +130,7 @@ extension Suite {
         record.warn(
             "failover_errors", unless: outcome.result.counts.error == 0,
             detail: outcome.firstError ?? "no write was refused for good")
-        // Restarting nodes always delay the generator. That is part of the scatter, unless it could be the gap itself.
-        let isOnTime = lateness <= max(Suite.latenessSecondsMax, gaps.maximum ?? 0)
+        let isOnTime = Suite.isOnTime(latenessSeconds: lateness, gapSeconds: gaps.maximum ?? 0)
         let detail = "open-loop writes began p99 \(NumberText.milliseconds(lateness)) ms late"
         record.add(
             Check("generator_on_time", passed: isOnTime, detail: detail, voidsRun: false).concerning(["failover"]))

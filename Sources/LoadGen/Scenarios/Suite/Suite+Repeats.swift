@@ -44,9 +44,15 @@ extension Suite {
         return (disk?[.systemFreeSize] as? NSNumber).map { $0.doubleValue > 2 * noise.windowBytes } ?? false
     }
 
+    /// Waits at most this long for the kernel to write the nodes' dirty pages.
+    func finishWriteback(seconds: Double) {
+        guard let folder = target.cluster?.folder else { return }
+        Writeback.finish(folder: folder, seconds: seconds, isInterrupted: { Interruption.isRequested })
+    }
+
     private func awaitQuietMachine(seconds: Double) -> Bool {
         let began = MonotonicClock.now()
-        if seconds > 0 { Writeback.finish() }
+        finishWriteback(seconds: seconds)
         repeat {
             noise.beginWindow()
             MonotonicClock.sleep(seconds: Self.lookSeconds)

@@ -21,7 +21,7 @@ package final class Suite {
     let meter: RowMeter
     let written: WrittenData
     let noise: LocalNoiseMeter
-    var repeatBudget: RepeatBudget = RepeatBudget()
+    var repeatBudget: RepeatBudget
     /// Counts elections until faults begin.
     private var electionWatch: ElectionWatch?
     private var elections: (groups: Int, count: UInt64)?
@@ -33,6 +33,7 @@ package final class Suite {
     ) {
         self.plan = plan
         self.target = target
+        repeatBudget = RepeatBudget(patienceSeconds: plan.patienceSeconds)
         scenarios = plan.scenarios(on: target)
         self.started = started
         codec = KeyValueCodec(
@@ -118,7 +119,7 @@ package final class Suite {
             // The last of the broker's rows leaves its records to the kernel, which would write them during these.
             if scenario == .keyWrites, target.cluster != nil {
                 progress.recorder.begin("", nil)
-                Writeback.finish()
+                finishWriteback(seconds: plan.patienceSeconds)
             }
             try run(scenario)
             // An interrupted scenario may have returned, to keep its row.

@@ -148,7 +148,14 @@ package struct SuitePlan: Hashable, Sendable {
     /// Whether a second window would measure the same as the first. A comparison has its blocks instead.
     var mayRepeatWindows: Bool {
         guard !isSample, !isAboutFaults else { return false }
-        return workload.map { $0.meeting == nil && !$0.isProfiled && $0.mix.insert == 0 } ?? true
+        guard let workload else { return true }
+        let keepsKeys = workload.mix.insert == 0 && workload.mix.delete == 0 && workload.expirySeconds == 0
+        return keepsKeys && workload.meeting == nil && !workload.isProfiled
+    }
+    /// The length in proportion to which the run may wait for the machine and repeat windows. A smoke test has none.
+    package var patienceSeconds: Double {
+        guard writeSeconds > RepeatBudget.windowSecondsMin else { return 0 }
+        return min(expectedSeconds(isEmbedded: false) ?? .infinity, 3 * writeSeconds)
     }
     /// Whether the run loads the cluster only to test faults.
     var isAboutFaults: Bool { kind == .failover || kind == .chaos }

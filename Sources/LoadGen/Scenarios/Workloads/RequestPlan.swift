@@ -14,6 +14,19 @@ enum RequestPlan: Hashable, Sendable {
     /// As in redis-benchmark, it stands for a number of twelve digits.
     static let placeholder: String = "__rand_int__"
 
+    /// Commands that change a key. Scripts and others may do so too.
+    private static let writingCommands: Set<String> = [
+        "SET", "SETEX", "PSETEX", "MSET", "GETSET", "APPEND", "SETRANGE", "INCR", "INCRBY", "INCRBYFLOAT", "DECR",
+        "DECRBY", "DEL", "UNLINK", "HSET", "HMSET", "HINCRBY", "HINCRBYFLOAT", "LPUSH", "RPUSH", "SADD", "ZADD",
+        "ZINCRBY", "XADD",
+    ]
+
+    /// Whether each request is known to write.
+    var isWrite: Bool {
+        guard case .command(let words, _) = self else { return true }
+        return words.first.map { Self.writingCommands.contains($0.uppercased()) } ?? false
+    }
+
     /// The options that `--dry-run` prints.
     var values: [(String, String?)] {
         switch self {
