@@ -81,6 +81,7 @@ private func parse(_ text: String) -> RESPParse {
                 runs.command(pair, place, on: PeerRuns.options(ofPeer: pair, at: address, processes: [1])))
             let strata = try plan(runs.command(pair, place, on: PeerRuns.options(ofStrata: pair, server: "/bin/sh")))
             #expect(strata.nodes == pair.nodes && strata.serverArguments.isEmpty)
+            #expect(strata.isReadBack == (pair.work != .log))
             for plan in [peer, strata] {
                 #expect(plan.clients == 64 && plan.warmupSeconds == 0.05 && plan.writeSeconds == 0.125)
             }

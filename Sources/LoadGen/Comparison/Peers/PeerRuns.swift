@@ -101,7 +101,8 @@ struct PeerRuns: Sendable {
     static func options(ofStrata pair: ServerPair, server: String) -> [RunOption] {
         let servers: [RunOption] = [.nodes(pair.nodes), .typed("server", value: server)]
         guard case .keyValue(let wire) = pair.work else { return servers }
-        return servers + [.wire(wire == .resp ? .resp : wire == .http ? .http : .grpc)]
+        // A peer's keys are read back too, as those of all running servers.
+        return servers + [.wire(wire == .resp ? .resp : wire == .http ? .http : .grpc), .readBack]
     }
 
     static func options(ofPeer pair: ServerPair, at leader: SocketAddress, processes: [pid_t]) -> [RunOption] {

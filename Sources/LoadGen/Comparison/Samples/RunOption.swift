@@ -9,7 +9,7 @@ enum RunOption: Hashable, Sendable {
     case compared(ComparedOption, String)
 
     // These are for `run`, `failover` and `suite`.
-    case duration(Double), warmup(Double), trials(Int), quick, debugOk, headlineOnly, noFailover
+    case duration(Double), warmup(Double), trials(Int), quick, debugOk, headlineOnly, noFailover, readBack
     case nodes(Int), serverFlags([String]), brokers([SocketAddress]), wire(WireProtocol), clients(Int)
     case partitions(Int), batch(Int), recordBytes(Int), topicSetting(String), coldPageCache
     case connections(Int), valueSizes(ClosedRange<Int>)
@@ -36,6 +36,7 @@ enum RunOption: Hashable, Sendable {
         case .debugOk: ("debug-ok", nil)
         case .headlineOnly: ("headline-only", nil)
         case .noFailover: ("no-failover", nil)
+        case .readBack: ("read-back", nil)
         case .nodes(let count): ("nodes", count)
         case .serverFlags(let words): ("server-options", ComparisonText.shellLine(words))
         case .brokers(let addresses): ("endpoints", addresses.map { "kafka://\($0)" }.joined(separator: ","))

@@ -143,6 +143,10 @@ package struct LabOptions: ParsableArguments {
     @Option(help: .hidden)
     package var sample: String?
 
+    /// For a comparison: a sample reads its writes back, also from the embedded cluster.
+    @Flag(help: .hidden)
+    var readBack: Bool = false
+
     /// For a comparison: checks the command line and the servers' settings, and measures nothing.
     @Flag(help: .hidden)
     package var checkOnly: Bool = false
@@ -221,6 +225,7 @@ package struct LabOptions: ParsableArguments {
         plan.isHeadlineOnly = headlineOnly
         plan.security = security
         plan.isSample = sample != nil
+        plan.isReadBack = readBack
         plan.serverArguments = try serverArguments(diskFaults: faults(kind).disk)
         plan.network = try network(needsPartitions: kind == .chaos)
         if kind == .chaos {

@@ -38,7 +38,7 @@ extension SuitePlan {
         if let dataSet, let workload { start.insert(.dataSet(dataSet, workload), at: 0) }
         // Several generators each read back their own writes. A comparison throws its samples' clusters away.
         let isUnread = workload?.generators ?? 1 > 1 || workload?.requests != nil || workload?.existingTopic != nil
-        let verify: [Scenario] = isUnread || (isSample && isEmbedded) ? [] : [.verify]
+        let verify: [Scenario] = isUnread || (isSample && isEmbedded && !isReadBack) ? [] : [.verify]
         switch kind {
         case .main, .quick:
             var list: [Scenario] = isHeadlineOnly ? [.ingest] : [.skipList, .ingest, .brokerRows]

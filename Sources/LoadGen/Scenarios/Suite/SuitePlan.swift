@@ -62,6 +62,8 @@ package struct SuitePlan: Hashable, Sendable {
     package var serverProcesses: [Int32] = []
     /// One measurement of a comparison, which spends no time on what the comparison does not use.
     package var isSample: Bool = false
+    /// Whether a sample reads back what it wrote to the embedded cluster.
+    var isReadBack: Bool = false
     /// Applies to the embedded cluster only.
     package var security = SecurityLevel.off
     /// Leaves out the skip list and the broker's rows after ingest.
