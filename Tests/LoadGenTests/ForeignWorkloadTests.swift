@@ -45,6 +45,46 @@ import Testing
         return counts
     }
 
+    private func expand(_ text: String, _ command: [String], _ options: String...) throws -> ExpandedLine {
+        let folder = try TemporaryFolder()
+        defer { withExtendedLifetime(folder) {} }
+        try Data(text.utf8).write(to: URL(fileURLWithPath: folder.path + "/w"))
+        return try ExpandedLine(command + [folder.path + "/w"] + options)
+    }
+
+    @Test func theOneClientOfYCSBGivesWayToRatesAndConnections() throws {
+        let file = "recordcount=1000\n"
+        #expect(try translate(file).suite.clients == 1)
+        #expect(try translate(file, "--connections", "8").load.connections == 8)
+        let lines = [
+            try expand(file, ["run"], "--rate=1k"), try expand(file, ["search"]), try expand(file, ["sweep"]),
+            try expand(file, ["compare", "run"], "--vary", "connections=2,8"),
+            try expand(file, ["compare", "run"], "--side", "", "--side", "--connections 8"),
+        ]
+        for line in lines {
+            let notes = line.notes.filter { $0.contains("threadcount") }
+            #expect(!line.words.contains("--clients=1") && notes.count == 1 && notes[0].contains("the usual number"))
+        }
+        #expect(try expand(file + "threadcount=1", ["search"]).words.contains("--clients=1"))
+        #expect(try !translate(file, "--rate=1k", "--clients=3").notes("threadcount"))
+    }
+
+    @Test func whatVariesOrDiffersBySideHasNoNote() throws {
+        let (file, compare) = ("recordcount=1000\n", ["compare", "run"])
+        let curves = [
+            try expand(file, compare, "--vary", "clients=2,8"), try expand(file, ["run"], "--vary=clients=2,8"),
+        ]
+        for line in curves { #expect(!line.words.contains { $0 == "--clients=1" || $0.contains("threadcount") }) }
+        let sides = try expand(file, compare, "--side", "", "--side", "--clients=8")
+        #expect(sides.words.contains("--clients=1") && !sides.notes.contains { $0.contains("threadcount") })
+    }
+
+    @Test func aCommentDoesNotMakeAFileOneOfYCSB() throws {
+        let own = try translate("workload: kv_b # as site.ycsb.workloads.CoreWorkload\nclients: 3\n")
+        #expect(own.words == ["run", "kv_b", "--clients=3"])
+        #expect(try translate("workload=com.yahoo.ycsb.workloads.CoreWorkload\n").notes("YCSB"))
+    }
+
     @Test func aFileOfYCSBRunsAsItIs() throws {
         let file = """
             # Mostly reads.

@@ -2,6 +2,7 @@
 // The notes become words too, so that they reach the report, also of a release build or of a repetition.
 import CommandOptions
 import LoadCore
+import UserInput
 
 /// A command line without a workload file.
 struct ExpandedLine {
@@ -11,17 +12,27 @@ struct ExpandedLine {
     private(set) var words: [String]
     private var file: WorkloadFile?
 
-    /// An option on the command line replaces the file's key of that name.
+    /// An option that the command line gives or varies replaces the file's key of that name.
     /// - Parameter line: with two dashes before each long option.
     init(_ line: [String]) throws(LoadGenError) {
         words = line
         guard let index = Self.indexOfFile(in: line) else { return }
         var file = try WorkloadFile(path: line[index])
-        var given = Set(line.filter { $0.hasPrefix("--") }.map { String($0.dropFirst(2).prefix { $0 != "=" }) })
-        if given.contains("from") { given.insert("rate") }
-        let payloads: Set = ["compressibility", "payload-file"]
-        if !given.isDisjoint(with: payloads) { given.formUnion(payloads) }
+        let varied = Self.values(of: "--vary", in: line).map { "--" + TypedValue.word(String($0.prefix { $0 != "=" })) }
+        // The value of a --side may begin with dashes too.
+        let own = zip([""] + line, line).filter { $0.0 != "--side" }.map { $0.1 }
+        let given = Self.options(setBy: own + varied)
+        var ofSides: Set<String> = []
+        for side in Self.values(of: "--side", in: line) {
+            ofSides.formUnion(Self.options(setBy: try ShellWords.split(side, of: "--side")))
+        }
         file.remove(options: given)
+        // One client can't keep to a rate, or share several connections.
+        if ["search", "sweep"].contains(line[0]) || !given.union(ofSides).isDisjoint(with: ["rate", "connections"]) {
+            file.removeDefaultClients()
+        }
+        // The file's options stay for the other sides.
+        file.removeNotes(about: ofSides)
         words.replaceSubrange(index...index, with: file.entries.map(\.word) + file.notes.map { "--note=\($0)" })
         self.file = file
     }
@@ -31,6 +42,20 @@ struct ExpandedLine {
 
     /// Puts the file and the line before a usage error about an option from the file. Returns nil for any other.
     func located(_ message: String) -> String? { file?.located(message) }
+
+    /// The names of the options among `words`, and of those that they stand in for.
+    private static func options(setBy words: [String]) -> Set<String> {
+        var names = Set(words.filter { $0.hasPrefix("--") }.map { String($0.drop { $0 == "-" }.prefix { $0 != "=" }) })
+        if names.contains("from") { names.insert("rate") }
+        let payloads: Set = ["compressibility", "payload-file"]
+        return names.isDisjoint(with: payloads) ? names : names.union(payloads)
+    }
+
+    private static func values(of option: String, in line: [String]) -> [String] {
+        zip([""] + line, line).compactMap { (before: String, word: String) -> String? in
+            before == option ? word : word.hasPrefix(option + "=") ? String(word.dropFirst(option.count + 1)) : nil
+        }
+    }
 
     /// No workload has a point or a slash in its name, so such a word in its place is a file.
     private static func indexOfFile(in line: [String]) -> Int? {

@@ -18,7 +18,8 @@ extension ForeignWorkload {
     static func isYCSB(_ settings: [Setting]) -> Bool {
         let workload = settings.first { $0.key == "workload" }?.value ?? ""
         guard Workload(argument: workload) == nil else { return false }
-        return workload.contains(".ycsb.") || settings.contains { keysOfYCSB.contains($0.key) }
+        let isClass = workload.wholeMatch(of: /[\w.]+\.ycsb\.[\w.$]+\s*/) != nil
+        return isClass || settings.contains { keysOfYCSB.contains($0.key) }
     }
 
     init(ycsb settings: [Setting], path: String) throws(LoadGenError) {
@@ -169,7 +170,7 @@ extension ForeignWorkload {
 
     private mutating func translatePace() throws(LoadGenError) {
         let threads = try number("threadcount", else: 1)
-        add("clients", threads.text, threads.line)
+        add("clients", threads.text, threads.line, isDefault: threads.line == nil)
         if threads.line == nil {
             note("without a threadcount there is one client, as in YCSB; --clients gives more", unless: "clients")
         }

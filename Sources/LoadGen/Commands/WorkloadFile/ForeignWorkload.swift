@@ -62,8 +62,8 @@ struct ForeignWorkload {
         take(key).map { ($0.value.lowercased() == "true", $0.line) } ?? (standard, nil)
     }
 
-    mutating func add(_ option: String, _ value: String, _ line: Int? = nil) {
-        entries.append(WorkloadFile.Entry(key: option, value: value, line: line ?? 1))
+    mutating func add(_ option: String, _ value: String, _ line: Int? = nil, isDefault: Bool = false) {
+        entries.append(WorkloadFile.Entry(key: option, value: value, line: line ?? 1, isDefault: isDefault))
     }
 
     /// Adds an option with the nearest value that LoadGen allows.

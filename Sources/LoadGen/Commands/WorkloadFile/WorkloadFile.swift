@@ -14,6 +14,8 @@ struct WorkloadFile {
         var key: String
         var value: String
         var line: Int
+        /// Whether it is only the other benchmark's default, and gives way to a command line that it does not suit.
+        var isDefault: Bool = false
 
         var word: String { key == WorkloadFile.workloadKey ? value : "--\(key)=\(value)" }
     }
@@ -89,8 +91,20 @@ struct WorkloadFile {
 
     /// Leaves out the options that the command line gives, and the notes about them.
     mutating func remove(options: Set<String>) {
-        differences.removeAll { $0.option.map(options.contains) == true }
+        removeNotes(about: options)
         entries.removeAll { $0.key != Self.workloadKey && options.contains($0.key) }
+    }
+
+    mutating func removeNotes(about options: Set<String>) {
+        differences.removeAll { $0.option.map(options.contains) == true }
+    }
+
+    /// Leaves the number of clients to LoadGen, unless the file itself names one.
+    mutating func removeDefaultClients() {
+        guard entries.contains(where: { $0.key == "clients" && $0.isDefault }) else { return }
+        remove(options: ["clients"])
+        let text = "without a threadcount YCSB has one client; this run has the usual number of --clients"
+        differences.insert(ForeignWorkload.Note(text: text, option: "clients"), at: 0)
     }
 
     /// Puts the file and the line before a usage error that names one of the file's options. Returns nil for any other.
