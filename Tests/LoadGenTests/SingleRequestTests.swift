@@ -8,19 +8,38 @@ import Testing
 @testable import LoadGenCommands
 
 @Suite(.shared) struct SingleRequestTests {
-    @Test func eachPlaceholderOfACommandGetsTheSameNumber() throws {
+    @Test func eachPlaceholderOfACommandGetsItsOwnNumber() throws {
         var sender = CommandSender(["SET", "a:__rand_int__", "__rand_int__"], keys: 12, clients: 0..<2, seed: 1)
-        var numbers: Set<Int> = []
-        for _ in 0..<200 {
+        var pairs: Set<[Int?]> = []
+        for _ in 0..<2000 {
             _ = sender.begin(1, due: 1)
             // Unsafe: a command uses no scratch memory.
             guard case .text(let bytes) = sender.request(1, in: .init(start: nil, count: 0)) else { continue }
             let text = String(decoding: bytes, as: UTF8.self)
             let digits = try #require(text.firstMatch(of: /a:(\d{12})/)).1
-            #expect(text == "*3\r\n$3\r\nSET\r\n$14\r\na:\(digits)\r\n$12\r\n\(digits)\r\n")
-            numbers.insert(try #require(Int(digits)))
+            let value = String(decoding: bytes.suffix(14).prefix(12), as: UTF8.self)
+            #expect(text == "*3\r\n$3\r\nSET\r\n$14\r\na:\(digits)\r\n$12\r\n\(value)\r\n")
+            pairs.insert([Int(digits), Int(value)])
         }
-        #expect(numbers == Set(0..<12))
+        #expect(pairs.count == 144 && Set(pairs.joined()) == Set((0..<12).map(Optional.some)))
+    }
+
+    @Test func nestedRepliesAreReadToADepthOfEight() {
+        func parsed(_ bytes: [UInt8]) -> String {
+            // Unsafe: the reply does not leave the closure.
+            bytes.withUnsafeBytes { buffer -> String in
+                switch RESPParser.array(buffer) {
+                case .reply(let reply): "\(reply.byteCount) bytes"
+                case .incomplete: "incomplete"
+                case .malformed(let reason): reason
+                }
+            }
+        }
+        func nested(_ depth: Int) -> [UInt8] { Array((String(repeating: "*1\r\n", count: depth) + ":1\r\n").utf8) }
+        let scan = Array("*3\r\n$1\r\n0\r\n*2\r\n$1\r\na\r\n*0\r\n*-1\r\n".utf8)
+        #expect(parsed(scan + nested(1)) == "\(scan.count) bytes")
+        for count in 1..<scan.count { #expect(parsed(Array(scan.prefix(count))) == "incomplete") }
+        #expect(parsed(nested(8)) == "36 bytes" && parsed(nested(9)) == "arrays nested more than 8 deep")
     }
 
     @Test(arguments: [

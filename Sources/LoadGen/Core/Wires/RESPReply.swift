@@ -39,6 +39,8 @@ enum RESPParse {
 enum RESPParser {
     static let lineBytesMax = 64 * 1024
     static let bulkBytesMax = 64 * 1024 * 1024
+    /// Of arrays within arrays.
+    static let depthMax: Int = 8
 
     /// Looks at the first reply in `bytes`.
     /// - Complexity: O(length of the line, plus 1 for a bulk string); allocates nothing unless malformed.
@@ -63,12 +65,14 @@ enum RESPParser {
     }
 
     /// Parses an array of other replies, as CONFIG GET sends it, as one bulk string of their bytes.
-    static func array(_ bytes: UnsafeRawBufferPointer) -> RESPParse {
+    static func array(_ bytes: UnsafeRawBufferPointer, depth: Int = 1) -> RESPParse {
+        guard depth <= depthMax else { return .malformed("arrays nested more than \(depthMax) deep") }
         guard let end = lineEnd(bytes) else { return bytes.count > lineBytesMax ? parse(bytes) : .incomplete }
         guard let count = integer(UnsafeRawBufferPointer(rebasing: bytes[1..<end])) else { return parse(bytes) }
         var size = end + 2
         for _ in 0..<max(0, count) {
-            let element = parse(UnsafeRawBufferPointer(rebasing: bytes[size...]))
+            let rest = UnsafeRawBufferPointer(rebasing: bytes[size...])
+            let element = rest.first == UInt8(ascii: "*") ? array(rest, depth: depth + 1) : parse(rest)
             guard case .reply(let reply) = element else { return element }
             size += reply.byteCount
             guard size <= bulkBytesMax else { return .malformed("an array of more than 64 MiB") }

@@ -62,14 +62,14 @@ extension Suite {
     }
 }
 
-/// Sends one command again and again, each time with a new random number in place of its placeholders.
+/// Sends one command again and again, each time with a new random number in place of each placeholder.
 struct CommandSender: LoopWorkload, Sendable {
     private let template: [UInt8]
     /// Where the placeholders begin in `template`.
     private let places: [Int]
     private let keys: Int
     private var random: SeededRandom
-    /// The number of each client's current command.
+    /// The numbers of each client's current command, one for each of `places`.
     private var numbers: [Int]
 
     private static let placeholder: [UInt8] = Array(RequestPlan.placeholder.utf8)
@@ -79,20 +79,20 @@ struct CommandSender: LoopWorkload, Sendable {
         places = template.ranges(of: Self.placeholder).map(\.lowerBound)
         self.keys = keys
         random = SeededRandom(seed: seed, stream: UInt64(clients.lowerBound))
-        numbers = Array(repeating: 0, count: clients.count)
+        numbers = Array(repeating: 0, count: clients.count * places.count)
     }
 
     var scratchBytes: Int { 1 }
 
     mutating func begin(_ client: Int, due: UInt64) -> Int {
-        numbers[client] = random.below(keys)
+        for slot in places.indices { numbers[client * places.count + slot] = random.below(keys) }
         return 0
     }
 
     func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
         var bytes = template
-        for place in places {
-            var rest = numbers[client]
+        for (slot, place) in places.enumerated() {
+            var rest = numbers[client * places.count + slot]
             for index in (place..<place + Self.placeholder.count).reversed() {
                 bytes[index] = UInt8(ascii: "0") + UInt8(rest % 10)
                 rest /= 10
