@@ -49,6 +49,35 @@ extension ProcessTests {
                 run.output.contains(": 0 lost, 0 corrupt") && !run.output.contains("and 0 records"), "\(run.output)")
         }
 
+        @Test(arguments: [
+            ("append", "records of"), ("command --command 'INCR n:__rand_int__' --keys 9", "INCR over RESP"),
+            ("command --command 'SCAN 0'", "SCAN over RESP"),
+        ])
+        func singleRequestsAreAnswered(workload: String, title: String) throws {
+            let run = try loadGen("run \(workload) --clients 4 --json")
+            let row = try #require(try JSONReport.decode(run.output).scenarios.first, "\(run.output)\(run.errors)")
+            #expect(run.status == 0 && row.title.contains(title), "\(run.output)\(run.errors)")
+            #expect(row.counts.error == 0, "\(row.counts)")
+        }
+
+        @Test(arguments: [
+            "kv_a --keys 200 --compressibility 50", "produce --partitions 1 --batch 5 --payload-file payload",
+        ])
+        func chosenPayloadsAreReadBack(workload: String) throws {
+            let run = try loadGen("run \(workload) --clients 4 --json", before: "seq 100 >payload; ")
+            let read = try #require(try JSONReport.decode(run.output).verification, "\(run.output)\(run.errors)")
+            #expect(run.status == 0 && (read.keysChecked > 0 || read.recordsChecked > 0), "\(run.output)\(run.errors)")
+        }
+
+        @Test func aSampleReadsBackIfAsked() throws {
+            let folder = try TemporaryFolder()
+            defer { withExtendedLifetime(folder) {} }
+            let run = try Program.shell(
+                "LoadGen run kv_read --keys 200 --clients 4 --nodes 1 --warmup 0 --duration 0.3 --debug-ok "
+                    + "--sample $PWD/run.json --read-back >&2 && cat run.json", folder: folder.path)
+            #expect(run.status == 0 && run.output.contains(/"keys_?[cC]hecked" ?: ?200/), "\(run.output)\(run.errors)")
+        }
+
         @Test(arguments: ["grpc", "kafka"])
         func transactionsGoByEachProtocol(name: String) throws {
             let shape = "--partitions 2 --batch 2 --transaction-records 5 --aborts 30 --seed 1"
