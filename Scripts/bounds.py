@@ -112,7 +112,8 @@ class Bounds:
                 raise RuntimeError(f"LoadGen ended with {process.returncode}:\n{(folder / 'log').read_text()[-2000:]}")
             return dict(json.loads(next(folder.glob("Results/compare/*/result.json")).read_bytes()))
 
-    def judge(self, result: dict[str, Any], figure: str, least: float = 0, most: float = math.inf) -> None:
+    def judge(self, result: dict[str, Any], figure: str, least: float = 0, most: float = math.inf,
+              title: str = "{side}") -> None:
         """Prints each side's ratio in the row named `figure`, and below it the medians of its main rows."""
         require_correct(result)
         if not (judged := [row for row in result["rows"] if row["row"] == figure]):
@@ -120,7 +121,7 @@ class Bounds:
         for row in judged:
             # LoadGen's ratio is above 1 for the better side. A bound is for the side divided by the baseline.
             ratio = row["ratio"] if row["quantity"] == "ops/s" else 1 / row["ratio"]
-            self.row(row["other_side"], ratio, row["finding"], least, most)
+            self.row(title.format(side=row["other_side"]), ratio, row["finding"], least, most)
             print("   ", "; ".join(f"{own['row']} {own['other']:,.2f} against {own['baseline']:,.2f} {own['quantity']}"
                                    for own in result["rows"]
                                    if own["other_side"] == row["other_side"] and "detail" not in own), flush=True)
