@@ -25,6 +25,9 @@ class Kind:
 
 
 KEYS: str = "64 clients put and get values of 256 B."
+# The results of this commit have another load for `get` than Docs/Lab.md describes.
+EARLIER_COMMIT: str = "31091d97"
+EARLIER_GET: str = "Here `get` read the keys that `put` had written, at most 200,000; today it has 20,000 of its own."
 APPENDS: str = "64 clients append records of 100 B, each on its own connection or all on one."
 ETCD: str = "etcd's API on both"
 LIBRARIES: str = "none: no server"
@@ -142,8 +145,10 @@ def version(pair: Pair) -> str:
 
 def details(pair: Pair) -> list[str]:
     marks: dict[str, str] = {"better": "win: ", "worse": "**loss**: "}
+    is_earlier: bool = pair.result.commit == EARLIER_COMMIT and pair.kind.load.startswith(KEYS)
+    load: str = f"{pair.kind.load} {EARLIER_GET}" if is_earlier else pair.kind.load
     return [
-        f"### {pair.title}", f"{pair.kind.load} Measured with {version(pair)}.",
+        f"### {pair.title}", f"{load} Measured with {version(pair)}.",
         table(f"row|protocol|#{pair.peer}|#Strata|Strata is", [
             [name, pair.kind.protocol.split(":")[0], *comparisons.medians(row),
              marks.get(row["verdict"], "") + comparisons.finding(row)] for name, row in pair.rows.items()])]

@@ -58,9 +58,10 @@ PLAN: tuple[Measurement, ...] = (
     Measurement("growth", "growth-keys", "run kv_a --keys 30k --clients 64 --duration 30", 36),
     Measurement("growth", "growth-keys-10x", "run kv_a --keys 300k --clients 64 --duration 30", 50),
     Measurement("growth", "growth-connections-10x", "run kv_a --keys 30k --clients 640 --duration 30", 36),
-    single("peers-kv", "peers kv --quick --seconds 2 --blocks 15 --rows 'Redis by RESP;etcd by gRPC'", 340),
+    # Each operation of kv and log has new servers. The time of kv leaves out loading keys and reading them back.
+    single("peers-kv", "peers kv --quick --seconds 2 --blocks 15 --rows 'Redis by RESP;etcd by gRPC'", 380),
     single("peers-etcd", "peers etcd --quick --seconds 3 --blocks 10", 580),
-    single("peers-log", "peers log --quick --seconds 3 --blocks 10 --rows 'Redis Streams;three nodes'", 500),
+    single("peers-log", "peers log --quick --seconds 3 --blocks 10 --rows 'Redis Streams;three nodes'", 580),
     single("peers-storage", "peers storage --quick --blocks 15 --rows 'storage random;storage large'", 320),
     single("peers-io", "peers io --quick --blocks 15 --rows 'direct random read QD32;fdatasync, recycled, posix'", 80),
 )
