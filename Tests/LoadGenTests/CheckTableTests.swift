@@ -22,8 +22,11 @@ private func record(
     durability: String = "quorum-fsync", fileSystem: String = "ext4", command: [String]? = nil
 ) -> RunRecord {
     var plan = SuitePlan(kind, seed: 1, command: [])
-    plan.workload = workload.map { WorkloadPlan(workload: $0, mix: $0.mix ?? KeyValueMix()) }
-    plan.workload?.requests = command.map { .command(words: $0, keys: 1) }
+    plan.workload = workload.map { kind in
+        var load = WorkloadPlan(workload: kind, mix: kind.mix ?? KeyValueMix())
+        load.requests = command.map { .command(words: $0, keys: 1) }
+        return load
+    }
     let environment = RunEnvironment(
         host: "h", kernel: "6", cpu: "c", vcpus: 2, memoryBytes: 1 << 30, hypervisor: "kvm", fileSystem: fileSystem,
         mountOptions: "rw", swift: "6", build: "release", commit: "0", branch: "main", dirty: false)
@@ -258,12 +261,14 @@ extension RunRecord {
     }
 
     @Test func aLoadThatRemovesKeysIsNotRepeated() {
+        let steady = WorkloadPlan(workload: .keyWrite, mix: KeyValueMix(update: 100))
+        var (expiring, deleting) = (steady, steady)
+        (expiring.expirySeconds, deleting.mix.delete) = (5, 10)
         var plan = SuitePlan(.run, seed: 1, command: [])
-        plan.workload = WorkloadPlan(workload: .keyWrite, mix: KeyValueMix(update: 100))
-        var (expiring, deleting) = (plan, plan)
-        expiring.workload?.expirySeconds = 5
-        deleting.workload?.mix.delete = 10
-        #expect([plan, expiring, deleting].map(\.mayRepeatWindows) == [true, false, false])
+        for (load, repeats) in [(steady, true), (expiring, false), (deleting, false)] {
+            plan.workload = load
+            #expect(plan.mayRepeatWindows == repeats)
+        }
     }
 
     @Test func aShortRunStaysShort() {
