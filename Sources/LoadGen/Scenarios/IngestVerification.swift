@@ -16,9 +16,17 @@ enum IngestVerification {
         try Blocking.run { try await plan.waitForLeaders() }
         let client = try plan.connect(timeoutSeconds: timeoutSeconds)
         defer { try? Blocking.run { await client.close() } }
-        for (log, ledger) in zip(plan.logs, ledgers) {
+        let logs = plan.logs
+        // Of thousands of partitions each has little, and the time goes into waiting for its first answer.
+        let step = min(max(logs.count / 100, 1), 64)
+        for first in stride(from: 0, to: logs.count, by: step) {
             try Interruption.check()
-            judge(try Blocking.run { try await read(log, client, live) }, ledger, log, into: &result)
+            let places = first..<min(first + step, logs.count)
+            let reads = places.map { place in Task { try await read(logs[place], client, live) } }
+            defer { for read in reads { read.cancel() } }
+            for (place, read) in zip(places, reads) {
+                judge(try Blocking.run { try await read.value }, ledgers[place], logs[place], into: &result)
+            }
         }
     }
 
