@@ -81,6 +81,20 @@ import Testing
         #expect(judged([node()], pace: .missed).finding.hasPrefix("Nothing was saturated"))
     }
 
+    @Test func aChangingLoadNamesOnlyWhatWasSaturatedThroughout() {
+        func changing(_ nodes: [Node], _ pace: Bottleneck.Pace) -> Bottleneck {
+            Bottleneck(uses: judged(nodes).uses, logWriteSeconds: 0.002, clients: 64, pace: pace, loadChanged: true)
+        }
+        for pace in [Bottleneck.Pace.kept, .missed, .clients] {
+            for found in [changing([node()], pace), changing([], pace)] {
+                #expect(found.limit != .rate && found.finding.contains("means over a changing load"))
+            }
+            #expect(changing([node { $0.loop = 0.97 }], pace).limit == .loop)
+        }
+        let busyLog = [node { $0.log = 0.98 }]
+        #expect(changing(busyLog, .kept).limit == nil && changing(busyLog, .missed).limit == .disk)
+    }
+
     @Test func withoutTheServersCountersOnlyLoadGenIsJudged() {
         #expect(judged([]).limit == nil && judged([], generator: 0.99).limit == .generator)
         #expect(NodeLoad(from: Node().page(5), to: Node().page(1, start: 2), seconds: 2) == nil, "a restart")

@@ -54,6 +54,8 @@ package struct Bottleneck: Codable, Hashable, Sendable {
     package var uses: [Use]
     /// The mean time of one write of the log with its sync, on the node that stands for the disk.
     package var logWriteSeconds: Double?
+    /// True if the offered rate changed, so that the shares say little about its peaks; else nil.
+    package var loadChanged: Bool?
 
     /// A thread or a disk is saturated from this share on. The readings also cover the quiet end of a load.
     private static let saturatedShare: Double = 0.85
@@ -65,10 +67,17 @@ package struct Bottleneck: Codable, Hashable, Sendable {
     private static let slowSyncSeconds: Double = 0.001
     private static let queueingClients: Int = 8
 
-    package init(uses: [Use], logWriteSeconds: Double?, clients: Int, pace: Pace) {
+    package init(uses: [Use], logWriteSeconds: Double?, clients: Int, pace: Pace, loadChanged: Bool = false) {
         (self.uses, self.logWriteSeconds) = (uses, logWriteSeconds)
         let lacksClients = pace == .clients && busy(.loop) != nil
-        limit = pace == .kept ? .rate : saturated(clients: clients) ?? (lacksClients ? .clients : nil)
+        self.loadChanged = loadChanged ? true : nil
+        let busiest = saturated(clients: clients)
+        switch pace {
+        // A log looks busy under any load, so it is no limit without a queue.
+        case .kept where loadChanged: limit = busiest == .disk ? nil : busiest
+        case .kept: limit = .rate
+        case .clients, .missed: limit = busiest ?? (lacksClients ? .clients : nil)
+        }
     }
 
     package func busy(_ resource: Resource) -> Double? { uses.first { $0.resource == resource }?.busy }
@@ -93,6 +102,10 @@ package struct Bottleneck: Codable, Hashable, Sendable {
 }
 
 extension Bottleneck {
+    private static let meansText: String =
+        "The shares are means over a changing load, so a peak may have saturated a part. "
+        + "To find the limit, run the highest rate as a steady one."
+
     /// The limit and its remedy, as sentences.
     package var finding: String {
         switch limit {
@@ -105,10 +118,12 @@ extension Bottleneck {
             "The log's disk is the limit: a sync takes \(NumberText.milliseconds(logWriteSeconds)) ms. "
                 + "Use a faster disk, or let more writes share each sync."
         case .processors: "The processors are the limit. Give the servers more of them, or a machine of their own."
+        case .clients where loadChanged == true: "Operations waited for a client: raise --clients. " + Self.meansText
         case .clients:
             "The number of clients is the limit: nothing here was saturated. Raise --clients. "
                 + "If that does not help, look at the network and at reads from disk."
         case .rate: "The given rate is the limit, and it was reached."
+        case nil where loadChanged == true: Self.meansText
         case nil where busy(.loop) == nil: "LoadGen was not saturated. The servers don't report how busy they are."
         case nil: "Nothing was saturated on average. Look for stalls in the chart over time."
         }

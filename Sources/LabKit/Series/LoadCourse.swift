@@ -158,12 +158,15 @@ package struct LoadCourse: Codable, Hashable, Sendable {
         return Self.requestsInFlight * Double(weight)
     }
 
+    private func isBehind(_ part: Interval) -> Bool {
+        Double(part.waiting) > usualWaiting + part.offeredPerSecond * (Self.behindSeconds + 2 * fastestSeconds)
+    }
+
+    /// Whether the load fell behind at some time, even if it caught up.
+    package var hadQueue: Bool { parts.contains(where: isBehind) }
+
     /// Judges whether the servers did what was due. A queue may build up in a burst, if it is gone by the end.
     package func rateReached() -> (isReached: Bool, detail: String) {
-        let inFlight = usualWaiting
-        func isBehind(_ part: Interval) -> Bool {
-            Double(part.waiting) > inFlight + part.offeredPerSecond * (Self.behindSeconds + 2 * fastestSeconds)
-        }
         let most = "at most \(NumberText.rate(parts.map(\.reachedPerSecond).max() ?? 0))/s were done"
         if let first = parts.first(where: { $0.failed > 0 }) {
             return (false, "operations failed from \(Self.text(seconds: first.fromSeconds)) s on; \(most)")

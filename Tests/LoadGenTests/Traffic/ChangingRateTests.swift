@@ -46,7 +46,7 @@ import Testing
         #expect(zip(arrivalsBySecond(servers, seconds: 7), planned).allSatisfy { abs($0 - $1) <= 1 })
         #expect(course.intervals.reduce(0) { $0 + Int($1.due) } == servers.requests.count)
         #expect(course.parts.map(\.phase) == [0, 0, 0, 0, 0, 0, 1, 2, 3])
-        #expect(course.rateReached().isReached)
+        #expect(course.rateReached().isReached && !course.hadQueue)
     }
 
     @Test(arguments: 1...3 as ClosedRange<UInt64>) func randomArrivalsFollowTheProfileAfterTheWarmUp(seed: UInt64)
@@ -80,7 +80,7 @@ import Testing
         #expect(abs(try #require(recovery.seconds) - 1.25) < 0.04)
         #expect(abs(course.parts[1].reachedPerSecond - 500) < 3 && abs(Int(course.parts[1].waiting) - 500) < 3)
         let verdict = course.rateReached()
-        #expect(verdict.isReached && verdict.detail.contains("but late"))
+        #expect(verdict.isReached && verdict.detail.contains("but late") && course.hadQueue)
         let twice = try #require(LoadCourse(merging: [course, course]))
         #expect(twice.recoveries.first?.seconds == recovery.seconds && twice.parts[1].due == 2 * course.parts[1].due)
     }

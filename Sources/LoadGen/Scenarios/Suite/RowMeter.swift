@@ -72,7 +72,8 @@ final class RowMeter {
         evidence.row.generatorSecondsPerOperation = costs.generatorSecondsPerOperation
         evidence.row.cost = costs.lap()
         evidence.row.stages = written.flatMap { reading?.stages(of: $0, clientSeconds: writeSeconds) }
-        evidence.row.bottleneck = reading?.bottleneck(clients: row.clients, pace: Self.pace(of: given))
+        evidence.row.bottleneck = reading?.bottleneck(
+            clients: row.clients, pace: Self.pace(of: given), loadChanged: row.course != nil)
         record.add(load: evidence)
         guard let profiler = profiler.take() else { return }
         if let calls = profiler.finishSystemCalls() { record.note(systemCalls: calls) }
@@ -82,6 +83,7 @@ final class RowMeter {
     private static func pace(of evidence: RowEvidence) -> Bottleneck.Pace {
         guard evidence.row.loop == .open else { return .clients }
         if evidence.clients != nil { return .clients }
+        if evidence.row.course?.hadQueue == true { return .missed }
         return evidence.pace?.misses.isEmpty ?? true ? .kept : .missed
     }
 

@@ -76,7 +76,7 @@ struct WindowReading {
     }
 
     /// Returns nil for a window that was too short.
-    func bottleneck(clients: Int, pace: Bottleneck.Pace) -> Bottleneck? {
+    func bottleneck(clients: Int, pace: Bottleneck.Pace, loadChanged: Bool = false) -> Bottleneck? {
         guard let generator else { return nil }
         let seconds = MonotonicClock.seconds(from: first.time, to: last.time)
         let nodes = zip(first.pages, last.pages).compactMap {
@@ -85,7 +85,8 @@ struct WindowReading {
         // A node that is left out may have been the limit.
         let (uses, logWriteSeconds) = NodeLoad.cluster(nodes.count == last.pages.count ? nodes : [])
         return Bottleneck(
-            uses: [generator] + uses, logWriteSeconds: logWriteSeconds, clients: clients, pace: pace)
+            uses: [generator] + uses, logWriteSeconds: logWriteSeconds, clients: clients, pace: pace,
+            loadChanged: loadChanged)
     }
 }
 
