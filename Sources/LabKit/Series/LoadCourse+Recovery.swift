@@ -38,8 +38,11 @@ extension LoadCourse {
             atSeconds: start, fromPerSecond: max(before.fromPerSecond, before.toPerSecond),
             toPerSecond: phase.fromPerSecond, observedSeconds: end - start)
         guard own.contains(where: { $0.due > 0 }) else {
-            // A pause has no latencies. The servers have recovered when nothing waits.
-            recovery.seconds = own.first { $0.waiting == 0 }.map { $0.untilSeconds - start }
+            // A pause has no latencies. The servers have recovered when they have done what waited; not when LoadGen
+            // has given it up.
+            let queue = intervals.last { $0.phase < index }?.waiting ?? 0
+            guard own.reduce(0, { $0 &+ $1.done }) >= queue else { return recovery }
+            recovery.seconds = queue == 0 ? 0 : own.first { $0.waiting == 0 }.map { $0.untilSeconds - start }
             return recovery
         }
         guard let usual = usualSeconds(before: index) ?? settledSeconds(of: own) else { return recovery }

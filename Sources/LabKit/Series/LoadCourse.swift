@@ -16,7 +16,7 @@ package struct RatePhase: Codable, Hashable, Sendable {
 
     /// Whether this is a steady rate after a burst, a step down or a ramp down.
     package func isFall(after before: RatePhase) -> Bool {
-        isSteady && fromPerSecond < max(before.fromPerSecond, before.toPerSecond)
+        isSteady && fromPerSecond <= before.toPerSecond && fromPerSecond < max(before.fromPerSecond, before.toPerSecond)
     }
 }
 

@@ -99,6 +99,21 @@ import Testing
         #expect(!course.rateReached().isReached)
     }
 
+    @Test func aQueueThatIsGivenUpInAPauseIsNoRecovery() throws {
+        let (_, course) = try run("10:1s,0:15s", on: SimulatedServers { _ in .silence })
+        #expect(course.intervals.last?.waiting == 0)
+        #expect(try #require(course.recoveries.first).seconds == nil)
+    }
+
+    @Test func aPauseWithoutAQueueTakesNoTimeToRecover() throws {
+        #expect(try run("10:1s,0:100s", on: SimulatedServers()).1.recoveries.first?.seconds == 0)
+    }
+
+    @Test(arguments: [("400..0:1s,300:1s", 0), ("400..100:1s,100:1s", 1), ("100..400:1s,300:1s", 1)])
+    func aRiseAfterARampDownIsNoFall(text: String, falls: Int) throws {
+        #expect(try run(text, on: SimulatedServers()).1.recoveries.count == falls)
+    }
+
     @Test func aServerThatStaysSlowHasNotRecovered() throws {
         let script = SimulatedServers.Script(answerTime: { $0.time + milliseconds($0.number > 150 ? 6 : 2) })
         let (_, course) = try run("100:1s,300:1s,100:2s", on: SimulatedServers(script))
