@@ -1,5 +1,6 @@
 // The replay of a trace in simulated time. Unless a test says otherwise, each answer takes 10 ms.
 import ArgumentParser
+import Foundation
 import LabKit
 import SuiteTraits
 import Testing
@@ -91,6 +92,25 @@ import Testing
     @Test(arguments: [1, 3]) func aLostWriteIsFound(number: Int) throws {
         let servers = try SimulatedServers { $0.number == number ? .lose : .honest }
         #expect(try replay("0,set,a\n0.1,get,a\n0.2,set,a\n0.3,get,a\n", on: servers).findings.lost == 1)
+    }
+
+    /// One name with two sizes is two keys, and two names that are filled up to the same bytes are one.
+    @Test(arguments: [
+        ("0,k,20,9,1,set,0\n1,k,21,9,1,get,0\n", 0), ("0,k,20,9,1,set,0\n1,k.,20,9,1,set,0\n2,k,20,9,1,get,0\n", 1),
+    ])
+    func keysAreToldApartAsTheServersDo(text: String, hits: Int) throws {
+        let outcome = try replay(text, on: SimulatedServers())
+        #expect(outcome.findings.examples == [] && Int(outcome.loop.all.reads.hits) == hits)
+    }
+
+    @Test func aPreloadThatEndsEarlyLeavesTheRestOfTheTraceAlone() throws {
+        let file = try TraceFile("0,get,a\n1,get,b\n2,get,c\n")
+        defer { withExtendedLifetime(file) {} }
+        let (servers, replay) = (try SimulatedServers(), TraceReplay(try file.plan(), codec: codec))
+        try "0,get,a\n1,get,b\nsoon,get,c\n".write(toFile: file.path, atomically: false, encoding: .utf8)
+        #expect(throws: LoadGenError.self) { try replay.preload(by: servers.route, live: LiveCounters()) }
+        try replay.remove(by: servers.route)
+        #expect(servers.requests.map(\.command) == ["DEL", "DEL"])
     }
 
     @Test func aKilledReplayLeavesWordOfItsKeys() {

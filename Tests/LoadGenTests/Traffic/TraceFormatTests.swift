@@ -44,6 +44,8 @@ struct TraceFile {
 
     @Test(arguments: [
         "0,set,a,10,60\n0.25,get,a\n1.5,del,\"b,c\"",
+        "date,type,time,op,key,size,ttl\n2026-01-31,x,0,set,a,10,60\n2026-01-31,x,0.25,get,a\n,,1.5,del,\"b,c\"",
+        "date,ts_ms,op,key,size,ttl\n2026-01-31,0,set,a,10,60\n2026-01-31,250,get,a\n2026-01-31,1500,del,\"b,c\"",
         "\u{feff}Time,Op,Key,Size,TTL\r\n0,SET,a,10,60\r\n0.25,GET,a,,\r\n\r\n1.5,DELETE,\"b,c\",,\r\n,,,,\r\n",
         "sep=;\nMy trace\nkey;ttl;value size;command;timestamp\na;60;10;put;7,00\na;;;read;7,25\nb,c;;;remove;8,5\n",
         "# today\rtime_ms\top\tkey\tbytes\tttl\r0\tset\ta\t10.0\t60\r250\tget\ta\r# later\r1.5E+03\tdel\tb,c\r",
@@ -120,6 +122,16 @@ struct TraceFile {
         let error = #expect(throws: LoadGenError.self) { try file.plan() }
         #expect(error?.exitCode == .usage && error?.description.hasPrefix(file.path) == true)
         #expect(error?.description.contains(expected) == true)
+    }
+
+    @Test func theLatestTimeIsReadAndALaterOneRefused() throws {
+        func plan(_ time: String) throws -> ReplayPlan {
+            let file = try TraceFile("0,hset,a\n\(time),get,a\n")
+            defer { withExtendedLifetime(file) {} }
+            return try file.plan(["--speed", "max"])
+        }
+        #expect(try plan("9223372036.8").survey.operations == 1)
+        #expect(throws: LoadGenError.self) { try plan("9223372036.9") }
     }
 
     @Test func aCompressedTraceIsReadAndADamagedOneRefused() throws {

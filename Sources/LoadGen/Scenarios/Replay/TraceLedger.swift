@@ -42,7 +42,7 @@ struct TraceLedger {
         let end = max(named, operation.keyBytes)
         scratch.copyBytes(from: prefix)
         UnsafeMutableRawBufferPointer(rebasing: scratch[prefix.count...]).copyBytes(from: operation.key)
-        for place in named..<end { scratch[place] = UInt8(ascii: ".") }
+        for place in named..<end { scratch[place] = TraceOperation.filling }
         let key = UnsafeRawBufferPointer(rebasing: scratch[..<end])
         guard operation.kind == .update else {
             return operation.kind == .read ? .get(key: key) : .delete(keys: key, keyBytes: end)

@@ -6,10 +6,10 @@ struct TraceOperation: Hashable, Sendable {
     /// `read`, `update` or `delete`.
     var kind: OperationKind
     let key: [UInt8]
-    /// Of the key. It is the same in every process.
+    /// Of the key with its filling, because that is what the servers tell apart. It is the same in every process.
     let hash: UInt64
     /// The size of the key before it was anonymized; 0 if it is unknown.
-    var keyBytes: Int = 0
+    let keyBytes: Int
     /// The size of what is written, or of what a read found; nil if it is unknown.
     var valueBytes: Int?
     /// A read that found nothing when it was recorded.
@@ -19,11 +19,17 @@ struct TraceOperation: Hashable, Sendable {
     /// Since the trace's first command.
     var nanoseconds: UInt64 = 0
 
-    init(_ kind: OperationKind, key: [UInt8], valueBytes: Int? = nil) {
-        (self.kind, self.key, self.valueBytes) = (kind, key, valueBytes)
+    /// A key is sent with the run's tag and a colon in front, and is filled up to `keyBytes` with this byte.
+    static let filling: UInt8 = UInt8(ascii: ".")
+    private static let prefixBytes: Int = 9
+
+    init(_ kind: OperationKind, key: [UInt8], keyBytes: Int = 0, valueBytes: Int? = nil) {
+        (self.kind, self.key, self.keyBytes, self.valueBytes) = (kind, key, keyBytes, valueBytes)
         // FNV-1a, whose low bits are then mixed.
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325
-        for byte in key { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3 }
+        func add(_ byte: UInt8) { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3 }
+        for byte in key { add(byte) }
+        for _ in 0..<max(0, min(keyBytes, TraceReader.keyBytesMax) - Self.prefixBytes - key.count) { add(Self.filling) }
         self.hash = SeededRandom.mix(hash)
     }
 }
@@ -89,6 +95,6 @@ struct TraceCommand: Hashable {
             }
         }
         let (product, isTooLarge) = whole.multipliedReportingOverflow(by: scale)
-        return hasDigit && !isTooLarge && product < 1 << 63 ? product + fraction : nil
+        return hasDigit && !isTooLarge && product < (1 << 63) - fraction ? product + fraction : nil
     }
 }

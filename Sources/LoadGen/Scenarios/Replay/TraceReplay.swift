@@ -25,7 +25,8 @@ final class TraceReplay {
 
     let plan: ReplayPlan
     private var ledger: TraceLedger
-    private var hasPreloaded: Bool = false
+    /// The operations of the trace that the preload has passed.
+    private var preloaded: UInt64 = 0
     /// The operations of the trace that may have been sent.
     private var replayed: UInt64 = 0
 
@@ -39,11 +40,11 @@ final class TraceReplay {
     func preload(by route: Route, live: LiveCounters) throws(LoadGenError) {
         let reader = try reader()
         var seen = KeyFilter()
-        hasPreloaded = true
         try send("the keys that the trace reads could not be written", by: route, live: live) {
             () throws(LoadGenError) in
             while let operation = try reader.next() {
                 try Interruption.check()
+                self.preloaded += 1
                 if seen.isFirstUse(operation), operation.kind == .read { return operation.turned(into: .update) }
             }
             return nil
@@ -93,14 +94,14 @@ final class TraceReplay {
 
     /// Deletes every key that may have been written. Also works after an interruption.
     func remove(by route: Route) throws(LoadGenError) {
-        let (reader, hasPreloaded, replayed) = (try reader(), hasPreloaded, replayed)
+        let (reader, preloaded, replayed) = (try reader(), preloaded, replayed)
         var recent = [UInt64](repeating: 0, count: Self.recentKeys)
         var passed: UInt64 = 0
         try send("the keys are not all gone", by: route, onInterruption: .ignore, live: LiveCounters()) {
             () throws(LoadGenError) in
-            while hasPreloaded || passed < replayed, let operation = try reader.next() {
+            while passed < max(preloaded, replayed), let operation = try reader.next() {
                 passed += 1
-                let isPreloaded = hasPreloaded && operation.kind == .read && !operation.wasMiss
+                let isPreloaded = passed <= preloaded && operation.kind == .read && !operation.wasMiss
                 guard isPreloaded || (operation.kind == .update && passed <= replayed) else { continue }
                 let place = Int(operation.hash % UInt64(Self.recentKeys))
                 guard exchange(&recent[place], with: operation.hash) != operation.hash else { continue }

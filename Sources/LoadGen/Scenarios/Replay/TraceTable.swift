@@ -6,6 +6,7 @@ struct TraceTable {
         case time, operation, key, keySize, size, value, ttl
     }
 
+    /// If a header has two names of one column, the one that comes first here wins.
     private static let names: [(Column, String)] = [
         (.time, "time timestamp ts t seconds date datetime"), (.operation, "op operation command cmd type method"),
         (.key, "key anonymizedkey"), (.keySize, "keysize"),
@@ -48,17 +49,20 @@ struct TraceTable {
 
     private init?(header fields: [[UInt8]], _ separator: UInt8) {
         (hasHeader, self.separator, width) = (true, separator, fields.count)
-        for (place, field) in fields.enumerated() where !field.isEmpty {
-            let text = String(decoding: field, as: UTF8.self)
-            let name = text.lowercased().filter(\.isLetter)
-            var column = Self.names.first { $0.1.split(separator: " ").contains(name[...]) }?.0
-            for stem in ["time", "timestamp", "ts"] where column == nil && name.hasPrefix(stem) && places[.time] == nil
-            {
-                guard let unit = Self.units[String(name.dropFirst(stem.count))] else { continue }
-                (column, unitNanoseconds) = (.time, unit)
-            }
-            if let column, places[column] == nil { places[column] = place } else { ignored.append(text) }
+        let texts = fields.map { String(decoding: $0, as: UTF8.self) }
+        let header = texts.map { $0.lowercased().filter(\.isLetter) }
+        for (column, names) in Self.names {
+            places[column] = names.split(separator: " ").compactMap { header.firstIndex(of: String($0)) }.first
         }
+        // A time with a unit says more than one without.
+        for (place, name) in header.enumerated() where unitNanoseconds == nil {
+            for stem in ["time", "timestamp", "ts"] where name.hasPrefix(stem) {
+                guard let unit = Self.units[String(name.dropFirst(stem.count))] else { continue }
+                (places[.time], unitNanoseconds) = (place, unit)
+            }
+        }
+        let used = Set(places.values)
+        ignored = texts.indices.filter { !used.contains($0) && !texts[$0].isEmpty }.map { texts[$0] }
         guard places[.key] != nil, places[.operation] != nil else { return nil }
     }
 
@@ -99,13 +103,14 @@ struct TraceTable {
         guard let verb else { return command }
         let key = field(.key)
         guard !key.isEmpty else { throw InputError("the key is missing") }
-        var operation = TraceOperation(verb.kind, key: key, valueBytes: try count(field(.size), "a size in bytes"))
+        var operation = TraceOperation(
+            verb.kind, key: key, keyBytes: try count(field(.keySize), "a size in bytes") ?? 0,
+            valueBytes: try count(field(.size), "a size in bytes"))
         if operation.valueBytes == nil, !field(.value).isEmpty { operation.valueBytes = field(.value).count }
         if verb.kind == .read, operation.valueBytes == 0 {
             (operation.valueBytes, operation.wasMiss) = (nil, isTwitter)
         }
         if verb.kind == .delete { operation.valueBytes = nil }
-        operation.keyBytes = try count(field(.keySize), "a size in bytes") ?? 0
         let ttl = field(.ttl)
         // Redis says -1 for a key that stays.
         if ttl != [45, 49] { operation.expirySeconds = Double(try count(ttl, "a TTL in whole seconds") ?? 0) }
