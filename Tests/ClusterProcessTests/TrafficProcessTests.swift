@@ -18,7 +18,7 @@ extension ProcessTests {
         }
 
         @Test func aBurstHasItsPhasesAndDoesNotNameItsRateAsTheLimit() throws {
-            let report = try report(of: "kv_write --keys 50 --clients 256 --rate 50:300ms,400:300ms,50:300ms")
+            let report = try report(of: "kv_write --keys 256 --clients 256 --rate 50:300ms,400:300ms,50:300ms")
             let row = try #require(report.scenarios.first)
             let course = try #require(row.course)
             try #require(course.parts.map(\.phase) == [0, 1, 2])
