@@ -94,7 +94,9 @@ final class SimulatedConsumer: Sendable {
             if !speaksKafka || !isKnown { heartbeat.ownedPartitions = Array(state.owned.keys) }
             return (heartbeat, offsets)
         }
-        let node = cluster.nodes[state.withLock { $0.target } % cluster.nodes.count].node
+        // A paused process answers nothing, but a call into it would get its stale hint of the leader.
+        let target = cluster.nodes[state.withLock { $0.target } % cluster.nodes.count]
+        let node = target.pausedUntil > now ? nil : target.node
         if let heartbeat { send(heartbeat, to: node, in: cluster, others) }
         if !commit.isEmpty { send(commit, to: node) }
     }
