@@ -44,12 +44,21 @@ final class MemoryOracle {
         case .log:
             // Entries that peers have sent can't be refused, and each group may have a few of its own.
             return 2 * memory.shareBytes(of: .peers) + (site.servers.count + 2) * Self.entryBytesMax
-                + host.groups.all.count * MemoryBudget.smallBytesMax
+                + host.groups.all.count * MemoryBudget.smallBytesMax + Self.largestJoinedBytes(in: host)
         case .changes:
             // The ring keeps the newest entry and one that is not matched yet. An entry joins all writes that wait.
             return 5 * (memory.ceilingBytes(of: .writes) + Self.entryBytesMax)
         default: return memory.shareBytes(of: use) + 2 * Self.entryBytesMax
         }
+    }
+
+    /// The largest entry in memory, if it is one that joins several writes; else 0. It goes whole through any window,
+    /// and the budgets here are so small that it can be larger than the log's share.
+    private static func largestJoinedBytes(in host: ClusterHost) -> Int {
+        host.groups.all.flatMap { group -> [Int] in
+            guard let first = group.log.firstInMemory, let last = group.log.lastInMemory else { return [] }
+            return (first...last).compactMap { group.log.entry(at: $0)?.payload.count }
+        }.filter { $0 > entryBytesMax }.max() ?? 0
     }
 
     /// Compares the counts with the groups and the store.
