@@ -83,15 +83,15 @@ import Testing
         }
     }
 
-    @Test func valuesAreTheFileOrPiecesOfIt() {
+    @Test func valuesAreTheFileOrChunksOfIt() {
         func filled(_ size: Int, key: UInt32 = 5) -> [UInt8] {
             let codec = KeyValueCodec(seed: 7, sizes: size...size, payload: .file(name: "f", bytes: Self.text))
             return Array(value(codec, key: key).dropFirst(8))
         }
         #expect(filled(Self.text.count) == Array(Self.text.dropFirst(8)))
         #expect(filled(2 * Self.text.count) == Array((Self.text + Self.text).dropFirst(8)))
-        let pieces = (0..<20).map { filled(100, key: $0) }
-        #expect(pieces.allSatisfy { Self.text.firstRange(of: $0) != nil } && Set(pieces).count > 15)
+        let chunks = (0..<20).map { filled(100, key: $0) }
+        #expect(chunks.allSatisfy { Self.text.firstRange(of: $0) != nil } && Set(chunks).count > 15)
     }
 
     @Test func whatCompressesNeedsLessOfTheDisk() throws {

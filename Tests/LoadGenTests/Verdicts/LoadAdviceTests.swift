@@ -40,7 +40,7 @@ private func result(_ words: String..., factors: [String: [Double]], blocks: Int
         let advice = Dictionary(uniqueKeysWithValues: found.loadAdvice.map { ($0.load.name, $0.text) })
         let (reads, writes) = (try #require(advice["cold reads"]), try #require(advice["kv_write"]))
         #expect(reads.contains("uring is 2.5× faster (") && reads.contains("is also better in processor time (40 %)."))
-        #expect(!reads.contains("context switches"), "nine switches can't account for 60 ms")
+        #expect(!reads.contains("context switches"), "nine context switches can't account for 60 ms")
         #expect(writes.contains(#/^No clear choice .* uring may be from \d+ % slower to \d+ % faster\./#))
         #expect(writes.contains("a write spends 3.00 of its 10.0 ms in the log's write and sync"))
     }

@@ -7,7 +7,7 @@ import Glibc
 package enum Payload: Hashable, Sendable {
     /// Random bytes and then zeros, so that a compressor saves this share of a value, from 0 to 1.
     case compressible(Double)
-    /// A piece of a file, from a random place. A file that is too short is repeated.
+    /// A chunk of a file, from a random place. A file that is too short is repeated.
     case file(name: String, bytes: [UInt8])
 
     /// Bytes that don't compress.
@@ -37,8 +37,8 @@ package enum Payload: Hashable, Sendable {
             guard end < value.count else { return }
             UnsafeMutableRawBufferPointer(rebasing: value[end...]).initializeMemory(as: UInt8.self, repeating: 0)
         case .file(_, let bytes):
-            Self.forEachPiece(of: bytes, for: start..<value.count, &random) { place, piece in
-                UnsafeMutableRawBufferPointer(rebasing: value[place...]).copyMemory(from: piece)
+            Self.forEachChunk(of: bytes, for: start..<value.count, &random) { place, chunk in
+                UnsafeMutableRawBufferPointer(rebasing: value[place...]).copyMemory(from: chunk)
             }
         }
     }
@@ -64,10 +64,10 @@ package enum Payload: Hashable, Sendable {
             return value[end...].reduce(0, |) == 0
         case .file(_, let bytes):
             var isEqual = true
-            Self.forEachPiece(of: bytes, for: start..<value.count, &random) { place, piece in
-                // Unsafe: a piece is not empty, and ends within the value.
-                guard let found = value.baseAddress, let wanted = piece.baseAddress else { return }
-                isEqual = isEqual && memcmp(found + place, wanted, piece.count) == 0
+            Self.forEachChunk(of: bytes, for: start..<value.count, &random) { place, chunk in
+                // Unsafe: a chunk is not empty, and ends within the value.
+                guard let found = value.baseAddress, let wanted = chunk.baseAddress else { return }
+                isEqual = isEqual && memcmp(found + place, wanted, chunk.count) == 0
             }
             return isEqual
         }
@@ -78,19 +78,19 @@ package enum Payload: Hashable, Sendable {
         return min(count, start + max(0, Int((Double(count) * (1 - share)).rounded()) - overheadBytes))
     }
 
-    /// Calls `body` with each piece of a file, which is not empty, and its place in a value that ends with `places`.
-    private static func forEachPiece(
+    /// Calls `body` with each chunk of a file, which is not empty, and its place in a value that ends with `places`.
+    private static func forEachChunk(
         of file: [UInt8], for places: Range<Int>, _ random: inout SeededRandom,
-        _ body: (_ place: Int, _ piece: UnsafeRawBufferPointer) -> Void
+        _ body: (_ place: Int, _ chunk: UnsafeRawBufferPointer) -> Void
     ) {
         let first = random.below(max(1, file.count - places.upperBound + 1))
-        // Unsafe: each piece lies within the file.
+        // Unsafe: each chunk lies within the file.
         file.withUnsafeBytes { file in
             var place = places.lowerBound
             while place < places.upperBound {
-                let piece = file[((first + place) % file.count)...].prefix(places.upperBound - place)
-                body(place, UnsafeRawBufferPointer(rebasing: piece))
-                place += piece.count
+                let chunk = file[((first + place) % file.count)...].prefix(places.upperBound - place)
+                body(place, UnsafeRawBufferPointer(rebasing: chunk))
+                place += chunk.count
             }
         }
     }

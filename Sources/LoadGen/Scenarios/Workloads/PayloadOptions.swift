@@ -13,7 +13,7 @@ struct PayloadOptions: ParsableArguments {
     var compressibility: Double?
 
     @Option(
-        help: "Values and records are this file, or pieces of it if their size is given.", transform: TypedOption.path)
+        help: "Values and records are this file, or chunks of it if their size is given.", transform: TypedOption.path)
     var payloadFile: String?
 
     /// Parses `50` or `50%`.
