@@ -52,6 +52,8 @@ import Testing
     @Test func aSaturatedThreadIsNamedAlsoOnABusyMachine() {
         #expect(judged([node { ($0.loop, $0.idle) = (0.97, 0.05) }], generator: 0.88).limit == .loop)
         #expect(judged([node { $0.idle = 0.05 }], generator: 0.98).limit == .generator)
+        #expect(judged([node { $0.loop = 0.98 }], generator: 1).limit == .loop)
+        #expect(judged([node { $0.loop = 0.88 }], generator: 1).limit == .generator)
         #expect(judged([node { ($0.loop, $0.host) = (0.97, 0.9) }]).limit == .host)
     }
 

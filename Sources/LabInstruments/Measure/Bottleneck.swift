@@ -60,6 +60,8 @@ package struct Bottleneck: Codable, Hashable, Sendable {
     /// A thread or a disk is saturated from this share on. The readings also cover the quiet end of a load.
     private static let saturatedShare: Double = 0.85
     private static let saturatedProcessorsShare: Double = 0.9
+    /// LoadGen must be this much busier than a saturated thread of a server. Else a faster LoadGen would gain nothing.
+    private static let generatorLead: Double = 0.05
     /// Writers that are throttled for so much of the time go at the pace of the compaction.
     private static let throttledShare: Double = 0.3
     /// A busy disk is the limit if a sync takes this long, or if so many clients share the syncs. Else each sync serves
@@ -86,9 +88,9 @@ package struct Bottleneck: Codable, Hashable, Sendable {
         func reaches(_ resource: Resource, _ share: Double) -> Bool { busy(resource) ?? 0 >= share }
         func thread(by share: (Use) -> Double) -> Resource? {
             let threads = uses.filter { [.generator, .loop, .host, .apply].contains($0.resource) }
-            guard let top = threads.max(by: { share($0) < share($1) }), share(top) >= Self.saturatedShare else {
-                return nil
-            }
+            func rank(_ use: Use) -> Double { share(use) - (use.resource == .generator ? Self.generatorLead : 0) }
+            let saturated = threads.filter { share($0) >= Self.saturatedShare }
+            guard let top = saturated.max(by: { rank($0) < rank($1) }) else { return nil }
             // A loop takes the host's turns, and more loops would only wait for them.
             return top.resource == .loop && reaches(.host, Self.saturatedShare) ? .host : top.resource
         }
