@@ -67,11 +67,11 @@ final class ScriptBatch {
             return proceed(after: ScriptRun(engine, store: store, stage: stage, now: now, kills: kills).attempt(jobs))
         }
         let done = scheduler.requests.callback { (attempt: ScriptAttempt) in self.proceed(after: attempt) }
-        let isTaken = engine.offer(to: stage) {
-            guard MonotonicClock.now() < deadline else { return done(.failed(Self.crowded)) }
-            done(ScriptRun(engine, store: store, stage: stage, now: now, kills: kills).attempt(jobs))
+        let run: @Sendable () -> ScriptAttempt = {
+            guard MonotonicClock.now() < deadline else { return .failed(Self.crowded) }
+            return ScriptRun(engine, store: store, stage: stage, now: now, kills: kills).attempt(jobs)
         }
-        if !isTaken { finish(all: .failed(Self.crowded)) }
+        if !engine.offer(to: stage, run, done: done) { finish(all: .failed(Self.crowded)) }
     }
 
     private func proceed(after attempt: ScriptAttempt) {

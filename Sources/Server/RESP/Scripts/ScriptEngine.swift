@@ -53,12 +53,17 @@ final class ScriptEngine: Sendable {
     }
 
     /// Runs a task on a thread of a later stage, or returns false if too many wait.
-    func offer(to stage: ScriptStage, _ task: @escaping @Sendable () -> Void) -> Bool {
-        guard stage == .long else { return enqueue(task, at: stage) }
+    /// - Parameter done: gets the result once the task no longer counts as running, so that a client who has the answer
+    ///   finds nothing to kill.
+    func offer<Value>(
+        to stage: ScriptStage, _ task: @escaping @Sendable () -> Value, done: @escaping @Sendable (Value) -> Void
+    ) -> Bool {
+        guard stage == .long else { return enqueue({ done(task()) }, at: stage) }
         longCount.add(1, ordering: .relaxed)
         let counted: @Sendable () -> Void = { [self] in
-            task()
+            let value = task()
             longCount.subtract(1, ordering: .relaxed)
+            done(value)
         }
         if enqueue(counted, at: stage) { return true }
         longCount.subtract(1, ordering: .relaxed)
