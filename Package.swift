@@ -1,5 +1,5 @@
 // swift-tools-version: 6.2
-// Strata's package: one target per folder of Docs/Architecture.md, so that the compiler holds every module boundary.
+// Strata's package: one target per folder of Sources, so that the compiler holds every module boundary.
 import PackageDescription
 
 let settings: [SwiftSetting] = [
@@ -35,9 +35,7 @@ func library(_ name: String, in folder: String, pkgConfig: String, apt: String) 
     .systemLibrary(name: name, path: "Sources/\(folder)/\(name)", pkgConfig: pkgConfig, providers: [.apt([apt])])
 }
 
-func disk(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
-    module(name, in: "IOBackends/", dependencies)
-}
+func disk(_ name: String, _ needs: [Target.Dependency] = []) -> Target { module(name, in: "IOBackends/", needs) }
 
 /// - Parameter mutants: the variable by which `Scripts/mutants` builds the module with bugs that can be turned on.
 func engine(_ name: String, _ dependencies: [Target.Dependency] = [], mutants: String? = nil) -> Target {
@@ -119,6 +117,7 @@ func benchmarks(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
 // was last evaluated. A '+' says that the build may have more.
 let named = Context.environment["STRATA_COMMIT"] ?? Context.gitInformation.map { $0.currentCommit + "+" } ?? ""
 let commit = named.prefix(12).filter(\.isHexDigit) + (named.hasSuffix("+") ? "+" : "")
+let commitMacro = CSetting.define("STRATA_COMMIT", to: "\"\(commit)\"")
 
 let package = Package(
     name: "strata",
@@ -168,12 +167,12 @@ let package = Package(
             linkerSettings: [.linkedLibrary("lua5.1-cjson"), .linkedLibrary("lua5.1")]),
         .systemLibrary(name: "CLinux", path: "Sources/Server/CLinux"),
         .target(name: "CSwiftRuntime", path: "Sources/Server/CSwiftRuntime"),
-        .target(name: "CEngine", path: "Sources/Engine/CEngine", cSettings: [.define("_GNU_SOURCE")]),
-        .target(name: "CBuildInfo", cSettings: [.define("STRATA_COMMIT", to: "\"\(commit)\"")]),
-        .target(name: "BuildInfo", dependencies: ["CBuildInfo"], swiftSettings: settings),
-        .target(name: "CEmbeddedFiles"),
-        .target(name: "EmbeddedFiles", dependencies: ["CEmbeddedFiles"], swiftSettings: settings),
-        module("Base", in: "", ["CEngine"]),
+        .target(name: "CEngine", path: "Sources/Support/CEngine", cSettings: [.define("_GNU_SOURCE")]),
+        .target(name: "CBuildInfo", path: "Sources/Support/CBuildInfo", cSettings: [commitMacro]),
+        part("BuildInfo", in: "Support/BuildInfo", ["CBuildInfo"]),
+        .target(name: "CEmbeddedFiles", path: "Sources/Support/CEmbeddedFiles"),
+        part("EmbeddedFiles", in: "Support/EmbeddedFiles", ["CEmbeddedFiles"]),
+        module("Base", in: "Support/", ["CEngine"]),
         disk("FileIO"),
         disk("PosixIO", ["Base", "FileIO"]),
         disk("UringIO", ["FileIO", "PosixIO", "CLiburing"]),
@@ -203,19 +202,19 @@ let package = Package(
         part("StrataNode", in: "Engine/Node", belowNode + ["ReplicatedStore"], engineSettings),
 
         part(
-            "StrataProtocol", in: "Protocol", ["EmbeddedFiles"] + grpc,
+            "StrataProtocol", in: "Protocols/GRPC", ["EmbeddedFiles"] + grpc,
             exclude: ["Proto", "Generated/descriptors.binpb"]),
         part(
             "StrataClient", in: "Client", ["Records", "StrataProtocol", "UserInput", grpcTransport] + grpc + nio + tls),
-        .target(name: "KafkaProtocol", dependencies: [nio[0]], swiftSettings: settings),
-        .target(name: "LabInstruments", dependencies: ["Base", histogram], swiftSettings: settings),
+        part("KafkaProtocol", in: "Protocols/Kafka", [nio[0]]),
+        part("LabInstruments", in: "LoadGen/Instruments", ["Base", histogram]),
         part(
-            "LabKit", in: "LabKit", ["Base", "BuildInfo", "LabInstruments", "ProcessLimits", "Telemetry", "UserInput"],
-            unoptimized),
-        .target(name: "UserInput", swiftSettings: settings),
-        .target(name: "ProcessLimits", swiftSettings: settings),
-        .target(name: "DocumentInput", dependencies: [yaml], swiftSettings: settings),
-        .target(name: "CommandOptions", dependencies: [arguments], swiftSettings: settings),
+            "LabKit", in: "LoadGen/Reports",
+            ["Base", "BuildInfo", "LabInstruments", "ProcessLimits", "Telemetry", "UserInput"], unoptimized),
+        part("UserInput", in: "Support/UserInput", []),
+        part("ProcessLimits", in: "Support/ProcessLimits", []),
+        part("DocumentInput", in: "Support/DocumentInput", [yaml]),
+        part("CommandOptions", in: "Support/CommandOptions", [arguments]),
 
         part(
             "ServerConfig", in: "Server/Configuration",
@@ -224,7 +223,7 @@ let package = Package(
                 "Raft", "Storage", "Telemetry", "UserInput", arguments, logging,
             ] + nio),
         part(
-            "FrontEndKit", in: "Server/FrontEnd",
+            "FrontEndKit", in: "Server/FrontEnds/Shared",
             [
                 "AccessControl", "Base", "Broker", "BuildInfo", "CLinux", "Cluster", "KeyValue", "PosixIO", "Raft",
                 "Records", "ServerConfig", "Telemetry", "UserInput", embeddedNIO, grpcCore, httpTypes, lifecycle,
@@ -246,32 +245,32 @@ let package = Package(
                 logging, signals,
             ] + grpc),
         part(
-            "RESPFrontEnd", in: "Server/RESP",
+            "RESPFrontEnd", in: "Server/FrontEnds/RESP",
             [
                 "AccessControl", "Base", "BuildInfo", "CLua", "Cluster", "FrontEndKit", "KeyValue", "Memory",
                 "ServerConfig", cryptography[0], lifecycle, logging,
             ] + nio),
         part(
-            "EtcdFrontEnd", in: "Server/Etcd",
+            "EtcdFrontEnd", in: "Server/FrontEnds/Etcd",
             [
                 "AccessControl", "Base", "Cluster", "FrontEndKit", "KeyValue", "Raft", "ServerConfig", "StrataProtocol",
                 grpcCore, httpTypes, nioHTTPTypes, protobuf, tracing,
             ] + nio),
         part(
-            "GRPCFrontEnd", in: "Server/GRPC",
+            "GRPCFrontEnd", in: "Server/FrontEnds/GRPC",
             [
                 "AccessControl", "Base", "Broker", "CNghttp2", "Cluster", "ConsumerGroups", "EtcdFrontEnd",
                 "FrontEndKit", "GroupService", "KeyValue", "Raft", "Records", "ServerConfig", "StrataClient",
                 "StrataNode", "StrataProtocol", lifecycle, logging,
             ] + grpc + nio),
         part(
-            "KafkaFrontEnd", in: "Server/Kafka",
+            "KafkaFrontEnd", in: "Server/FrontEnds/Kafka",
             [
                 "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FrontEndKit", "GroupService",
                 "KafkaProtocol", "Records", "ServerConfig", logging,
             ] + nio),
         part(
-            "HTTPFrontEnd", in: "Server/HTTP",
+            "HTTPFrontEnd", in: "Server/FrontEnds/HTTP",
             [
                 "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "DocumentInput", "EtcdFrontEnd",
                 "FrontEndKit", "KeyValue", "Raft", "ServerConfig", "StrataNode", "UserInput", http1, hummingbird,
@@ -338,7 +337,7 @@ let package = Package(
                 "LoadCore", "StorageLab", "UserInput", arguments,
             ], unoptimized),
         program("LoadGen", in: "Sources/LoadGen/Main", ["LoadGenCommands"], settings),
-        .target(name: "Programs", dependencies: ["Server", "LoadGen"]),
+        .target(name: "Programs", dependencies: ["Server", "LoadGen"], path: "Sources/Support/Programs"),
 
         program("EventStream", in: "Examples/EventStream", ["StrataClient"]),
         program("KeyValueStore", in: "Examples/KeyValueStore", ["StrataClient"]),

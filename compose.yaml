@@ -1,4 +1,4 @@
-# `docker compose up` starts five nodes, Prometheus and Grafana. Docs/Deployment.md says how to use them.
+# `docker compose up` starts five nodes, Prometheus and Grafana. Docs/Run/Deployment.md says how to use them.
 name: strata
 include:
   - Deploy/docker/compose.yaml

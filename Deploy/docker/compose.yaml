@@ -2,7 +2,7 @@
 # first login is admin/admin). The compose.yaml at the repository's root includes this file:
 #     docker compose up --detach
 #     docker compose run --rm loadgen
-# The profile `more` has two nodes that join later. Docs/Deployment.md says how to add and remove them.
+# The profile `more` has two nodes that join later. Docs/Run/Deployment.md says how to add and remove them.
 #
 # A client of topics calls each partition's leader at the address that this node advertises. Only the network resolves
 # the nodes' names, so each advertises a fixed IP address, which a Linux host reaches too. If 10.92.92.0/24 is taken,

@@ -1,5 +1,5 @@
 // Functions of earlier releases, kept so that their callers compile. Each only forwards to its successor and must never
-// make a call of that successor ambiguous. Docs/Compatibility.md lists them.
+// make a call of that successor ambiguous. Docs/Run/Compatibility.md lists them.
 
 extension StrataClient {
     /// Calls `body` with each record of one partition, in order, until it returns false.

@@ -70,7 +70,7 @@ extension StrataClient {
     ///   - name: the topic's name.
     ///   - partitions: the number of partitions.
     ///   - replicationFactor: replicas of each partition. Nil means 3, or all voting members if there are fewer.
-    ///   - settings: by name, for example `retention.ms`; see Docs/Topics.md.
+    ///   - settings: by name, for example `retention.ms`; see Docs/Use/Topics.md.
     ///   - failIfExists: throws ``ClientError/Code/topicExists`` for an existing topic, instead of succeeding.
     public func createTopic(
         _ name: String, partitions: UInt32, replicationFactor: UInt32? = nil, settings: [String: String] = [:],

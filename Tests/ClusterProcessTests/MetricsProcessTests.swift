@@ -1,5 +1,5 @@
 // A node's `/metrics` after the commands produced and consumed records: promtool accepts it, the counts are right, and
-// Docs/Metrics.md explains every family.
+// Docs/Run/Metrics.md explains every family.
 import Foundation
 import SuiteTraits
 import TestSupport
@@ -47,7 +47,7 @@ extension ProcessTests {
             }
             let document = try String(
                 contentsOf: URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-                    .deletingLastPathComponent().appending(path: "Docs/Metrics.md"), encoding: .utf8)
+                    .deletingLastPathComponent().appending(path: "Docs/Run/Metrics.md"), encoding: .utf8)
             for line in lines where line.hasPrefix("# TYPE ") {
                 let words = line.split(separator: " ")
                 #expect(document.contains("\n| `\(words[2])` | \(words[3]) |"), "\(line)")

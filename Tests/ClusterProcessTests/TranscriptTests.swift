@@ -10,7 +10,7 @@ extension ProcessTests {
         private static let package = URL(fileURLWithPath: #filePath)
             .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent().path
 
-        @Test(arguments: ["Transcripts/sentinel", "Transcripts/logbroker", "Operations"])
+        @Test(arguments: ["Use/Transcripts/sentinel", "Use/Transcripts/logbroker", "Run/Operations"])
         func aPageShowsWhatHappens(name: String) throws {
             let page = try String(contentsOfFile: "\(Self.package)/Docs/\(name).md", encoding: .utf8)
             let folder = try TemporaryFolder()
@@ -41,7 +41,7 @@ extension ProcessTests {
 
         /// Each command that the page names in its sentences is typed in one of its transcripts.
         @Test func everyCommandForOperatorsIsTyped() throws {
-            let page = try String(contentsOfFile: "\(Self.package)/Docs/Operations.md", encoding: .utf8)
+            let page = try String(contentsOfFile: "\(Self.package)/Docs/Run/Operations.md", encoding: .utf8)
             // Tests/Scripts/check-topologies runs the commands whose prompt names a machine.
             let typed = page.matches(of: /(?m)^ *\w*\$ .+$/).map(\.output).joined(separator: "\n")
             let named = Set(

@@ -26,8 +26,10 @@ enum FrontEnds {
         // Nothing is answered after these: `post` begins an HTTP request, and MULTI queues what follows.
         let closing: Set = ["quit", "post", "multi"]
         // A subcommand's row is named like `client|id`.
-        let words = try Set(SourceText.literals(in: "Sources/Server/RESP").map { $0.replacing(/^\w*\|/, with: "") })
-            .filter { $0.wholeMatch(of: /[a-z][a-z-]+/) != nil }.subtracting(closing).sorted()
+        let words = try Set(
+            SourceText.literals(in: "Sources/Server/FrontEnds/RESP").map { $0.replacing(/^\w*\|/, with: "") }
+        )
+        .filter { $0.wholeMatch(of: /[a-z][a-z-]+/) != nil }.subtracting(closing).sorted()
 
         /// None if the node accepts nonsense after `start`: then a key or a value stands there.
         func knownWords(after start: String) throws -> [String] {

@@ -1,5 +1,5 @@
 // A committed list of what Strata offers, one fact a line, and its comparison with today's product. Recording only adds
-// lines: it must never accept a removal. Docs/Compatibility.md explains the lists.
+// lines: it must never accept a removal. Docs/Run/Compatibility.md explains the lists.
 import Foundation
 import TestSupport
 import Testing
@@ -34,7 +34,7 @@ struct InterfaceList {
         let recorded = try recorded()
         let removed = """
             Removed or changed, although \(path) promises it. Bring the old form back beside the new one and \
-            deprecate it, as Docs/Compatibility.md describes:
+            deprecate it, as Docs/Run/Compatibility.md describes:
             """
         let added = """
             Not recorded in \(path). Run `\(Self.recordVariable)=1 Scripts/test --filter InterfaceTests` and commit \

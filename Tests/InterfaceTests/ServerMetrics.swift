@@ -3,13 +3,14 @@ import Foundation
 import TestSupport
 
 enum ServerMetrics {
-    /// Only a damaged node shows these. While the code names them, their rows in Docs/Metrics.md stand in for samples.
+    /// Only a damaged node shows these. While the code names them, their rows in Docs/Run/Metrics.md stand in for
+    /// samples.
     private static let ofDamagedNodes: Set = ["strata_group_unavailable"]
 
     static func lines() throws -> Set<String> {
         let named = try SourceText.literals(in: "Sources/Server").filter { $0.hasPrefix("strata_") }
         var exposition = Exposition()
-        let document = try String(contentsOfFile: InterfaceList.root + "/Docs/Metrics.md", encoding: .utf8)
+        let document = try String(contentsOfFile: InterfaceList.root + "/Docs/Run/Metrics.md", encoding: .utf8)
         for row in document.matches(of: /\n\| `(\w+)` \| (\w+) \|([^|]*)\|/) {
             guard named.intersection(ofDamagedNodes).contains(String(row.1)) else { continue }
             exposition.add(String(row.1), type: String(row.2), labels: row.3.matches(of: /`(\w+)`/).map { "\($0.1)" })

@@ -185,7 +185,7 @@ extension RunRecord {
 
     @Test func theManualExplainsEveryRule() throws {
         let root = URL(fileURLWithPath: #filePath + "/../../..").standardized.path
-        let page = try String(contentsOfFile: root + "/Docs/Honesty.md", encoding: .utf8)
+        let page = try String(contentsOfFile: root + "/Docs/Measure/Honesty.md", encoding: .utf8)
         for rule in CheckTable.rules { #expect(page.contains("| `\(rule.name)` |"), "\(rule.name)") }
     }
 

@@ -29,7 +29,7 @@ import Testing
         ["--engine", engine, "--log-retained", "65536"] + (engine == "lsm" ? ["--history", "on"] : [])
     }
 
-    /// Follows "Upgrade" in Docs/Operations.md: the level stays, so that the way back is open.
+    /// Follows "Upgrade" in Docs/Run/Operations.md: the level stays, so that the way back is open.
     @Test(arguments: ["lsm", "hashlog"])
     func nothingAcknowledgedIsLostOnTheWayUpAndBack(engine: String) async throws {
         let cluster = try TestCluster()

@@ -24,7 +24,7 @@ private func scenarios() -> [String] {
         #expect(!now.contains("    error:"), "an invariant broke")
     }
 
-    /// At least one for each edge case of Docs/Raft.md.
+    /// At least one for each edge case of Docs/Internals/Raft.md.
     @Test func coverEveryEdgeCase() {
         let names = scenarios()
         for number in 1...24 {

@@ -1,4 +1,4 @@
-"""A real etcd on loopback, and the steps of Docs/MoveFromEtcd.md, for check-etcd-move and check-kubernetes."""
+"""A real etcd on loopback, and the steps of Docs/Use/MoveFromEtcd.md, for check-etcd-move and check-kubernetes."""
 import base64
 import http.client
 import json

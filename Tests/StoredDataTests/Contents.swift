@@ -1,5 +1,5 @@
-// What a release was told to store: `contents.json` of an archive, as Scripts/keep_release/contents.py writes it. Old
-// archives never change, so a field that is added here must be optional.
+// What a release was told to store: `contents.json` of an archive, as Scripts/lib/keep_release/contents.py writes it.
+// Old archives never change, so a field that is added here must be optional.
 import Foundation
 
 struct Contents: Decodable {

@@ -1,4 +1,4 @@
-// The simulation of whole clusters. Docs/Testing.md says what a seed chooses, and how to run one again.
+// The simulation of whole clusters. Docs/Internals/Testing.md says what a seed chooses, and how to run one again.
 import Foundation
 import SuiteTraits
 import Testing

@@ -1,7 +1,7 @@
 // Known kinds of Raft bugs, to be switched on one at a time: they measure the tests, not the core. Without the compile
 // flag RAFT_MUTANTS every `isOn` is the constant false. A mutant must never be reachable in a build that serves data.
 
-/// A bug to plant. Numbers in the comments are the edge cases of Docs/Raft.md.
+/// A bug to plant. Numbers in the comments are the edge cases of Docs/Internals/Raft.md.
 package enum Mutant: String, CaseIterable, Sendable {
     /// 1: the answer to a vote leaves before the vote is durable.
     case voteBeforeDurable

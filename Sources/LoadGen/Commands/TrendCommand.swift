@@ -10,7 +10,7 @@ struct TrendCommand: ParsableCommand, DirectCommand {
         commandName: "trend", abstract: "Finds the runs since which something is faster or slower.",
         discussion: """
             Looks at all valid runs of the results folder, each suite, configuration and host for itself. A change \
-            needs four runs after it. Docs/Reports.md says how it is found.
+            needs four runs after it. Docs/Measure/Reports.md says how it is found.
             """,
         shouldDisplay: false)
 

@@ -47,7 +47,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
             peers SUITE: other systems; `\(ProgramName.loadGen) help peers` has its options
             kafka: Kafka's protocol, or your brokers; see `\(ProgramName.loadGen) help kafka`
 
-            The first side is the baseline. Docs/Comparing.md says how to read the result.
+            The first side is the baseline. Docs/Measure/Comparing.md says how to read the result.
             """)
 
     @Argument(help: "run, programs, or a preset.")

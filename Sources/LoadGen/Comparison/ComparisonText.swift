@@ -85,7 +85,7 @@ enum ComparisonText {
                 + "It is widened for the number of rows (Holm), so that equal sides differ in at most 3 of 100 tables.",
             "A side is faster or slower if the interval excludes 1 and the difference exceeds 3 %. “Same” means a "
                 + "smaller difference, or an interval within 5 %. “Not clear” means that the interval allows both no "
-                + "difference and one that matters. Docs/Verdicts.md has the details.",
+                + "difference and one that matters. Docs/Measure/Verdicts.md has the details.",
         ]
     }
 

@@ -14,7 +14,7 @@ package struct KafkaCommand: ParsableCommand, DirectCommand {
         usage: "\(ProgramName.loadGen) compare kafka [<options>]",
         discussion: """
             Each run writes batches of 1000 records of 100 B to a new topic with acks=all. The runs of raw reads also \
-            compare every batch with what was acknowledged. Docs/Kafka.md says how to read the result.
+            compare every batch with what was acknowledged. Docs/Use/Kafka.md says how to read the result.
             """,
         shouldDisplay: false)
 

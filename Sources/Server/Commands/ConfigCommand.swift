@@ -110,7 +110,7 @@ package struct ConfigCommand: AsyncParsableCommand {
 
     struct Reference: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Prints Docs/Configuration.md, which is made from the table of settings.")
+            abstract: "Prints Docs/Run/Configuration.md, which is made from the table of settings.")
 
         func run() async throws {
             StandardOutput.write(page: ConfigurationReference.page)

@@ -1,5 +1,5 @@
-// Generates Docs/Configuration.md from `Setting.all`, the only source of names, defaults and help texts. A test
-// compares the file with this page; after a change run `Server config reference > Docs/Configuration.md`.
+// Generates Docs/Run/Configuration.md from `Setting.all`, the only source of names, defaults and help texts. A test
+// compares the file with this page; after a change run `Server config reference > Docs/Run/Configuration.md`.
 import FaultyIO
 
 package enum ConfigurationReference {

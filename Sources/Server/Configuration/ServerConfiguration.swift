@@ -10,7 +10,7 @@ import ProcessLimits
 package import Storage
 import UserInput
 
-/// The settings of one node. See `Setting` and Docs/Configuration.md for allowed values and defaults.
+/// The settings of one node. See `Setting` and Docs/Run/Configuration.md for allowed values and defaults.
 package struct ServerConfiguration: Sendable {
     package var id: String?
     /// gRPC, for clients and for peers.

@@ -1,6 +1,6 @@
 // The table of a node's settings: name, allowed values and purpose. Flags, environment and configuration file are
-// checked against it, and a test compares Docs/Configuration.md with it. An invalid value must never be ignored: a node
-// that ignores a wrong `peers` forms a cluster of its own.
+// checked against it, and a test compares Docs/Run/Configuration.md with it. An invalid value must never be ignored: a
+// node that ignores a wrong `peers` forms a cluster of its own.
 import FaultyIO
 import IOBackend
 import Logging

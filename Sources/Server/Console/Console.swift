@@ -1,4 +1,4 @@
-// The web console (Docs/Console.md) as a service. While a stream is open, it samples the members once a second for
+// The web console (Docs/Run/Console.md) as a service. While a stream is open, it samples the members once a second for
 // all streams. Sampling must never need a quorum, because the console is needed most on a node that is cut off.
 import Broker
 import Cluster

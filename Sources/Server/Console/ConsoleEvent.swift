@@ -86,7 +86,7 @@ struct ConsoleAlert: Encodable {
             }
         }
         warnings.append(cluster?.levelMessage)
-        if isExposed { warnings.append("\(node) runs with --insecure-listen; secure it as Docs/Security.md says") }
+        if isExposed { warnings.append("\(node) runs with --insecure-listen; secure it as Docs/Run/Security.md says") }
         return critical.compactMap { $0.map { ConsoleAlert(severity: "critical", text: $0) } }
             + warnings.compactMap { $0.map { ConsoleAlert(severity: "warning", text: $0) } }
     }

@@ -18,7 +18,7 @@ import StrataNode
 import Synchronization
 
 /// Owns the threads of one node. Each kind of slow work has its own, so that it can't delay another kind: a scan never
-/// holds up a point read, and a client's read never holds up a follower. Docs/Architecture.md lists them all.
+/// holds up a point read, and a client's read never holds up a follower. Docs/Internals/Architecture.md lists them all.
 package final class NodeRuntime: Sendable {
     /// The number of log writers. The first takes all groups' small appends once the journal exists. The groups' other
     /// requests are spread over the rest, so that a vote, a seal or a large append holds up no small one.

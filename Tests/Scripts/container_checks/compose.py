@@ -141,7 +141,7 @@ def kill_leader(project, load):
 
 
 def desktop(part, engine):
-    """With the lines in the host's /etc/hosts that Docs/Deployment.md advises."""
+    """With the lines in the host's /etc/hosts that Docs/Run/Deployment.md advises."""
     # `engines.cover` has put a file of this check there.
     hosts = engine.work / "scratch" / "hosts"
     before = hosts.read_text()

@@ -1,4 +1,4 @@
-"""kubeadm's preflight with three secured nodes as its external store, configured as Docs/Etcd.md shows. Needs root.
+"""kubeadm's preflight with three secured nodes as its external store, configured as Docs/Use/Etcd.md shows. Needs root.
 
 The nodes and kubeadm share a network of their own that has only loopback. kubeadm finds no other program and no
 container runtime, and makes a dry run, so it pulls no image and leaves the machine as it is.

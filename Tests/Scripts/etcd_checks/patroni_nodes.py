@@ -18,7 +18,8 @@ def patroni(part: Part, plan: servers.Plan) -> None:
     with servers.strata(part, plan, 3) as nodes:
         for listener in ("grpc", "http"):
             run = subprocess.run([sys.executable, "-B", "-m", __name__, listener, nodes[0].address(listener)],
-                                 cwd=ROOT / "Tests/Scripts", env={**os.environ, "PYTHONPATH": str(ROOT / "Scripts")},
+                                 cwd=ROOT / "Tests/Scripts",
+                                 env={**os.environ, "PYTHONPATH": str(ROOT / "Scripts/lib")},
                                  capture_output=True, text=True, timeout=4 * WAIT_SECONDS)
             part.check(f"Patroni, begun at the {listener} port", run.returncode == 0, run.stderr[-400:])
 

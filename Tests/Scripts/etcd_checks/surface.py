@@ -50,7 +50,7 @@ def _compare(part: Part, plan: Plan, ours: dict[str, object], theirs: dict[str, 
 def _our_files() -> Iterable[descriptor_pb2.FileDescriptorProto]:
     with tempfile.NamedTemporaryFile() as output:
         subprocess.run(["protoc", "--include_imports", "-o", output.name, "etcd/lock.proto", "etcd/election.proto"],
-                       cwd=ROOT / "Sources/Protocol/Proto", check=True)
+                       cwd=ROOT / "Sources/Protocols/GRPC/Proto", check=True)
         return descriptor_pb2.FileDescriptorSet.FromString(output.read()).file
 
 

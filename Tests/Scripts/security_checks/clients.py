@@ -149,7 +149,7 @@ class Command(Request):
 def load_methods():
     """Every method of the protocol, by a name such as KeyValue.Get."""
     files = descriptor_pb2.FileDescriptorSet.FromString(
-        (ROOT / "Sources/Protocol/Generated/descriptors.binpb").read_bytes()).file
+        (ROOT / "Sources/Protocols/GRPC/Generated/descriptors.binpb").read_bytes()).file
     for file in files:
         POOL.Add(file)
     return {f"{service.name}.{method.name}": (f"/{file.package}.{service.name}/{method.name}", method)

@@ -1,4 +1,4 @@
-"""Rotation and migration under load, and snapshots over TLS. The steps must never differ from Docs/Security.md."""
+"""Rotation and migration under load, and snapshots over TLS. The steps must never differ from Docs/Run/Security.md."""
 import re
 import ssl
 

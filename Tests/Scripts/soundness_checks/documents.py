@@ -184,7 +184,7 @@ def keys(repository):
     known |= {os.path.basename(file) for file in repository.files}
     for file, number, name in named(repository, pattern):
         if not is_known(name, known) and not is_known(name + ".*", known) and name not in repository.names:
-            yield file, number, name, "is not a setting; see Docs/Configuration.md"
+            yield file, number, name, "is not a setting; see Docs/Run/Configuration.md"
 
 
 def symbols(repository):

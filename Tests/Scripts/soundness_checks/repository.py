@@ -11,7 +11,7 @@ PROGRAMS = ("Server", "LoadGen")
 RUN_SECONDS_MAX = 300
 # Stored runs and generated code are not edited by hand; the checks themselves name every fault.
 UNCHECKED = re.compile(
-    r"Results/(?!README\.md)|Sources/Protocol/Generated/|Tests/Interfaces/|Tests/Scripts/soundness"
+    r"Results/(?!README\.md)|Sources/Protocols/GRPC/Generated/|Tests/Interfaces/|Tests/Scripts/soundness"
     r"|Tests/Fixtures/Results/|Tests/LabKitTests/Fixtures/failover")
 
 

@@ -6,7 +6,7 @@ import tempfile
 from . import CHECKS, EXCEPTIONS, findings
 from .repository import Repository
 
-PAGE, SOURCE = "Docs/Planted.md", "Sources/Base/Planted.swift"
+PAGE, SOURCE = "Docs/Planted.md", "Sources/Support/Base/Planted.swift"
 # The kind, the file, the text to append, and the subject of the expected finding. Kind None: nothing may be found.
 PLANTED = (
     (None, PAGE, "# Top\n[Up](#top) `Scripts/test` `Server config show --data d` `strata.id` `strata_node_info`", ""),
@@ -26,9 +26,9 @@ PLANTED = (
     ("symbol", PAGE, "`RaftCore.absentMethod()`", "absentMethod"),
     ("figure", PAGE, "It stores 987654 writes/s.", "987654"),
     ("width", PAGE, "long " * 25, "the line"),
-    ("generated-document", "Docs/Configuration.md", "Edited by hand.", "the page"),
-    ("generated-code", "Sources/Protocol/Proto/strata/v1/peer.proto", "message Planted {}", "the file"),
-    ("generated-code", "Sources/Protocol/Generated/peer.pb.swift", "// Edited by hand.", "the file"),
+    ("generated-document", "Docs/Run/Configuration.md", "Edited by hand.", "the page"),
+    ("generated-code", "Sources/Protocols/GRPC/Proto/strata/v1/peer.proto", "message Planted {}", "the file"),
+    ("generated-code", "Sources/Protocols/GRPC/Generated/peer.pb.swift", "// Edited by hand.", "the file"),
     ("shell", "Scripts/planted", "#!/bin/sh\nls $1", "SC2086"),
     ("undocumented", SOURCE, "public let count = 0", "count"),
     ("dead", SOURCE, "/// Only this comment names plantedUnused.\npublic func plantedUnused() {}", "plantedUnused"),

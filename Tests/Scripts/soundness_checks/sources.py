@@ -4,7 +4,7 @@ import hashlib
 import json
 import re
 
-DIGESTS = "Sources/Protocol/Proto/generated.sha256"
+DIGESTS = "Sources/Protocols/GRPC/Proto/generated.sha256"
 PUBLIC = re.compile(r" *(?:@\w+(?:\([^)]*\))? |[a-z()]+ )*?(?:public|open) (?:[a-z()]+ )*?"
                     r"(?:(?:func|var|let|struct|enum|class(?! func| var)|actor|protocol|typealias) `?(\w+|[^\s(]+)"
                     r"|(init|subscript)\b)")
@@ -25,7 +25,7 @@ def generated(repository):
     for file in recorded.keys() - set(repository.files):
         yield DIGESTS, 1, file, "is gone; run Scripts/generate-protos"
     for file in repository.selected:
-        if re.match(r"Sources/Protocol/(Generated/|.*\.proto$)", file):
+        if re.match(r"Sources/Protocols/GRPC/(Generated/|.*\.proto$)", file):
             if recorded.get(file) != hashlib.sha256((repository.root / file).read_bytes()).hexdigest():
                 yield file, 1, "the file", "changed after the code was generated; run Scripts/generate-protos"
 

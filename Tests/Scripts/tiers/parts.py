@@ -1,4 +1,4 @@
-"""The parts of the release check. Docs/Testing.md says what each holds."""
+"""The parts of the release check. Docs/Internals/Testing.md says what each holds."""
 import dataclasses
 import shlex
 from collections.abc import Sequence

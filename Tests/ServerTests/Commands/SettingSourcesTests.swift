@@ -227,11 +227,11 @@ import Testing
 
     @Test func theDocumentIsMadeFromTheTable() throws {
         let path = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-            .appending(path: "../../../Docs/Configuration.md").standardizedFileURL
+            .appending(path: "../../../Docs/Run/Configuration.md").standardizedFileURL
         let document = try String(contentsOf: path, encoding: .utf8)
         #expect(
             document == ConfigurationReference.page + "\n",
-            "Docs/Configuration.md is stale; run: Server config reference > Docs/Configuration.md")
+            "Docs/Run/Configuration.md is stale; run: Server config reference > Docs/Run/Configuration.md")
     }
 
     @Test(arguments: [

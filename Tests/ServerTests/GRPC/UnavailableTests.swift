@@ -13,7 +13,7 @@ import Testing
         #expect(status.code == .unavailable && Array(status.metadata[stringValues: "strata-error"]).count == 1)
 
         let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-            .appending(path: "../../../Docs/Sessions.md").standardizedFileURL
+            .appending(path: "../../../Docs/Use/Sessions.md").standardizedFileURL
         let rows = try String(contentsOf: page, encoding: .utf8).split(separator: "\n").map { $0.split(separator: "|") }
         let head = try #require(rows.first { $0.first == " front end " })
         let row = try #require(rows.first { $0.first == " gRPC " })

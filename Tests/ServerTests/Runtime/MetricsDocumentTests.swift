@@ -1,4 +1,4 @@
-// Docs/Metrics.md lists exactly the metrics that the code exposes. Document each new metric there.
+// Docs/Run/Metrics.md lists exactly the metrics that the code exposes. Document each new metric there.
 import Foundation
 import SuiteTraits
 import Testing
@@ -24,11 +24,11 @@ import Testing
     }
 
     @Test func everyMetricIsDocumented() throws {
-        let document = try String(contentsOf: Self.root.appending(path: "Docs/Metrics.md"), encoding: .utf8)
+        let document = try String(contentsOf: Self.root.appending(path: "Docs/Run/Metrics.md"), encoding: .utf8)
         let documented = document.matches(of: /\n\| `((strata|process)_[a-z_]+)` \|/).map { String($0.1) }
         let exposed = try Self.exposed()
         #expect(exposed.count > 60)
-        #expect(exposed.subtracting(documented).isEmpty, "Docs/Metrics.md lacks some")
+        #expect(exposed.subtracting(documented).isEmpty, "Docs/Run/Metrics.md lacks some")
         #expect(Set(documented).subtracting(exposed).isEmpty, "nothing exposes these")
         #expect(documented.count == Set(documented).count, "a metric stands there twice")
     }

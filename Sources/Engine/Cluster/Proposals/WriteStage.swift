@@ -1,5 +1,5 @@
 // Where a client's write spends its time in a node. The stages follow each other without a gap or an overlap, so their
-// means add up. Docs/Metrics.md describes them for operators.
+// means add up. Docs/Run/Metrics.md describes them for operators.
 
 /// One part of a write's way.
 package enum WriteStage: Int, CaseIterable, Sendable {

@@ -7,7 +7,7 @@ import LabScenarios
 import LoadCore
 import UserInput
 
-/// The content of a workload file. Docs/Workloads.md describes the format.
+/// The content of a workload file. Docs/Measure/Workloads.md describes the format.
 struct WorkloadFile {
     /// A value of an option, and where the file has it.
     struct Entry: Hashable {

@@ -20,7 +20,7 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
             generator: LoadGen against redis-benchmark, wrk and h2load.
 
             Every pair runs in random blocks, and the ratio is Strata by the peer. \
-            Docs/Peers.md says how to read the result.
+            Docs/Measure/Peers.md says how to read the result.
             """,
         shouldDisplay: false)
 

@@ -18,7 +18,7 @@ package enum ProgressStyle: String, ExpressibleByArgument, CaseIterable, Sendabl
     package init?(argument: String) { self.init(typed: argument) }
 }
 
-/// One line of `--progress json`. Docs/Measuring.md describes the fields.
+/// One line of `--progress json`. Docs/Measure/Measuring.md describes the fields.
 struct ProgressEvent: Encodable {
     enum Kind: String, Encodable {
         case message, begin, sample

@@ -1,4 +1,4 @@
-// The checks that several scenarios add to their run. Docs/Honesty.md lists them.
+// The checks that several scenarios add to their run. Docs/Measure/Honesty.md lists them.
 import LabKit
 import LoadCore
 

@@ -58,7 +58,7 @@ extension AccessSettings {
     /// Why a node whose mode is off by default must not serve a cluster that has users.
     package static let usersWouldBeIgnored = ServerError.configuration(
         "the cluster has users, but this node would serve anybody without credentials; give --tls-certificate, "
-            + "--tls-key and --tls-authority with --tls-mode require (Docs/Security.md), or accept that with "
+            + "--tls-key and --tls-authority with --tls-mode require (Docs/Run/Security.md), or accept that with "
             + "--auth-mode off")
 
     /// - Parameters:

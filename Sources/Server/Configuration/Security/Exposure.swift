@@ -43,7 +43,7 @@ extension ServerConfiguration {
                 ? "--tls-certificate, --tls-key and --tls-authority" : "--tls-mode require and --auth-mode require"
             throw .configuration(
                 "\(setting.flag) \(address) is beyond loopback, and anybody who reaches it would own the cluster; "
-                    + "give \(remedy) (Docs/Security.md), or accept that with --insecure-listen")
+                    + "give \(remedy) (Docs/Run/Security.md), or accept that with --insecure-listen")
         }
     }
 }
