@@ -21,7 +21,7 @@ package struct ScramCredentials: Hashable, Sendable {
         package init(stored: [UInt8], server: [UInt8]) { (self.stored, self.server) = (stored, server) }
     }
 
-    /// The most iterations that Kafka allows.
+    /// The most iterations that Kafka allows. The controller refuses keys that ask for more.
     package static let iterationsMax: Int = 16_384
 
     /// The iterations of PBKDF2.

@@ -2,7 +2,8 @@
 
 /// The scrypt hash of a password (RFC 7914), with the parameters that made it.
 public struct PasswordHash: Hashable, Sendable {
-    /// Bounds 128 * N * r * p, the bytes that a check of one password works through.
+    /// Bounds 128 * N * r * p, the bytes that a check of one password works through. The controller refuses a hash that
+    /// asks for more.
     public static let workBytesMax = 256 << 20
 
     /// The cost N, a power of two.

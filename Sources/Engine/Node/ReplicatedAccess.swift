@@ -80,7 +80,8 @@ public final class ReplicatedAccess: AccessService {
 }
 
 extension ReplicatedAccess: GuardedAccessService {
-    /// How often a change is judged while other entries of the controller keep coming first.
+    /// How often a change is checked and proposed while other entries of the controller keep coming first. Then it
+    /// fails as unavailable.
     private static var judgementsMax: Int { 40 }
     /// Nanoseconds between them, in which such an entry can commit.
     private static var judgementPause: UInt64 { 20_000_000 }

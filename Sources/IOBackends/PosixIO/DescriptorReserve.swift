@@ -4,9 +4,11 @@ import Glibc
 
 /// Descriptors that one kind of user leaves free.
 package struct DescriptorReserve: Sendable {
-    /// Listeners leave these free for files, and for connections that are accepted before all listeners have paused.
+    /// Listeners pause rather than use these. They stay free for files, and for connections that are accepted before
+    /// all listeners have paused.
     package static let ofListeners = DescriptorReserve(countMax: 48, divisor: 4)
-    /// Files leave these free for system libraries, and for listing or syncing folders.
+    /// Opening a file fails with "Too many open files" rather than use these, which takes the file's group out of
+    /// service. They stay free for system libraries, and for listing or syncing folders.
     package static let ofFiles = DescriptorReserve(countMax: 12, divisor: 16)
 
     private let countMax: UInt64

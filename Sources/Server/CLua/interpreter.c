@@ -14,7 +14,8 @@ enum {
     /// An interpreter that keeps more after a run is not used again.
     kept_bytes_max = 4 << 20,
     text_bytes_per_check = 1024,
-    /// For calls that pass through C. One more library function may need as much again, and a thread has 1 MiB.
+    /// The stack for calls that pass through C. A script that needs more ends as out of memory.
+    /// One more library function may need as much again, and a thread has 1 MiB.
     stack_bytes_max = 384 << 10,
 };
 

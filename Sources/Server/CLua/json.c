@@ -6,7 +6,8 @@
 #include <lua5.1/lua-cjson.h>
 
 enum {
-    /// The library recurses, and may fill the gaps of an array; no setting may allow more of either.
+    /// The largest value of any setting of `cjson`, and the deepest nesting. More raises a Lua error, because the
+    /// library recurses, and may fill the gaps of an array.
     setting_max = 1000,
     /// More than a number, its key and the punctuation take as text.
     value_bytes = 32,

@@ -5,6 +5,7 @@
 
 #include "interpreter.h"
 
+/// Matching recurses. A pattern that goes deeper than `depth_max` fails as "pattern too complex".
 enum { depth_max = 1000, is_open = -1, is_position = -2 };
 
 typedef const unsigned char *Place;

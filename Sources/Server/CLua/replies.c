@@ -7,6 +7,7 @@
 
 #include "interpreter.h"
 
+/// The deepest nesting of a reply. Writing one recurses, so a deeper table becomes an error.
 enum { depth_max = 1000 };
 
 size_t format_number(double number, char text[number_text_max]) {

@@ -11,7 +11,7 @@ import ServerRuntime
 import StrataNode
 
 extension Console {
-    /// Topics or consumer groups in one answer.
+    /// The most topics or consumer groups in one answer. The answer says whether there are more.
     static let rowsMax = 200
 
     /// The answer of `/console/topics`.

@@ -16,11 +16,11 @@ import Synchronization
 /// Serves the page and its API. It must stop before the HTTP server, which waits for open responses.
 package final class Console: Service {
     static let eventInterval = Duration.seconds(1)
-    /// How long the console waits for one answer of the engine.
+    /// How long the console waits for one answer of the engine. Then a request gets 503, and an event lacks `cluster`.
     static let waitMillisecondsMax: Int64 = 2000
-    /// The maximum number of running and queued disk reads for listings and reports.
+    /// The maximum number of running and queued disk reads for listings and reports. One more gets 503.
     static let diskReadsMax = 8
-    /// The maximum number of running listings of records.
+    /// The maximum number of running listings of records. One more gets 503.
     static let recordListingsMax: Int = 4
 
     /// The routes' way to the node. `gate` is for the samples, which belong to no caller.

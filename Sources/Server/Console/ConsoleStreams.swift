@@ -5,6 +5,7 @@ import Synchronization
 
 /// A bounded table of subscribers. Safe from every thread.
 final class ConsoleStreams: Sendable {
+    /// The most open streams of a node. One more gets 503.
     static let streamsMax = 32
     /// Events in a row that a reader may miss before its connection is closed.
     static let missedEventsMax = 10

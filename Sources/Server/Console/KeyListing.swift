@@ -11,6 +11,7 @@ import Storage
 
 /// Keys with one prefix, ascending, each with the beginning of its value.
 struct KeyListing {
+    /// The most keys of a page. `next` names the start of the next page.
     static let keysMax = 100
     /// A page ends early when its keys and whole values have reached this size.
     static let pageBytesMax = 1024 * 1024

@@ -6,7 +6,7 @@ import ServerConfig
 
 /// The answer of `/console/records`.
 struct RecordListing {
-    /// The most partitions that one listing reads.
+    /// The most partitions that one listing reads. `skipped` counts the others.
     static let partitionsMax: Int = 16
 
     /// What each partition gave, newest record first.

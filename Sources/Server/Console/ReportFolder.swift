@@ -4,7 +4,9 @@ import Foundation
 
 /// Lists and reads reports. Its methods block.
 struct ReportFolder: Sendable {
+    /// The most reports that are listed. Later ones in the order of names can't be read.
     static let reportsMax = 200
+    /// The largest report. A larger file is not listed.
     static let reportBytesMax = 8 * 1024 * 1024
     /// A report runs no script, loads nothing and has an origin of its own.
     static let policy = "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:; frame-ancestors 'none'"

@@ -34,7 +34,7 @@ package struct JSONFailure: Error, Hashable, Sendable, CustomStringConvertible {
 
 /// A reader over one document.
 package struct JSONReader {
-    /// The deepest nesting of objects and arrays.
+    /// The deepest nesting of objects and arrays. The reader recurses, so it refuses a deeper document.
     static let depthMax = 32
 
     private let bytes: UnsafeRawBufferPointer
@@ -148,7 +148,7 @@ package struct JSONReader {
         }
     }
 
-    /// The most fields in one object; more than any of Strata's documents has.
+    /// The most fields in one object; more than any of Strata's documents has. A larger object is refused.
     static let fieldsMax = 256
 
     private mutating func list() throws(JSONFailure) -> [JSONValue] {

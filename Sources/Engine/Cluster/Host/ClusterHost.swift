@@ -16,11 +16,12 @@ public final class ClusterHost: HostPart {
     public struct Settings: Sendable {
         /// Length of one Raft tick.
         public var tickInterval: UInt64 = 10_000_000
-        /// How long a client's request may stay unanswered.
+        /// How long a client's request may stay unanswered, in nanoseconds. Then it fails as unavailable, or as unknown
+        /// if it may be in the log.
         public var requestTimeout: UInt64 = 5_000_000_000
-        /// The maximum number of proposals that wait for a leader.
+        /// The maximum number of proposals that wait for a leader. One more is refused as unavailable.
         public var parkedMax = 16_384
-        /// Bytes of the proposals that may wait for a leader.
+        /// The maximum bytes of the proposals that wait for a leader. A proposal beyond them is refused as unavailable.
         public var parkedBytesMax = 64 * 1024 * 1024
         /// How long one operation on the log's disk may take before this node resigns its leaderships.
         public var storageStallLimit = AdjustableLimit(500_000_000)

@@ -121,7 +121,8 @@ package protocol WriteWait: Sendable {
 
 /// Thread-safe queue in front of a ``ClusterHost``.
 public final class HostInbox: Sendable {
-    /// The maximum bytes of unanswered proposals, from clients and peers together.
+    /// The maximum bytes of unanswered proposals, from clients and peers together. Each counts as its payload plus a
+    /// fixed overhead. A proposal beyond them is refused as unavailable, and is not written.
     static let clientBytesMax: UInt64 = 128 * 1024 * 1024
     /// A turn takes no further bulk events once it has this many bytes, so that control traffic does not wait long.
     static let turnBytesMax = 4 * 1024 * 1024

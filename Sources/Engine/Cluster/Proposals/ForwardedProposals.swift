@@ -18,7 +18,8 @@ struct SentProposal {
 /// A leader's answer that waits until this node has applied the write.
 struct HeldAnswer {
     let group: GroupID
-    /// Halfway to the proposal's timeout, so that a known outcome never becomes an unknown one.
+    /// When the answer is sent although this node has not applied the write; stale reads of keys here then wait for the
+    /// write. It is halfway to the proposal's timeout, so that a known outcome never becomes an unknown one.
     let deadline: UInt64
     private let proposal: Proposal
     private let result: ForwardedResult

@@ -7,7 +7,7 @@ package enum Reservation: Hashable, Sendable {
     case begin(UInt64)
     case end(UInt64)
 
-    /// The nanoseconds after which the leader goes on without the end.
+    /// The longest that a reservation lasts. If its end has not come by then, the leader proposes other writes again.
     static let nanosecondsMax: UInt64 = 250_000_000
 }
 

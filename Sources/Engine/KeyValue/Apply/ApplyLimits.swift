@@ -24,7 +24,8 @@ struct ApplyLimits: Sendable {
     var request: Work = Work(rowsRead: 1 << 20, bytesRead: KeyspaceLimits.readBytesMax, bytesWritten: 96 << 20)
     /// Once an entry has done this much, only small requests follow in it. At twice as much, only blind ones do.
     var entry: Work = Work(rowsRead: 1 << 19, bytesRead: 256 << 20, bytesWritten: 64 << 20)
-    /// Once a chain has done this much in an entry, the rest of it is deferred, so that other clients get their turn.
+    /// The work that one chain (the pipelined writes of a connection) may do in an entry, so that other clients are
+    /// served too. The rest follows later, in order. Its timeout counts from the last write that was applied.
     var chain: Work = Work(rowsRead: 1 << 17, bytesRead: 32 << 20, bytesWritten: 8 << 20)
     /// What a small request needs at most.
     var smallRequest: Work = Work(rowsRead: 4096, bytesRead: 256 << 10, bytesWritten: 256 << 10)

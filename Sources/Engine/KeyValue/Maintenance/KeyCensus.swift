@@ -26,7 +26,8 @@ package final class KeyCensus: Sendable {
         }
     }
 
-    /// A store of up to this many rows is counted whenever somebody asks. Each KiB counts as one more row.
+    /// A store of up to this many rows is counted on every request. A larger one pauses between counts, and INFO shows
+    /// the last count meanwhile. Each KiB counts as one more row.
     static let rowsWithoutRest: Int = 10_000
     /// The rest after a larger count. Reading a row takes about a hundredth of it.
     static let restNanosecondsPerRow: UInt64 = 20_000

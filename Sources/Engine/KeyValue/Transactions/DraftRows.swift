@@ -37,7 +37,8 @@ final class DraftRows: KeyspaceWriter {
 
     /// The memory of a change, a read or a condition beside its bytes: in its table, and again in the effects.
     private static let bytesPerItem: Int = 256
-    /// The expired keys that one attempt can have deleted, and their bytes.
+    /// The most expired keys that one attempt of a script deletes, and the bytes of their names. They must fit into one
+    /// entry of the log. An attempt that meets more deletes these, and the script runs again.
     private static let expiredMax: (count: Int, bytes: Int) = (KeyspaceLimits.stepsMax / 2, 8 << 20)
 
     private(set) var reading: DraftReading = .records

@@ -133,7 +133,8 @@ package struct KeyPattern {
 
 /// A hash of the names that match a pattern, in their order. It is the same on every replica and in every version.
 struct NameDigest {
-    /// For matching all names.
+    /// The most steps for matching all names against the pattern. With more, the digest has no value, and the script
+    /// that listed the keys gets an error.
     static let stepsMax: Int = 32 << 20
 
     private let pattern: KeyPattern

@@ -5,24 +5,28 @@ package import NIOCore
 
 /// Limits of all listeners of a node together.
 package struct ConnectionLimits: Hashable, Sendable {
-    /// How long a connection may be an unauthenticated connection.
+    /// How long a connection may stay unauthenticated. Then the node closes it.
     package static let unauthenticatedTimeMax = TimeAmount.seconds(10)
-    /// After so many bytes of an unauthenticated connection, with its handshake, the node stops reading. A whole TLS
-    /// record fits.
+    /// The bytes that the node reads from an unauthenticated connection, with its handshake. A whole TLS record fits.
+    /// At the limit, a connection that is still in its handshake is closed; any other is not read until its credentials
+    /// are checked.
     package static let unauthenticatedBytesMax = 32 * 1024
     /// The largest head of an HTTP request.
     package static let httpHeadBytesMax = 256 * 1024
-    /// Unauthenticated connections on the HTTP port that may send the largest head instead, at one time: credentials
-    /// may come last.
+    /// The most unauthenticated HTTP connections that may send a whole head beyond ``unauthenticatedBytesMax`` at one
+    /// time, because the credentials may come last. The node stops reading from further ones.
     package static let longHeadsMax = 32
-    /// Open HTTP/2 streams of all unauthenticated connections of a secured node.
+    /// The most open HTTP/2 streams of all unauthenticated connections of a secured node. Beyond it, the node closes
+    /// the connection that has the most.
     package static let unauthenticatedStreamsMax = 4096
-    /// Bytes that have arrived of unfinished gRPC messages, from all clients of a secured node.
+    /// The most received bytes of unfinished gRPC messages, from all clients of a secured node. Beyond it, the node
+    /// closes the connection that holds the most.
     package static let unfinishedBytesMax = 256 * 1024 * 1024
     /// On a node with certificates, a client whose write buffer is full must read ``readerBytesMin`` per period.
+    /// Otherwise the node closes its connection.
     package static let readerPeriod = TimeAmount.seconds(30)
     package static let readerBytesMin = 32 * 1024
-    /// How long a client may take to send one request.
+    /// How long a client may take to send one request. Then its connection is closed, or its gRPC call is reset.
     package static let requestTimeMax = TimeAmount.seconds(120)
     /// On a node with no more memory than this, each buffer of a client's socket gets one share of the memory.
     package static let smallMemoryBytes: Int = 1 << 30
@@ -30,12 +34,15 @@ package struct ConnectionLimits: Hashable, Sendable {
     /// A smaller buffer does not hold two of loopback's packets.
     package static let socketBytesMin: Int = 64 << 10
 
-    /// Connections of clients; 0: no limit.
+    /// The most connections of clients; 0: no limit. At the limit, an unauthenticated connection is closed in favor of
+    /// the new one, if there is any. The peer port does not count, nor do nodes with a certificate on the gRPC port.
     package var connectionsMax: Int
     /// The same from one IP address.
     package var clientConnectionsMax: Int
-    /// Unauthenticated connections that have sent nothing, and so have no TLS state.
+    /// The most unauthenticated connections that have sent nothing, and so have no TLS state. For one more, the address
+    /// with the most of them loses its oldest.
     package var silentUnauthenticatedMax: Int
+    /// The most unauthenticated connections that have sent something. One more displaces another in the same way.
     package var speakingUnauthenticatedMax: Int
 
     package init(

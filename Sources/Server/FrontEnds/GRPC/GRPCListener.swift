@@ -9,7 +9,7 @@ package import ServerConfig
 import ServiceLifecycle
 
 package struct GRPCListener: Service {
-    /// How long running calls may go on after a stop was asked for.
+    /// How long running calls may go on after a stop was asked for. Then their connections are closed.
     static let gracePeriod = Duration.milliseconds(300)
     /// How long to wait for calls after closing their connections. Remaining calls end with the process.
     private static let closingPeriod = Duration.seconds(2)

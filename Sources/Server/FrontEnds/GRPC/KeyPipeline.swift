@@ -11,10 +11,10 @@ import SwiftProtobuf
 
 /// The results of one call that are not sent yet.
 struct KeyPipeline {
-    /// The limits of one request.
+    /// The most operations of one request, and its size. A larger request is refused.
     static let operationsMax: Int = 128
     static let requestBytesMax: Int = 1024 * 1024
-    /// The operations without a result in all pipelines of a connection.
+    /// The most operations without a result in all pipelines of a connection. A further request gets UNAVAILABLE.
     static let connectionOperationsMax: Int = 16_384
     /// A response ends at this size. A larger result has one to itself.
     static let responseBytesMax: Int = 64 * 1024

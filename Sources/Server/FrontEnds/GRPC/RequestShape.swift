@@ -9,7 +9,8 @@ import SwiftProtobuf
 /// The fields of one type of message, as far as they decide the cost of decoding it.
 struct RequestShape: Sendable {
     /// The most elements of a request, at all depths together. An element is an entry of a list or a map, a nested
-    /// message, or a field that this version does not know.
+    /// message, or a field that this version does not know. A request that exceeds this or one of the next two limits
+    /// gets RESOURCE_EXHAUSTED; a ProduceStream first answers its earlier batches.
     static let elementsMax: Int = 250_000
     /// The most fields of a request. A field may be sent again and again, which takes time but no memory.
     static let fieldsMax: Int = 8 * elementsMax

@@ -11,7 +11,7 @@ import Tracing
 
 /// The requests for keys of one connection, one at a time. It lives on the connection's event loop.
 final class DirectKeyRoutes {
-    /// The largest body that is parsed on the event loop.
+    /// The largest body that is parsed on the event loop. A task parses a larger one.
     static let bodyBytesMax = 64 * 1024
 
     /// A request whose head is that of an ordinary request for keys.

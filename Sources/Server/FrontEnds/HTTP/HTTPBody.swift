@@ -37,7 +37,8 @@ package struct HTTPRequestContext: RequestContext {
 package struct HTTPBody {
     /// A value may come escaped or as base64, which makes it longer.
     static let bytesMax = KeyValueLimits.valueBytesMax / 2 * 3 + KeyValueLimits.keyBytesMax
-    /// JSON values of one body, except a transaction's. The longest list is that of a role's permissions.
+    /// The most JSON values in one body, except a transaction's. A body with more gets 413. The longest list that a
+    /// route needs is that of a role's permissions.
     package static let valuesMax = 4096
 
     private let fields: [JSONValue.Field]

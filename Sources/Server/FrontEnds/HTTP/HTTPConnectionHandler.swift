@@ -18,14 +18,16 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     typealias OutboundIn = HTTPServerResponsePart
     typealias OutboundOut = HTTPServerResponsePart
 
-    /// The size limit of the path with its query, and of each header field.
+    /// The size limit of the path with its query, and of each header field. A request that exceeds this or one of the
+    /// next two limits gets 431.
     static let headFieldBytesMax: Int = 200 * 1024
     static let headBytesMax: Int = ConnectionLimits.httpHeadBytesMax
     static let headFieldsMax: Int = 200
-    /// Unanswered requests of a connection that has not authenticated to a secured node.
+    /// The most unanswered requests of a connection that has not authenticated to a secured node. One more gets 429,
+    /// and the connection is closed. A client should wait for its first answer before it pipelines requests.
     static let unauthenticatedRequestsMax: Int = 8
-    /// A client may take as long to read the last answer as on a connection that stays open. It may still be sending a
-    /// large body then.
+    /// How long a closing connection waits before it is cut. A client may take as long to read the last answer as on a
+    /// connection that stays open. The linger is long, because the client may still be sending a large body.
     static let timeouts: ConnectionFlow.Timeouts = ConnectionFlow.Timeouts(
         closing: ConnectionFlow.unreadTimeMax, silence: .seconds(2), linger: .seconds(30))
     /// What an answer counts as unsent besides its body.

@@ -20,7 +20,7 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
     typealias OutboundIn = HTTPResponsePart
     typealias OutboundOut = HTTPResponsePart
 
-    /// With this many bytes unsent, no request and no message of a stream follows.
+    /// While a connection has this many bytes unsent, its next request waits and a stream of etcd's gateway pauses.
     static let unsentBytesMax: Int = 64 * 1024
     /// A queue of input that has grown beyond this is given back when it is empty.
     static let idlePlacesMax: Int = 64

@@ -26,9 +26,10 @@ import NIOCore
 package struct UserRoutes: Sendable {
     /// Bytes of a new password.
     static let passwordBytesAllowed = 8...PasswordHasher.passwordBytesMax
-    /// The longest life of a token that expires: ten years.
+    /// The longest life of a token that expires: ten years. A request for more gets 400.
     static let tokenSecondsMax: UInt64 = 3650 * 86_400
-    /// Bytes of the only body that an unauthenticated caller may send.
+    /// The largest body of `POST /bootstrap`, the only one that an unauthenticated caller may send. A larger or a
+    /// chunked body gets 413.
     static let bootstrapBodyBytesMax = 4096
 
     private let admission: ServiceAdmission<ServiceHandle<any GuardedAccessService>>

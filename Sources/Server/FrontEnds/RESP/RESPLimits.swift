@@ -5,12 +5,13 @@ import NIOCore
 
 /// Limits of one RESP connection and of the listener.
 enum RESPLimits {
-    /// One line of plain text: an inline command or the header of an array or a bulk string.
+    /// The longest line of plain text: an inline command, or the header of an array or a bulk string. A longer one is a
+    /// protocol error, which closes the connection.
     static let lineBytesMax = 64 * 1024
-    /// Elements of one command.
+    /// The most elements of one command. More are a protocol error, which closes the connection.
     static let argumentsMax = 1024 * 1024
     static let bulkBytesMax = KeyValueLimits.valueBytesMax
-    /// The size of a whole command: the largest SET, plus room for a long DEL.
+    /// The size of a whole command: the largest SET, plus space for a long DEL. A larger one is a protocol error.
     static let commandBytesMax = KeyValueLimits.valueBytesMax + 1024 * 1024
     /// Keys of a DEL that takes the short path. A longer one is a transaction.
     static let keysPerDeleteMax = KeyValueLimits.keysPerDeleteMax
@@ -19,30 +20,34 @@ enum RESPLimits {
     /// Commands between MULTI and EXEC, where a command counts once for each key; and the bytes of their arguments.
     static let queuedStepsMax: Int = KeyspaceLimits.stepsMax
     static let queuedBytesMax: Int = commandBytesMax
-    /// Keys that one connection watches, and their bytes.
+    /// The most keys that one connection watches, and their bytes. A further WATCH fails, and the next EXEC answers
+    /// null.
     static let watchedKeysMax: Int = 4096
     static let watchedBytesMax: Int = 1024 * 1024
-    /// Writes of one connection that are in flight and return values. Their answers can't wait once they are made.
+    /// The most writes and scripts of one connection that are in flight and return values. At this many the server
+    /// stops reading. Their answers take memory as soon as they are applied, whether or not the client reads them.
     static let writesWithValuesMax: Int = 16
-    /// One pattern of SCAN or KEYS.
+    /// The longest pattern of SCAN or KEYS. A longer one gets an error.
     static let keyPatternBytesMax: Int = KeyValueLimits.keyBytesMax
-    /// Matching a page of keys may take this many steps, and some more for each byte of the keys.
+    /// Matching a page of keys against a pattern may take this many steps, and `matchStepsPerByteMax` more for each
+    /// byte of the keys. A pattern that needs more gets an error.
     static let matchStepsMin: Int = 65_536
     static let matchStepsPerByteMax: Int = 16
-    /// The most steps for a page, however large: they run on the event loop.
+    /// The most steps for a page of any size, because matching runs on the event loop.
     static let matchStepsMax: Int = 32 << 20
-    /// What INFO and CLIENT count in the queue of MULTI, because EXEC builds all their replies at once.
+    /// The bytes that INFO or CLIENT counts in the queue of MULTI, because EXEC builds all their replies at once.
     static let reportBytes: Int = 16 << 10
-    /// How long INFO waits for a new count of the keys.
+    /// How long INFO waits for a new count of the keys. After that it shows the previous count.
     static let censusMillisecondsMax: Int64 = 250
-    /// A listener remembers at least this many unused cursors of SCAN, or this many bytes of their keys.
+    /// A listener remembers at least this many unused cursors of SCAN, or `cursorBytesMax` bytes of their keys. A
+    /// forgotten cursor gets the error "invalid cursor".
     static let cursorsMax: Int = 16_384
     static let cursorBytesMax: Int = 4 * 1024 * 1024
-    /// Names or patterns that `CONFIG GET`, `COMMAND` and `INFO` look at.
+    /// The most names or patterns in one `CONFIG GET`, `COMMAND` or `INFO`. A command with more gets an error.
     static let namesMax = 128
-    /// One pattern of `CONFIG GET` or `COMMAND LIST`.
+    /// The longest pattern of `CONFIG GET` or `COMMAND LIST`. A longer one gets an error.
     static let patternBytesMax = 256
-    /// The length of a client's name (`CLIENT SETNAME`, `SETINFO`, `HELLO SETNAME`).
+    /// The longest name of a client (`CLIENT SETNAME`, `SETINFO`, `HELLO SETNAME`). A longer one gets an error.
     static let clientNameBytesMax = 1024
     /// Requests of one connection without a written answer; at this many the server stops reading from the socket.
     static let pipelinedRequestsMax = 1024
@@ -54,12 +59,16 @@ enum RESPLimits {
     static let connectionsMax = 10_000
     /// An output buffer that grew beyond this is given back when it's empty.
     static let idleBufferBytesMax = 16 * 1024
+    /// How long a closing connection waits for its client to read the last answers, and then to close. After that the
+    /// server cuts the connection.
     static let timeouts: ConnectionFlow.Timeouts = ConnectionFlow.Timeouts(
         closing: .milliseconds(answerMillisecondsMax), silence: .seconds(1), linger: .seconds(1),
         lingerAtStop: .milliseconds(100))
-    /// How long a request waits for the store. Also how long a client may take to read the last answers.
+    /// How long a request waits for the store. Then a read gets `TRYAGAIN`, and a write gets `UNKNOWN`, which closes
+    /// the connection. Also how long a client may take to read the last answers.
     static let answerMillisecondsMax: Int64 = 15_000
-    /// Bytes of answers that are collected into one write.
+    /// Bytes of answers that are collected into one write; the last value may exceed it. While the socket has not
+    /// accepted this many, the server starts no requests and reads no values for the connection.
     static let outputBytesMax = 1024 * 1024
     /// The same while half of the node's memory for answers is in use.
     static let scarceOutputBytesMax: Int = 64 * 1024

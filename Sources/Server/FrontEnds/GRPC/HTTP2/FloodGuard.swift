@@ -7,13 +7,15 @@ import CNghttp2
 struct FloodGuard {
     /// The time for which the counts add up.
     static let periodSeconds: Int = 30
-    /// Cancelled calls of a client that has not authenticated.
+    /// The most calls that an unauthenticated client may cancel in a period. A client that exceeds this or another
+    /// count here loses its connection with ENHANCE_YOUR_CALM.
     static let cancelsMax: Int = 200
-    /// Calls that any other client cancels before they are under way. Kubernetes cancels many at once.
+    /// The most calls that any other client may cancel in a period before they are under way. Kubernetes cancels many
+    /// at once.
     static let cheapCancelsMax: Int = 10_000
     /// The age from which a call is under way without an answer. The limit of open calls bounds how many get so old.
     static let earlyCancelMilliseconds: Int64 = 20
-    /// SETTINGS, PRIORITY, and DATA without bytes that does not end its stream.
+    /// The most frames in a period that carry nothing: SETTINGS, PRIORITY, and empty DATA that does not end its stream.
     static let emptyFramesMax: Int = 1_000
     /// CONTINUATION frames of one header block.
     static let continuationsMax: Int = 8

@@ -42,7 +42,7 @@ final class HTTP2Stream {
 
 /// A connection's frames, header tables and windows. It lives on the connection's event loop.
 final class HTTP2Session {
-    /// Frames other than DATA that may wait for the socket, or four for each open call if that is more.
+    /// More unsent frames other than DATA end the connection. The bound is four for each open call if that is more.
     static let waitingFramesMax: Int = 8192
     /// ``drainFrames(for:)`` returns once it has this much.
     private static let batchBytes: Int = 128 * 1024

@@ -7,7 +7,10 @@ import Glibc
 /// Unsafe: a block comes from `malloc`, and the library gets what follows its ``Head``. While a block is kept, nobody
 /// else refers to it.
 final class HTTP2Spares {
+    /// The most objects of ended streams that are kept. Further ones are freed.
     static let streamsMax: Int = 128
+    /// The most bytes of libnghttp2's blocks that are kept. Further ones are freed. A session's periodic tick frees all
+    /// kept blocks and streams.
     static let blockBytesMax: Int = 256 * 1024
     /// Small blocks come in eight sizes, which are multiples of this.
     private static let stepBytes: Int = 64

@@ -5,7 +5,8 @@ import Glibc
 
 /// The decoded fields of one HEADERS frame and its continuations.
 final class HeaderBlock {
-    /// SETTINGS_MAX_HEADER_LIST_SIZE, for which each field counts 32 bytes more (RFC 9113 §6.5.2).
+    /// SETTINGS_MAX_HEADER_LIST_SIZE, for which each field counts 32 bytes more (RFC 9113 §6.5.2). A larger block ends
+    /// the connection with ENHANCE_YOUR_CALM.
     static let bytesMax: Int = 16 * 1024
 
     /// The lengths of a field's name and value. They stand before it.

@@ -10,7 +10,8 @@ import NIOCore
 
 /// The gRPC side of an ``HTTP2Stream``.
 struct CallState {
-    /// A client makes progress if it reads all that waits, or else at least this much and a 64th of the rest.
+    /// A client makes progress if it reads all of a call's unsent bytes, or else at least this much and a 64th of the
+    /// rest. While memory for answers is short, a call without progress is reset; see ``StallLimits``.
     static let progressBytesMin: Int = 16 * 1024
 
     enum Stage {

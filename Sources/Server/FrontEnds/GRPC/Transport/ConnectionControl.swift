@@ -17,7 +17,8 @@ struct ConnectionControl {
 
     /// The interval of ``tick()``.
     static let tickSeconds = GRPCServerSettings.keepaliveTimeoutSeconds
-    /// Pings that may come too early, between two answers of the server.
+    /// The most pings that may come too early between two answers of the server. One more ends the connection with
+    /// ENHANCE_YOUR_CALM.
     static let pingStrikesMax = 2
 
     private enum Stage {

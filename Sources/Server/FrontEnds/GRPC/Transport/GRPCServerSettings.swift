@@ -14,7 +14,8 @@ enum GRPCServerSettings {
     static let windowBytes = 8 * 1024 * 1024
     /// The window of a stream on a node with little memory. It holds a small message; see ``MessageIntake``.
     static let smallWindowBytes: Int = MemoryBudget.smallBytesMax + 1024
-    /// The largest HTTP/2 frame. With the usual 16 KiB a batch of records passes every handler in many parts.
+    /// The largest HTTP/2 frame; a longer message takes several. With the usual 16 KiB a batch of records passes every
+    /// handler in many parts. A node with little memory sends smaller frames.
     static let frameBytesMax = 256 * 1024
     /// The largest message: the largest value, its key, and room for a batch's framing. A larger one ends its call as
     /// RESOURCE_EXHAUSTED.
@@ -35,6 +36,8 @@ enum GRPCServerSettings {
     static let streamingCallsMax: Int = 16_384
     /// The idle time after which the server pings a client, so that streams to dead machines end.
     static let keepaliveSeconds = 10
+    /// How long the server waits for the answer to that ping before it sends GOAWAY. It closes the connection once the
+    /// client has been silent for `ConnectionLimits.requestTimeMax`.
     static let keepaliveTimeoutSeconds = 5
     /// The shortest allowed interval of the pings by which a client detects a dead node, with or without calls.
     static let clientPingSecondsMin = 1

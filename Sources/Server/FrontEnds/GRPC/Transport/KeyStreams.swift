@@ -22,7 +22,8 @@ final class KeyStreams {
     static let unsentBytesMax = 4 * 1024 * 1024
     /// The same while a client leaves a pipeline unread and has other calls, unless the node's budget sets less.
     static let pipelineBytesMax: Int = 256 * 1024 * 1024
-    /// Cancelled calls whose reads may still wait for room.
+    /// The most cancelled calls whose reads may still wait for the client to read. At this many, those reads are
+    /// dropped.
     static let cancelledCallsMax: Int = 16
 
     private let connection: GRPCConnection

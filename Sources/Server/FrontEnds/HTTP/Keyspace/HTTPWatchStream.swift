@@ -23,9 +23,10 @@ final class HTTPWatchStream: ChannelDuplexHandler, WatchEncoder {
     static let streamsMax: Int = 20_000
     /// The period in which the stream sends its position.
     static let progressSeconds: Int = 15
-    /// How long a client may take to read the last event when the node stops.
+    /// How long a client may take to read the last event when the node stops. Then its connection is cut.
     static let stopTimeMax: TimeAmount = .seconds(1)
-    /// How long a stream outlasts the leader. An ordinary election is shorter.
+    /// How long a watch that is not stale goes on without a leader. Then it ends as `unavailable`. An ordinary election
+    /// is shorter.
     static let leaderlessSecondsMax: Int = 3
 
     private enum State {

@@ -9,7 +9,8 @@ enum TransactionBody {
     static let example: String =
         #"{"if":[{"key":"a","modRevision":7}],"then":[{"op":"put","key":"a","value":"x"}],"#
         + #""else":[{"op":"get","key":"a"}]}"#
-    /// JSON values of the longest transaction: the body, its lists, and for each step an object with eight fields.
+    /// JSON values of the longest transaction: the body, its lists, and for each step an object with eight fields. A
+    /// body with more gets 413.
     static let valuesMax: Int = 4 + KeyspaceLimits.stepsMax * 9
 
     private static let valueNames: [String] = ["value", "valueBase64"]

@@ -9,7 +9,8 @@ import FrontEndKit
 import KeyValue
 
 final class ScriptBatch {
-    /// For the wait in a queue, and again for the attempts.
+    /// How long a script may wait for earlier scripts on its keys, and again how long its attempts and its waits for a
+    /// thread may take. Then it gets `LOADING` and has written nothing.
     static let timeout: UInt64 = UInt64(RESPLimits.answerMillisecondsMax) * 1_000_000
 
     private let scheduler: ScriptScheduler

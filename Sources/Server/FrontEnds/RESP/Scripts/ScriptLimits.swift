@@ -13,11 +13,13 @@ enum ScriptStage: Sendable {
 
     var next: ScriptStage? { self == .inline ? .short : self == .short ? .long : nil }
 
-    /// For all scripts that run together. ``ScriptTimer`` says which clock counts.
+    /// The time for all scripts that run together. ``ScriptTimer`` says which clock counts. Scripts that need more
+    /// start again at the next stage; after the last stage they fail.
     var nanoseconds: UInt64 { self == .inline ? 1_000_000 : self == .short ? 100_000_000 : 5_000_000_000 }
 
-    /// For what one script allocates in Lua, and again for the replies of all that run together. A small
-    /// budget gives less; see ``ScriptAllowance``.
+    /// The memory that one script may allocate in Lua, and again for the replies of all scripts that run together.
+    /// Scripts that need more start again at the next stage, or fail after the last. A small budget gives less; see
+    /// ``ScriptAllowance``.
     var bytes: Int { self == .inline ? 256 << 10 : 64 << 20 }
 }
 
@@ -41,14 +43,16 @@ struct ScriptAllowance: Sendable {
 }
 
 enum ScriptLimits {
-    /// The threads of each stage but the first.
+    /// The threads of each stage but the first. Further scripts wait. On a node with little memory, long scripts get
+    /// one thread; see ``ScriptAllowance``.
     static let threads: Int = 2
-    /// How long a long script may take, with its waits for a processor and for the disk. Beside busy threads, its own
-    /// gets about a tenth of a processor.
+    /// How long a long script may take, with its waits for a processor and for the disk. Then it gets `LOADING` and
+    /// writes nothing. Beside busy threads, its own thread gets about a tenth of a processor.
     static let elapsedNanosecondsMax: UInt64 = 60_000_000_000
-    /// The scripts that run together, because they share a key.
+    /// The most scripts that run together because they share a key. Further scripts wait for the next batch.
     static let batchMax: Int = 64
-    /// The keys of one connection's scripts that are compared with those of others.
+    /// The most keys of one connection's scripts that are compared with the keys of other scripts, to queue them.
+    /// Scripts that share only further keys don't wait for each other, so they may conflict and run again.
     static let keysMax: Int = 64
     /// After this many conflicts in a row, the next attempt reserves the log.
     static let conflictsBeforeReservation: Int = 2

@@ -13,7 +13,7 @@ import UserInput
 
 /// Checks the bootstrap token of this node. As a service it looks after the token's file.
 package final class BootstrapToken: Service {
-    /// Bytes of a token that an operator chooses.
+    /// The length of a token that an operator chooses. With another length the node logs why, and answers 401.
     static let bytesAllowed = 16...1024
 
     private struct State {

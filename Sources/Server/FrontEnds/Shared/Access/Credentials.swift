@@ -42,7 +42,7 @@ package enum Credentials: Sendable {
     /// Refused as wrong, not treated as absent, unless authentication is off.
     case malformed
 
-    /// Bytes of an `authorization` field.
+    /// The longest `authorization` field. A longer one counts as malformed credentials.
     package static let fieldBytesMax = 2048
 
     /// Reads `Basic …` (RFC 7617) or `Bearer …` (RFC 6750).

@@ -19,11 +19,12 @@ final class PasswordChecks: Sendable {
         case throttled
     }
 
-    /// Digests of verified passwords. One more replaces an arbitrary one.
+    /// The most digests of verified passwords. One more replaces an arbitrary one, whose next check costs a slow hash.
     static let cachedMax = 16_384
-    /// Failed attempts a second from one address. A name may have twice as many, so one address can't lock it.
+    /// Failed attempts a second from one address, also with bootstrap tokens. Further attempts are throttled. A name
+    /// may have twice as many, so one address can't lock it.
     static let failuresPerSecond: UInt64 = 2
-    /// The failures of so many seconds may come at once.
+    /// The failures of this many seconds may come at once.
     static let burstSeconds: UInt64 = 15
 
     private typealias Digest = HMAC<SHA256>.MAC

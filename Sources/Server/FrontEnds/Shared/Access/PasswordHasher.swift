@@ -9,12 +9,12 @@ import Synchronization
 
 /// Hashes and verifies passwords.
 package final class PasswordHasher: Sendable {
-    /// Checks that may wait for the thread. New passwords have twice the room, so unauthenticated callers can't crowd
-    /// them out.
+    /// The most checks that may wait for the thread. One more is throttled. New passwords may fill a queue twice as
+    /// long, so unauthenticated callers can't crowd them out.
     static let waitingMax = 32
-    /// Bytes of a password.
+    /// The longest password. A longer one counts as wrong, and is not hashed.
     package static let passwordBytesMax = 1024
-    /// Kafka's default. A client computes them for each connection.
+    /// The iterations of SCRAM for a new password: Kafka's default. A client computes them for each connection.
     static let scramIterationsMax: Int = 4096
     static let saltBytes: Int = 16
 

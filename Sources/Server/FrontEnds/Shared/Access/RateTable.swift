@@ -6,7 +6,7 @@ import Base
 package struct RateTable {
     /// Names with a bucket of their own. Further names share one bucket.
     package static let namesMax = 16_384
-    /// The longest that one large amount keeps a bucket full.
+    /// The longest that one large amount keeps a bucket full, and so the longest wait after a large request.
     package static let debtNanosecondsMax = 60 * MonotonicClock.nanosecondsPerSecond
 
     private let nanosecondsPerUnit: Double

@@ -9,7 +9,8 @@ package final class UsersLease: UserRights {
     /// Waits until this node has applied what the controller has committed.
     typealias CatchUp = @Sendable (UsersLease, @escaping @Sendable (_ isDone: Bool) -> Void) -> Void
 
-    /// Nanoseconds for which a confirmation holds, from when it was asked for.
+    /// Nanoseconds for which a confirmation holds, from when it was asked for. After that a request waits for a new
+    /// one, and is refused as unavailable if none comes.
     static let nanoseconds: UInt64 = 500_000_000
     /// Nanoseconds between confirmations while requests arrive. The rest of the lease is for the round trip.
     static let renewalNanoseconds: UInt64 = 100_000_000

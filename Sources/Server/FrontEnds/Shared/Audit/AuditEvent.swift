@@ -31,7 +31,7 @@ package struct AuditEvent: Sendable {
         }
     }
 
-    /// Bytes of one field.
+    /// The longest field. A longer one is cut.
     package static let fieldBytesMax = 1024
 
     private let time = Date()

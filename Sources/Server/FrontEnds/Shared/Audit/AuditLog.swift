@@ -11,13 +11,14 @@ package import Telemetry
 
 /// The audit log of one node. As a service it writes until the node stops.
 package final class AuditLog: Service {
-    /// Bytes of one file.
+    /// The size at which the file is rotated.
     static let fileBytesMax = 16 << 20
     /// Older files that are kept. Of `<file>.refused` one is kept.
     static let generationsMax = 4
-    /// Changes that may wait for the thread, and as many refusals.
+    /// The most changes that may wait for the thread, and as many refusals. Further events are dropped; a line of the
+    /// log and `strata_audit_dropped_total` count them.
     static let waitingMax = 2048
-    /// Refusals of one address that are recorded in a second. Those of 30 s may come at once.
+    /// Refusals of one address that are recorded in a second; 30 times as many may come at once. The rest are dropped.
     static let refusalsPerSecond: UInt64 = 20
 
     private struct Queue {

@@ -85,11 +85,12 @@ package final class ConnectionFlow {
         }
     }
 
-    /// How long a client may read nothing of what is unsent.
+    /// How long a client may read none of its unsent answers. Then the node cuts the connection.
     package static let unreadTimeMax: TimeAmount = .seconds(120)
-    /// How long the requests of a client that is gone may still start.
+    /// How long the received requests of a RESP or Kafka client may still start after it has reset its connection.
+    /// Later ones don't run.
     package static let goneTimeMax: TimeAmount = .seconds(120)
-    /// What a client may send after the last answer.
+    /// The most input that the node discards after the last answer. If the client sends more, its connection is cut.
     package static let discardedBytesMax: Int = 64 * 1024 * 1024
     /// The interval at which ``watchRequests()`` looks.
     package static let watchPeriod: TimeAmount = .seconds(10)

@@ -6,9 +6,13 @@ import ServerConfig
 
 /// The unsent bytes of all connections. Any thread may use it.
 package final class OutputBudget: Sendable {
-    /// A message that many connections share counts for each.
+    /// The most unsent bytes of a node to its clients; a small memory budget allows less. When they are spent, watches
+    /// and etcd's other streams pause on connections that hold a share. Large writes of HTTP watches wait from half of
+    /// it on. A message that many connections share counts for each.
     package static let defaultBytesMax: Int = 256 << 20
-    /// How long a client that holds a share may not read while the budget is spent.
+    /// How long a client that holds a share may not read while the budget is spent, or while a large answer waits for
+    /// memory. Then its connection is cut, or its gRPC call is reset. For a large write of an HTTP watch, this applies
+    /// as soon as half of the budget is spent.
     package static let holdSecondsMax: Int = 5
 
     package let memory: MemoryBudget
@@ -34,6 +38,7 @@ package final class OutputBudget: Sendable {
 
 /// The unsent bytes of one connection, on its event loop. The node counts whole steps, so small answers share nothing.
 package final class UnsentBytes {
+    /// The unit in which a connection's unsent bytes count. A connection with fewer holds no share of the budget.
     static let stepBytes: Int = 16 * 1024
 
     package private(set) var count: Int = 0

@@ -17,6 +17,7 @@ final class ConfirmedReads {
     /// wait in batches, and a task takes its share of those. A run may make a batch as large as a task.
     static let diskTasksMax = 2
     static let diskBatchKeysMax: Int = 32
+    /// The most GETs in one task of a reader. A connection's later reads wait in order, until their deadline.
     static let diskTaskKeysMax = 128
     static let diskTaskBytesMax = 1024 * 1024
     /// The transactions and ranges of one connection that are with the readers.

@@ -5,7 +5,7 @@ import Cluster
 
 /// A bounded queue. Each confirmation has a deadline.
 final class UsersWait {
-    /// The bytes of keys and values that may wait.
+    /// The most bytes of keys and values that may wait. A further request is refused as unavailable.
     static let bytesMax = 64 * 1024 * 1024
 
     private struct Waiter {

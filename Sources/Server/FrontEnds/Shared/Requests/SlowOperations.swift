@@ -6,6 +6,7 @@ import Synchronization
 /// A ring of slow requests. Safe from every thread.
 package final class SlowOperations: Sendable {
     package static let thresholdNanoseconds: UInt64 = 100_000_000
+    /// The most requests that are kept. One more replaces the oldest.
     static let entriesMax = 50
 
     package struct Entry: Encodable, Sendable {

@@ -9,6 +9,7 @@ import Synchronization
 package struct RecordPreview: Hashable, Sendable {
     /// The first bytes of a key, a value or a header's name.
     package struct Excerpt: Hashable, Sendable {
+        /// The most bytes that are shown. ``isCut`` says whether there are more.
         package static let bytesMax: Int = 256
 
         package let head: [UInt8]
@@ -35,13 +36,16 @@ package struct RecordPreview: Hashable, Sendable {
         package init(name: Excerpt, value: Excerpt?) { (self.name, self.value) = (name, value) }
     }
 
+    /// The most records of a preview. Older ones are left out.
     package static let recordsMax: Int = 20
+    /// The most headers that are shown of a record. ``headerCount`` counts the others too.
     package static let headersMax: Int = 8
     /// No further batch is read after this many bytes of stored batches and of their decoded records.
     package static let readBytesMax: Int = 4 * 1024 * 1024
-    /// The most reads for one preview. A long aborted transaction may hide the records before it.
+    /// The most reads for one preview, which then shows the records found so far. A long aborted transaction may hide
+    /// the records before it.
     private static let fetchesMax: Int = 4096
-    /// The most partitions that a node reads for previews at a time.
+    /// The most partitions that a node reads for previews at a time. One more read is refused as unavailable.
     package static let readsMax: Int = 64
     private static let reads: Atomic<Int> = Atomic(0)
 

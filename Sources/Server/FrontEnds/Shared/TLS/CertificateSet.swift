@@ -12,7 +12,8 @@ import X509
 
 /// The content of a node's three PEM files.
 package struct CertificateFiles: Equatable, Sendable {
-    /// The size of one file.
+    /// The largest file of certificates or of a key. With a larger one a node does not start, and a running node keeps
+    /// its old files.
     static let fileBytesMax = 1024 * 1024
 
     package let certificate: [UInt8]

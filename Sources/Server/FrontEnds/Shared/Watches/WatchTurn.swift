@@ -8,9 +8,10 @@ import NIOCore
 struct WatchTurn {
     /// A batch of at most this size is small: it needs no share of the node's budget.
     static let smallBytesMax: Int = 4096
-    /// The size of a turn's large writes.
+    /// The bytes of large writes between two pauses; the last write may exceed it. Further writes wait until the event
+    /// loop has read its sockets.
     static let bytesMax: Int = 4 * 1024 * 1024
-    /// A turn has at most this many small writes, and as many large ones.
+    /// The most small writes between two pauses, and the most large ones.
     static let writesMax: Int = 128
     static let pause: TimeAmount = .microseconds(100)
     /// How often arriving batches may extend the pause. They can fill it, so that the loop reads no socket.
