@@ -20,7 +20,7 @@ public enum BrokerLimits {
     public static let partitionsPerTopicMax: UInt32 = 10_000
     /// The maximum number of partitions in all topics together.
     public static let partitionsPerClusterMax: UInt32 = 10_000
-    /// The limit for topics created before feature level 2.
+    /// The maximum number of partitions in a topic that is created before feature level 2.
     static let partitionsPerOldTopicMax: UInt32 = 256
     /// The default number of replicas per partition. A cluster with fewer voters uses all of them.
     public static let replicationFactorDefault: UInt32 = 3
@@ -28,10 +28,12 @@ public enum BrokerLimits {
     public static let batchBytesMax = 8 * 1024 * 1024
     /// The size of a record batch that no setting can raise.
     package static let raisedBatchBytesMax: Int = 32 * 1024 * 1024
-    /// The upper bound on the `maxBytes` of a fetch.
+    /// The upper bound on the `maxBytes` of a fetch. A larger value counts as this one. A fetch still returns a first
+    /// batch that is larger.
     public static let fetchBytesMax = 8 * 1024 * 1024
     /// How long a request waits for a leader, a partition that is being opened, or a node that has just started, before
-    /// it is refused as "not ready".
+    /// it is refused as "not ready". Produce waits at most three quarters of its own timeout, so that the client learns
+    /// in time that nothing was written.
     public static let readyWaitMilliseconds: UInt32 = 2000
 }
 

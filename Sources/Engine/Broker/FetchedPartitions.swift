@@ -32,7 +32,8 @@ package struct FetchedPartitions: Sendable {
         package let batches: Result<FetchedBatches, RequestError>
     }
 
-    /// The read ends after this many batches that were read and did not fit, because each has cost a read.
+    /// The most batches that one fetch reads and then finds too large for its limit. Each has cost a read, so the later
+    /// partitions are answered without records.
     static let missesMax: Int = 8
 
     /// In the order of the positions.

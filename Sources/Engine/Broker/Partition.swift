@@ -69,7 +69,8 @@ public final class Partition: Sendable {
     private let hasWaiters = Atomic<Bool>(false)
     private let times = Mutex(TimeIndex())
 
-    /// Consumers that may wait at the end of one partition.
+    /// The most consumers that may wait at the end of one partition. New records don't wake further consumers: a gRPC
+    /// consumer polls, and a Kafka Fetch gets the records when its wait is over.
     public static let waitersMax = 4096
 
     /// Creates a partition over an open log. Get `counters` from ``TopicTable/counters(of:)``.

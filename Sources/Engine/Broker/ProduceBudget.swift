@@ -8,13 +8,15 @@ import Synchronization
 
 /// The batches of one node. Safe to use from any thread.
 final class ProduceBudget: Sendable {
-    /// Bytes of batches that are proposed and not answered yet. A single batch is always admitted.
+    /// The most bytes of batches that are proposed and not answered yet, or half of the memory for writes if that is
+    /// less. Further batches wait in the queue. A single batch is always admitted, and small batches may add a quarter.
     static let bytesMax = 32 * 1024 * 1024
-    /// Bytes of batches in the queue.
+    /// The most bytes of batches in the queue, or the memory ceiling for requests if that is less. A further batch is
+    /// refused as unavailable, and is not written.
     static let waitingBytesMax = 128 * 1024 * 1024
-    /// Batches in the queue, however small.
+    /// The most batches in the queue, however small. A further batch is refused as unavailable.
     static let waitingMax = 65_536
-    /// How long a batch may stay in the queue, in nanoseconds.
+    /// How long a batch may stay in the queue, in nanoseconds. It is then refused as unavailable.
     static let waitMax: UInt64 = 5_000_000_000
 
     /// Batches that must keep their order: those of one client for one partition.

@@ -5,7 +5,7 @@ import Records
 
 /// Some records of a batch, and what is wrong with them.
 package struct RefusedRecords: Hashable, Sendable {
-    /// A producer finds further ones with its next attempt.
+    /// The most refused records that one answer names. The producer learns of further ones with its next attempt.
     static let placesMax: Int = 10_000
     private static let lead: String = "the batch is refused for these of its records, counted from 0: "
 

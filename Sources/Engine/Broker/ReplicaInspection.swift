@@ -88,7 +88,8 @@ extension ReplicatedBroker: ReplicaInspection {
 }
 
 extension Partition {
-    /// The producers of one answer whose last batch is read for its time.
+    /// The most producers in one answer whose last batch is read for its timestamp. DescribeProducers reports -1 for
+    /// the others.
     static let timedProducersMax: Int = 256
 
     /// Those with an open transaction come first, because tools tell a hanging one by its time. Blocks.

@@ -7,7 +7,7 @@ import Base
 package enum ConsumerProtocol {
     /// The protocol type of the groups that use this format.
     package static let type: String = "consumer"
-    /// The most topics that are read of a subscription. No cluster has more.
+    /// The most topics that are read from a subscription; further ones are not shown. No cluster has more topics.
     static let topicsMax: UInt32 = 10_000
 
     /// The partitions of one topic that a member reads.

@@ -3,7 +3,8 @@
 
 /// The limits that a ``GroupCoordinator`` enforces.
 public struct GroupLimits: Hashable, Sendable {
-    /// Groups of one coordinator.
+    /// The most groups of one coordinator. A further group evicts up to a hundredth of them: the oldest without
+    /// members, and only those without offsets if there are any. If none can be evicted, the new group is refused.
     public var groupsMax = 10_000
     /// Members of one group.
     public var membersPerGroupMax = 1_000
@@ -11,24 +12,27 @@ public struct GroupLimits: Hashable, Sendable {
     public var subscribedTopicsMax = 1_000
     /// Partitions of one topic that are assigned. Higher partitions stay unassigned.
     public var partitionsPerTopicMax = 10_000
-    /// Partitions of all topics that a group reads. A larger subscription is refused; if topics grow past the limit
-    /// later, the extra partitions stay unassigned.
+    /// Partitions of all topics that a group reads. A larger subscription is refused with `POLICY_VIOLATION`; if topics
+    /// grow past the limit later, the extra partitions stay unassigned.
     public var partitionsPerGroupMax = 100_000
     /// Bytes of a member's, instance's, client's, host's, topic's or protocol's name.
     public var nameBytesMax = 255
-    /// Bytes of subscriptions, classic metadata and classic assignments of one group, together.
+    /// Bytes of subscriptions, classic metadata and classic assignments of one group, together. A request that would
+    /// exceed it gets `POLICY_VIOLATION`.
     public var groupBytesMax = 8 << 20
-    /// Offsets that one group keeps.
+    /// The most offsets that one group keeps. A commit that would add more gets `POLICY_VIOLATION`.
     public var offsetsPerGroupMax = 100_000
     /// Bytes of the text beside a committed offset.
     public var offsetMetadataBytesMax = 4_096
-    /// Protocols that a classic member offers.
+    /// The most protocols that a classic member offers. A join with more gets `POLICY_VIOLATION`.
     public var classicProtocolsMax = 16
-    /// Bytes of one classic protocol's metadata.
+    /// The most bytes of one classic protocol's metadata. A join with more gets `POLICY_VIOLATION`.
     public var classicMetadataBytesMax = 256 << 10
-    /// Session time-outs in milliseconds.
+    /// The session timeouts that a member may ask for, in milliseconds. From feature level 8 on, `--group-session-max`
+    /// replaces the upper bound.
     public var sessionTimeoutMs: ClosedRange<UInt32> = 1_000...300_000
-    /// The longest rebalance time-out in milliseconds. Longer ones are clamped.
+    /// The longest time that a rebalance waits for a member before it removes the member, in milliseconds. Longer
+    /// timeouts are clamped. It applies only below feature level 8.
     public var rebalanceTimeoutMsMax: UInt32 = 1_800_000
     /// How long a group without members keeps its offsets, in milliseconds.
     public var retentionMs: UInt64 = 7 * 24 * 3_600 * 1_000

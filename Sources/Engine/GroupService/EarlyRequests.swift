@@ -5,8 +5,9 @@ struct EarlyRequests: Sendable {
     /// Tries the request again, or gives it up.
     typealias Request = @Sendable (_ isOver: Bool) -> Void
 
-    /// Nanoseconds for which one request is tried again: an election with default time-outs usually takes less, and a
-    /// client that was cut off together with this node should soon ask another.
+    /// Nanoseconds for which one request is tried again, before it gets `COORDINATOR_NOT_AVAILABLE`. An election with
+    /// default timeouts usually takes less, and a client that was cut off together with this node should soon ask
+    /// another.
     static let timeout: UInt64 = 500_000_000
     /// Requests that may wait; the next one is refused at once.
     private static let countMax = 10_000

@@ -3,9 +3,10 @@
 import ConsumerGroups
 
 struct PatternMatches: Sendable {
-    /// The remembered patterns and matches. Beyond it, the leader begins anew.
+    /// The most bytes of remembered patterns and matches. Beyond it, the leader forgets them all and matches again.
     private static let bytesMax: Int = 1 << 20
-    /// The work for one heartbeat, during which its coordinator applies nothing: about 0.1 s.
+    /// The most steps to match new topics for one heartbeat: about 0.1 s, during which the coordinator applies nothing.
+    /// A pattern that needs more is refused as invalid.
     static let stepsMax: Int = 20_000_000
 
     private struct Matches {

@@ -5,7 +5,8 @@ import ConsumerGroups
 
 /// A leader's reserved member ids. Times are in milliseconds.
 struct ReservedMembers: Sendable {
-    /// Ids that are remembered. One more makes the leader forget the half that ends first.
+    /// The most ids that are remembered, each for one session timeout. One more makes the leader forget the half that
+    /// expires first. Their clients get `UNKNOWN_MEMBER_ID`, and ask again.
     static let countMax: Int = 10_000
 
     private var ends: [GroupMemberName: UInt64] = [:]

@@ -13,7 +13,8 @@ extension GroupOpener {
     private static let memtableBytes = 4 << 20
     /// The least size on a node with little memory. Smaller memtables would make many flushes.
     private static let memtableBytesMin: Int = 128 << 10
-    /// Bytes of log kept for lagging members. Small, because a coordinator's snapshot is quick to send.
+    /// Bytes of log kept for lagging members. A member that lags further receives a snapshot. The value is small,
+    /// because a coordinator's snapshot is quick to send.
     private static let logRetainedBytes: UInt64 = 16 << 20
 
     struct OpenedCoordinator: Sendable {

@@ -23,17 +23,20 @@ public enum RecordCodec: Int, Sendable, CaseIterable {
 public enum RecordLimits {
     /// The maximum size of one batch's records after decompression: 32 MiB.
     public static let decompressedBytesMax = 32 * 1024 * 1024
-    /// The base-2 logarithm of the largest zstd window that is taken: 128 MiB, which is what level 22 uses.
+    /// The base-2 logarithm of the largest zstd window that is accepted: 128 MiB, which level 22 uses. A frame with a
+    /// larger window gets `INVALID_RECORD`. At most ``decompressedBytesMax`` of a window are filled.
     public static let zstdWindowLogMax = 27
     /// The smallest encoding of a record: seven fields of one byte each.
     public static let recordBytesMin = 7
-    /// The most records of a new batch. Only a compressed batch has room for more.
+    /// The most records of a new batch; more get `INVALID_RECORD`. Only a compressed batch can hold more.
     package static let recordsPerBatchMax: Int = 1024 * 1024
-    /// The most headers of a new batch, in all its records.
+    /// The most headers of a new batch, in all its records; more get `INVALID_RECORD`.
     package static let headersPerBatchMax: Int = 1024 * 1024
-    /// The most headers of one record of a new batch.
+    /// The most headers of one record of a new batch; more get `INVALID_RECORD`.
     package static let headersPerRecordMax: Int = 64 * 1024
-    /// The most headers that a reader builds for one record. Earlier versions stored records with any number.
+    /// The most headers that a reader decodes for one record; earlier versions stored records with any number. Beyond
+    /// it, Consume fails with DATA_LOSS and the Swift client with `corruptBatch`, and both name the next offset.
+    /// ConsumeBatches still delivers the batch.
     package static let readableHeadersMax: Int = 256 * 1024
     static let chunkBytes = 64 * 1024
 }

@@ -29,7 +29,8 @@ extension SegmentedLog {
         let count: Int
     }
 
-    /// The most reads in one batch. Each holds a descriptor and some stack until the batch ends.
+    /// The most reads in one batch, because each holds a descriptor and some stack until the batch ends. Further
+    /// partitions are read one by one.
     private static let windowsMax: Int = 32
 
     /// Returns a window for each of the first reads, until they have `bytesMax` together, and nil for the others.

@@ -14,7 +14,7 @@ package struct KafkaCoder {
         package let code: KafkaErrorCode
     }
 
-    /// The longest string in bytes, in both encodings.
+    /// The longest string in bytes, in both encodings. A longer one fails the coding, and the connection is closed.
     package static let stringBytesMax: Int = Int(Int16.max)
 
     /// The version of the message.

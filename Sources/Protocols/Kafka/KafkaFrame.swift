@@ -23,9 +23,9 @@ package struct KafkaRequestHeader: Hashable, Sendable {
 package enum KafkaFrame {
     /// The bytes of a frame's length.
     package static let lengthBytes: Int = 4
-    /// The elements of all arrays of one request.
+    /// The most elements in all arrays of one request. The node closes a connection that sends more.
     package static let requestElementsMax: Int = 100_000
-    /// The elements of all arrays of one response.
+    /// The most elements in all arrays of one response. LoadGen closes a connection that receives more.
     package static let responseElementsMax: Int = 1_000_000
 
     /// Reads a request from what follows its ``KafkaRequestHeader``. Like Kafka, it ignores bytes after the last field.

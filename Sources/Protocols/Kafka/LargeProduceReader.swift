@@ -26,8 +26,9 @@ package struct LargeProduceReader {
 
     /// What is kept of a skipped batch: the header, which names its producer.
     private static let headBytes: Int = 61
-    /// The longest run of fields between two batches, and all such runs together.
+    /// The most bytes of fields between two batches. The node closes a connection that sends more.
     private static let fieldBytesMax: Int = 128 * 1024
+    /// The most bytes of a request outside its batches. The node closes a connection that sends more.
     private static let allFieldBytesMax: Int = 8 * 1024 * 1024
 
     /// In the request's order.

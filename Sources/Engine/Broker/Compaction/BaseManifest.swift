@@ -19,8 +19,13 @@ struct BaseManifest: Hashable, Sendable {
         let offset: UInt64
     }
 
+    /// The most rounds whose times the manifest keeps. Beyond it, one mark is dropped, and its tombstones stay until
+    /// the next mark is due.
     static let marksMax: Int = 64
+    /// The most terms whose first offsets the manifest keeps. The oldest are dropped, so their leader epochs seem to
+    /// end later than they did.
     static let termsMax: Int = 1024
+    /// The largest manifest file that is read. A larger file counts as damaged.
     static let bytesMax: Int = 256 << 20
     /// "STRATABS" read as little endian.
     private static let magic: UInt64 = 0x5342_4154_4152_5453

@@ -56,9 +56,10 @@ struct KeyMap {
         }
     }
 
-    /// The keys that fit 96 MiB of slots. That is more than one batch can hold.
+    /// The most keys of one pass: they fit 96 MiB of slots, and are more than one batch can hold. A round with more
+    /// keys takes another pass over the base. A node that is short of memory uses a smaller map.
     static let keysMax: Int = 5_000_000
-    /// The offsets that fit 16 MiB of bits.
+    /// The most offsets of one pass: they fit 16 MiB of bits. A round with more offsets takes another pass.
     static let offsetsMax: UInt64 = 1 << 27
     private static let shardCount: Int = 64
     /// Keys whose slots are fetched into the cache together. A large map otherwise waits for memory most of the time.

@@ -43,8 +43,10 @@ package final class LogCleaner: Sendable {
     package struct Limits: Sendable {
         let keysMax: Int
         fileprivate(set) var offsetsMax: UInt64 = KeyMap.offsetsMax
+        /// The bytes that one step of a pass reads.
         let stepBytes: Int
-        /// The size at which a file of the base is closed.
+        /// The size at which a file of the base is closed, so a file can be one batch larger. The cleaner lowers it to
+        /// a quarter of the disk's reserve.
         let fileBytes: UInt64
 
         package init(keysMax: Int? = nil, stepBytes: Int = 4 << 20, fileBytes: UInt64 = 32 << 20) {
@@ -84,8 +86,10 @@ package final class LogCleaner: Sendable {
         var retries: [GroupID: UInt64] = [:]
     }
 
-    /// Nanoseconds between two searches for work, and before a failed round is tried again.
+    /// Nanoseconds between two searches for work.
     static let interval: UInt64 = 250_000_000
+    /// Nanoseconds before a failed round is tried again. The node logs `cleaning_failed`, and meanwhile cleans other
+    /// partitions.
     static let retryDelay: UInt64 = 10_000_000_000
     /// The cleaner stops resting when the records that wait for it take this share of the free disk space.
     private static let urgentShare: Double = 0.25

@@ -19,10 +19,12 @@ struct RoundPlanner {
         let time: Int64
     }
 
-    /// A round for fewer bytes waits for `smallRoundMilliseconds` after the last one, as each costs several syncs.
+    /// A round that frees fewer bytes is a small round.
     static let smallRoundBytes: UInt64 = 1 << 20
+    /// The least time between the last round and a small round, because each round costs several syncs.
     static let smallRoundMilliseconds: Int64 = 15_000
-    /// A replica has `delete.retention.ms` for a round, and at least this long.
+    /// A replica has `delete.retention.ms` to finish a round, and at least this long. A late replica refuses reads of
+    /// the round's offsets as unavailable until it has finished.
     static let roundMillisecondsMin: UInt64 = 300_000
 
     /// The end at the last check. Later records stay, so that a consumer who keeps up sees every one.

@@ -21,7 +21,7 @@ public struct ProducerIdentity: Hashable, Sendable {
 package final class ProducerIDs: Sendable {
     /// Ids that the controller sets aside at once.
     static let blockCount: UInt32 = 1000
-    /// Producers that may wait for a block.
+    /// The most producers that may wait for a block of ids. A further one is refused as unavailable, and tries again.
     static let waitersMax = 4096
 
     package typealias Completion = @Sendable (Result<ProducerIdentity, RequestError>) -> Void

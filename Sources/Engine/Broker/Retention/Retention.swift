@@ -13,7 +13,8 @@ public final class Retention: Sendable {
     /// Nanoseconds between retention checks.
     public static let interval: UInt64 = 5_000_000_000
 
-    /// The bytes of one partition whose age a check compares with `min.compaction.lag.ms`.
+    /// The most bytes of one partition whose age a check compares with `min.compaction.lag.ms`. The rest waits for the
+    /// next check.
     private static let lagBytesPerCheck: Int = 512 * 1024 * 1024
 
     /// Cached batch timestamps of a partition, so that a segment is not scanned at every check.

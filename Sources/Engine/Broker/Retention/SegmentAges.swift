@@ -6,9 +6,10 @@ import SegmentedLog
 
 /// The ages of a partition's segments, as far as they were read.
 struct SegmentAges {
-    /// A timestamp counts if it is at most this many milliseconds ahead of its arrival.
+    /// A timestamp counts if it is at most this many milliseconds ahead of its arrival. For a later timestamp,
+    /// retention uses the time of arrival.
     static let aheadMillisecondsMax: Int64 = 3_600_000
-    /// The bytes of one partition that a check reads. The next check continues there.
+    /// The most bytes of one partition that a check reads. The next check follows at once, and continues there.
     static let bytesPerCheck = 64 * 1024 * 1024
 
     private struct Age {

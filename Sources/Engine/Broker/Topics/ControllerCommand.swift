@@ -104,7 +104,7 @@ public enum TopicCommand: Hashable, Sendable {
     static let assignmentTags: ClosedRange<UInt8> = 17...19
     /// Producer ids that one command may set aside.
     public static let producersMax: UInt32 = 1_000_000
-    /// The maximum length of a rack name.
+    /// The maximum length of a rack name, in bytes. A command with a longer name is refused.
     public static let rackBytesMax = 255
 
     /// The feature level that the cluster needs before this command may be proposed.

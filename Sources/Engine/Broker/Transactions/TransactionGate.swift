@@ -27,8 +27,9 @@ final class TransactionGate: Sendable {
 
     /// An empty frame of this kind announces transactions. A replica without one need not search its log for them.
     static let noteKind: FrameKind = .command
-    /// The most bytes that may wait in the gate of one node. Each batch counts as at least `batchBytesMin`.
-    /// Large batches must also fit the node's budget for requests, in which all count while they wait.
+    /// The most bytes that may wait in the gate of one node; a further batch is refused as unavailable. Each batch
+    /// counts as at least `batchBytesMin`. All waiting batches count in the node's budget for requests, and large ones
+    /// must fit it.
     static let bytesMax: Int = 256 << 20
     private static let batchBytesMin: Int = 1024
 

@@ -32,10 +32,13 @@ struct TransactionTable: Equatable, Sendable {
         let stableOffset: UInt64
     }
 
-    /// A leader lets no further transaction begin.
+    /// The most open transactions of one partition. The leader refuses the first batch of a further one with
+    /// `POLICY_VIOLATION`. Kafka's clients get `NOT_ENOUGH_REPLICAS`, and retry.
     static let openMax: Int = 4096
-    /// A full list loses its older half.
+    /// The most producers whose last marker is remembered. A full list loses its older half.
     static let closedMax: Int = 32_768
+    /// The most aborted transactions that are listed. A full list loses its older half. A read of older records then
+    /// finds their markers by reading on in the log.
     static let abortsMax: Int = 16_384
     static let cutsMax: Int = 64
 

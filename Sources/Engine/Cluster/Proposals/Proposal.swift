@@ -82,6 +82,7 @@ public struct Proposal: Sendable {
     var commandCount: Int { max(1, Int(operations)) }
 
     /// An addressed proposal's timeout in nanoseconds. It is short, because the sender retries, perhaps elsewhere.
+    /// It also bounds how long the first batch of a transaction waits for the answer of its coordinator.
     static let addressedTimeout: UInt64 = 2_000_000_000
 
     /// Bytes charged in addition to the payload, for the memory of the waiting request.

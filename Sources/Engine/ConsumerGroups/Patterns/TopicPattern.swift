@@ -4,8 +4,9 @@
 
 /// A pattern that must match a whole name.
 package struct TopicPattern: Sendable {
+    /// The longest pattern, in bytes. A longer one is refused as invalid.
     package static let bytesMax: Int = 16 << 10
-    /// After repetitions are written out.
+    /// The most parts of a pattern, with its repetitions written out. A larger pattern is refused as invalid.
     package static let statesMax: Int = 20_000
 
     private enum State {

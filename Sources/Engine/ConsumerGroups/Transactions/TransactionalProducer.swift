@@ -15,24 +15,27 @@ package struct TransactionalProducer: Hashable, Sendable {
 
 /// The bounds of transactions. Commands are checked against them when they are applied.
 package enum TransactionLimits {
+    /// The longest transactional id, in bytes. A longer one gets `INVALID_REQUEST`.
     package static let idBytesMax: Int = 512
-    /// Transactional ids that one coordinator has in memory.
+    /// The most transactional ids that one coordinator has in memory. Beyond it, the oldest idle ids move to disk,
+    /// where they work until they expire but are not listed. Below feature level 9 they are forgotten.
     package static let idsMax: Int = 10_000
-    /// The idle ids that go when a new one finds no place. Few new ids then pay for the search.
+    /// How many idle ids are evicted together when the coordinator is full, so that few new ids pay for the search.
     package static let evictedIDs: Int = 250
-    /// Transactions of one coordinator that are open, or whose markers are under way.
+    /// The most transactions of one coordinator that are open, or whose markers are under way. A further one gets
+    /// `POLICY_VIOLATION`, or `CONCURRENT_TRANSACTIONS` while some are ending.
     package static let openMax: Int = 1024
-    /// Partitions and coordinators of groups in one transaction.
+    /// The most partitions and group coordinators in one transaction. More get `POLICY_VIOLATION`.
     package static let participantsMax: Int = 4096
     /// The default of ``CoordinatorSettings/transactionTimeoutMsMax``.
     package static let timeoutMsMax: Int32 = 900_000
-    /// An id that is not used for so long is forgotten.
+    /// An id that is not used for this many milliseconds is forgotten.
     package static let idRetentionMs: UInt64 = 7 * 24 * 3_600_000
-    /// The offsets that one transaction holds at one coordinator.
+    /// The most bytes of offsets that one transaction holds at one coordinator. More get `POLICY_VIOLATION`.
     package static let offsetBytesMax: Int = 4 << 20
-    /// The offsets that all transactions hold at one coordinator.
+    /// The most bytes of offsets that all transactions hold at one coordinator. More get `POLICY_VIOLATION`.
     package static let heldBytesMax: Int = 32 << 20
-    /// Producers whose last transaction a group's coordinator remembers.
+    /// The most producers whose last transaction a group's coordinator remembers. Beyond it, the oldest is forgotten.
     package static let closedMax: Int = 16_384
     /// The longest time for which a backup holds commits, and for which its cut lasts without a sign of life.
     package static let cutHoldMs: UInt64 = 10_000

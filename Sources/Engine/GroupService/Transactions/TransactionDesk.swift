@@ -21,8 +21,11 @@ struct TransactionDesk: Sendable {
         var waiters: [(deadline: UInt64, body: Waiter)] = []
     }
 
-    /// All times are milliseconds. A request waits this long for markers.
+    /// How long a request waits for a transaction's markers. EndTxn then succeeds, and other requests get
+    /// `CONCURRENT_TRANSACTIONS`. All times here are in milliseconds.
     private static let markerWait: UInt64 = 1_000
+    /// The most requests that wait for the markers of one transaction. A further one is answered at once, as if its
+    /// wait were over.
     private static let waitersMax: Int = 64
     /// A new leader goes on from the log's newest time. With an open transaction, the log gets the time this often.
     private static let openTimeInterval: UInt64 = 500

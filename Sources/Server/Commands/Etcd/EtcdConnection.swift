@@ -21,10 +21,11 @@ final class EtcdConnection: EtcdSource {
         fileprivate var flagPrefix: String { self == .etcd ? "--etcd-" : "--" }
     }
 
-    /// A page with a larger answer is asked for again, with fewer keys.
+    /// The largest answer. If a page is larger, the command asks for it again with fewer keys.
     static let answerBytesMax: Int = 64 << 20
+    /// How long a call may take after the first answer. A call that times out fails the command.
     static let callTimeout: Duration = .seconds(60)
-    /// How long an address may take for its first answer.
+    /// How long an address may take for its first answer. The command then tries the next address.
     static let firstTimeout: Duration = .seconds(10)
     /// How often a call is made while the server is unavailable, with a second in between.
     static let attemptsMax: Int = 10

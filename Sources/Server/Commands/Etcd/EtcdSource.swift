@@ -48,6 +48,7 @@ extension EtcdSource {
 /// etcd limits a page by its keys only. So pages begin short, and their length follows the size of the values.
 /// For each page it also counts the rest of the range, so each page asks for a range that ends soon after it.
 final class EtcdPages {
+    /// The most keys that the command asks for in one page.
     static let keysMax: Int64 = 1024
     private static let wantedBytes: Int = 4 << 20
 

@@ -193,7 +193,7 @@ extension Strata_V1_RecordPreview {
 }
 
 extension [String: String] {
-    /// The most settings of one request.
+    /// The most topic settings of one request. More get `INVALID_CONFIG`.
     private static let topicSettingsMax: Int = 256
 
     /// Parses the topic settings of a request.

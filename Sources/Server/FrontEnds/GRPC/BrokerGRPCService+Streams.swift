@@ -103,13 +103,15 @@ extension BrokerGRPCService {
     /// Writes the batches from an offset on. Returns the offset that it has reached within its turn.
     private typealias Delivery = (FetchedBatches, UInt64, ReadTurn) async throws -> UInt64
 
+    /// The most decoded entries that one Consume holds before it writes them.
     private static let entriesPerWrite = 512
     /// The memory of decoded entries at which they are written, however few they are.
     private static let bytesPerWrite: Int = 1024 * 1024
     private static let fetchBytesDefault: UInt32 = 1024 * 1024
     /// How long a fetch at the end waits for more.
     private static let followMilliseconds: UInt32 = 500
-    /// The longest linger time that a client may request.
+    /// The longest time for which a read lingers for more records; a longer `max_wait_ms` counts as this. The read ends
+    /// earlier while other reads wait for memory.
     private static let lingerMillisecondsMax: UInt32 = 60_000
     /// The polling interval of a consumer when the partition's list of waiters is full.
     private static let unwaitedPause = Duration.milliseconds(100)

@@ -76,7 +76,8 @@ package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol
         await commit([request])[0]
     }
 
-    /// The most commits of one CommitMany. Each gets its own answer, and may wait for its own coordinator.
+    /// The most commits of one CommitMany; more get INVALID_ARGUMENT. Each commit gets its own answer, and may wait for
+    /// its own coordinator.
     static let commitsMax: Int = 16_384
 
     func commitMany(

@@ -37,7 +37,9 @@ package final class GatewayCalls {
         var deadline: Scheduled<Void>?
     }
 
-    /// A message takes this many times its size while it is turned into JSON.
+    /// A message takes this many times its size while it is turned into JSON. Unless the answer is streamed, that must
+    /// fit the memory ceiling for answers. Otherwise a Range gets 429 with code 8, and any other call gets 500 although
+    /// it was carried out.
     private static let jsonCopies: Int = 5
     private static let noJSON: RPCError = RPCError(
         code: .internalError, message: "the answer has no form in JSON; use gRPC")

@@ -65,7 +65,8 @@ struct GatewayRoute: Sendable {
         "election/resign": GatewayRoute(.resign, V3electionpb_ResignRequest.self, V3electionpb_ResignResponse.self),
     ]
 
-    /// The longest JSON text of one request. Base64 and the fields' names make it longer than its message.
+    /// The longest JSON text of one request; a longer one gets 429 with code 8. Base64 and the fields' names make the
+    /// text longer than its message.
     static func textBytesMax(ofMessage bytesMax: Int) -> Int { 2 * bytesMax }
 
     /// The request message that a JSON object describes.

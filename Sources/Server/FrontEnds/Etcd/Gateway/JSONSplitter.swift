@@ -8,11 +8,12 @@ struct JSONSplitter {
         case notAnObject, tooLong, tooComplex
     }
 
-    /// Open objects and arrays. A transaction inside another takes three.
+    /// The deepest nesting of objects and arrays; a transaction inside another takes three levels. A deeper request
+    /// gets 400, "too many operations in txn request".
     static let depthMax: Int = 100
 
     private let bytesMax: Int
-    /// Objects and arrays of one message.
+    /// The most objects and arrays of one message. A request with more fails like one that is too deep.
     private let containersMax: Int
     private var text: [UInt8] = []
     private var depth: Int = 0

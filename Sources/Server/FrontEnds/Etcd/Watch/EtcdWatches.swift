@@ -20,16 +20,19 @@ enum EtcdWatchLimits {
     static let watchesMax: Int = 32_768
     /// The requests of a stream that have no answer yet. Further ones wait in the stream's window.
     static let requestsMax: Int = 128
-    /// The events that an event loop keeps for full streams. Beyond it, and while half of the node's budget is
-    /// spent, watches give their events back.
+    /// The most bytes of events that an event loop keeps for full streams. Beyond it, or while half of the memory for
+    /// answers is used, a watch drops its events and fetches them again later. It may then end as compacted.
     static let heldBytesMax: Int = 32 * 1024 * 1024
-    /// The encoded events that an event loop remembers during one pass, to share them.
+    /// The most bytes of encoded events that an event loop keeps during one pass, to share them among streams. Beyond
+    /// it, the loop forgets them and encodes events again.
     static let sharedBytesMax: Int = 4 * 1024 * 1024
-    /// The events of one response, if the watch allows fragments and the response has more than one event.
+    /// The most bytes of events in one response, if the watch allows fragments. The rest follows in further responses.
+    /// A single event is never split.
     static let fragmentBytesMax: Int = 1536 * 1024
-    /// How long a client may leave its stream full.
+    /// How long a client may leave its stream full. The stream then ends with UNAVAILABLE, "request timed out".
     static let stallSecondsMax: Int = 60
-    /// How long a stream with `hasleader` outlasts the leader; etcd waits for three election time-outs.
+    /// How long a stream with `hasleader`, open or new, waits for a leader before it ends with UNAVAILABLE, "no
+    /// leader". etcd waits for three election timeouts.
     static let leaderlessSecondsMax: Int = 3
     /// The period of `progress_notify`.
     static let noticeSeconds: Int = 5

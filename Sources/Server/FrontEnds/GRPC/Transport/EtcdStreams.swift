@@ -11,16 +11,22 @@ import NIOCore
 
 /// A gRPC connection as the transport of etcd's calls.
 final class EtcdStreams {
-    /// Bytes that may wait for the client's window or the socket, before nothing more is produced: of one stream, of
-    /// all streams, and of all unary calls but one whose answer alone takes half of that.
+    /// The most unsent bytes of one stream, or of a Range of several pages. Beyond it, that stream pauses. Unsent bytes
+    /// wait for the client's window or for the socket, and each bound can be exceeded by one message.
     static let streamBytesMax: Int = 256 * 1024
+    /// The most unsent bytes of all streams, each counted up to `streamBytesMax`. Beyond it, all streams pause.
     static let allStreamsBytesMax: Int = 32 * 1024 * 1024
+    /// The most unsent bytes of unary calls. Beyond it, reads wait. One answer of at least half this size is not
+    /// counted.
     static let unaryBytesMax: Int = 4 * 1024 * 1024
-    /// Writes don't wait for room. With this much of their answers unsent, further ones are refused; with twice as
-    /// much, those under way lose their answers, unless these are small. The node's budget may lower both.
+    /// The most bytes of unsent answers to Put, DeleteRange and Txn, or `unaryBytesMax` while the memory for answers is
+    /// full. Writes don't wait: further ones get "too many requests". At twice this size, or at the memory ceiling for
+    /// answers, writes that are under way are carried out but get INTERNAL instead of their answers.
     static let writeBytesMax: Int = 64 * 1024 * 1024
+    /// An answer to a write of at most this size is never dropped.
     static let smallAnswerBytesMax: Int = 4096
-    /// How long a client may not read a call. A watch ends earlier, and its client may still take the status.
+    /// How long a client may make no progress in reading a call (see `CallState.progressBytesMin`). The stream is then
+    /// reset with INTERNAL_ERROR. A watch ends earlier, so that its client can still read the status.
     static let stallSecondsMax: Int = 70
 
     private static let answerDropped: RPCError = RPCError(

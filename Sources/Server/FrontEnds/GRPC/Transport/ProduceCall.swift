@@ -10,8 +10,9 @@ import Tracing
 
 /// Lives until its last batch has an answer, also if its stream has ended.
 final class ProduceCall: ProduceClient {
-    /// The batches in flight, and their bytes. Further messages wait within the stream's window.
+    /// The most batches in flight. Beyond it, the stream is not read, and further messages wait in its window.
     static let requestsMax: Int = 1024
+    /// The most bytes of batches in flight. Beyond it, the stream is not read either.
     static let bytesMax: Int = 64 * 1024 * 1024
 
     /// Answers that the client has not read, unless the node's budget sets less. Further messages wait.

@@ -26,15 +26,18 @@ struct KafkaCalls: Sendable {
         var staleMember: KafkaErrorCode? = .unknownMemberID
     }
 
-    /// The most calls of one request that are under way together.
+    /// The most calls to the engine that one request has under way. The others wait.
     static let concurrentMax: Int = 32
-    /// How long a request may begin calls if its client has gone. A last commit is often followed by a close.
+    /// How long a request may begin calls if its client has gone; the rest is not done. A client often closes right
+    /// after its last commit.
     static let abandonedTimeMax: Duration = .seconds(1)
     private static let retryPause: Duration = .milliseconds(100)
 
     let context: KafkaContext
     private let codes: Codes
     private let begun: ContinuousClock.Instant = .now
+    /// The time for the whole request: its own timeout or the default, and at most `PendingRequests.millisecondsMax`. A
+    /// request for groups then gets `NOT_COORDINATOR`, and one for topics `REQUEST_TIMED_OUT`.
     private let limitMilliseconds: Int64
 
     /// - Parameter timeoutMs: for all calls together; 0 or less for the server's default.

@@ -6,13 +6,16 @@ import NIOCore
 
 /// Decides when a connection's next request starts.
 struct KafkaThrottle {
-    /// The longest wait of a request that a client needs to find its brokers or to stay in its group.
+    /// The longest wait for a rate, for a request that a client needs to find its brokers or to stay in its group. The
+    /// request is then served.
     static let vitalWaitMax: TimeAmount = .milliseconds(50)
-    /// The longest wait of a Fetch, and of a member's request behind others. The shortest session lasts a second.
+    /// The longest wait for a rate, for a Fetch or for a request in front of a member's request. The request is then
+    /// declined, and the client asks again. The value is below the shortest session, which lasts a second.
     static let waitMax: TimeAmount = .milliseconds(400)
-    /// A longer request is treated like records, whatever its API.
+    /// A larger request counts against the rates of bytes and waits like Produce, whatever its API.
     static let smallRequestBytesMax: Int = 256 * 1024
-    /// How much input a member's connection holds while a request waits, so that a heartbeat behind it is seen.
+    /// How much input a member's connection reads while a request waits for a rate, to find a heartbeat behind that
+    /// request. At most `KafkaLimits.pipelinedRequestsMax` requests are searched. Later heartbeats wait.
     static let readAheadBytesMax: Int = 16 * 1024 * 1024
 
     /// How the rates apply to a request that starts.

@@ -7,6 +7,7 @@ import KafkaProtocol
 import NIOCore
 
 struct FetchHandler {
+    /// The most partitions of one Fetch; more get `INVALID_REQUEST`. No cluster has more.
     static let partitionsMax: Int = Int(BrokerLimits.partitionsPerClusterMax)
     /// The interval at which a waiting Fetch checks that this node still serves its partitions.
     private static let leaderCheckMilliseconds: Int64 = 1000

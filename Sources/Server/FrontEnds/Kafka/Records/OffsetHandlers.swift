@@ -6,9 +6,11 @@ import FrontEndKit
 import KafkaProtocol
 
 enum OffsetHandlers {
-    /// The partitions of one request that wait for their majorities at the same time.
+    /// The most partitions of one request that wait for their majorities at the same time. A request with a search by
+    /// time handles one partition at a time.
     static let concurrentMax: Int = 64
-    /// After this time, the partitions of a request that have not begun get a retriable error.
+    /// After this time, the partitions of a request that have not begun get `NOT_LEADER_OR_FOLLOWER`, which clients
+    /// retry.
     static let timeMax: Duration = .seconds(20)
 
     /// One partition of a request.

@@ -68,7 +68,8 @@ struct ProduceOrder<Batch> {
         }
     }
 
-    /// With more lanes, those without a batch in flight are forgotten.
+    /// With more lanes (pairs of partition and producer), those without a batch in flight are forgotten. The next batch
+    /// of a forgotten lane is sent alone.
     static var lanesMax: Int { 4096 }
 
     static var behindFailure: RequestError {

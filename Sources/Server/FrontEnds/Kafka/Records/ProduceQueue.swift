@@ -20,7 +20,8 @@ final class ProduceQueue {
         let place: Int
     }
 
-    /// Kafka's clients have 5 requests in flight unless they are told otherwise.
+    /// The most answers to small Produce requests that a connection keeps for reuse, until it is idle. Kafka's clients
+    /// have 5 requests in flight by default.
     private static let spareAnswersMax: Int = 32
 
     private let services: KafkaServices

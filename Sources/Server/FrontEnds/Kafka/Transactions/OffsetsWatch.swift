@@ -38,6 +38,7 @@ struct OffsetsWatch {
 
 /// The producers whose connection was closed for this. One that is merely slow must not lose each new connection.
 final class WokenProducers: Sendable {
+    /// The most producers that are remembered. A further one is not, so it may lose its connection again if it is slow.
     static let countMax: Int = 4096
     /// Nanoseconds for which a producer is remembered.
     private static let time: UInt64 = 600_000_000_000

@@ -5,7 +5,8 @@ import GroupService
 
 /// What one connection knows of transactions.
 struct TransactionProofs {
-    /// A client has one producer. A proxy's forgotten producer connects again.
+    /// The most producers whose last addition to a transaction is remembered. A client has one producer, but a proxy
+    /// may have many. The EndTxn of a forgotten producer may close the connection; the client then repeats it.
     static let producersMax: Int = 64
 
     private let connectedAt: UInt64

@@ -43,6 +43,7 @@ package enum Credentials: Sendable {
     case malformed
 
     /// The longest `authorization` field. A longer one counts as malformed credentials.
+    /// It also bounds the first message of SCRAM. The final message may be three times as long.
     package static let fieldBytesMax = 2048
 
     /// Reads `Basic …` (RFC 7617) or `Bearer …` (RFC 6750).

@@ -8,7 +8,7 @@ import Foundation
 
 /// A short-lived stand-in for a password.
 struct SignInToken {
-    /// For how long a token can identify a new connection.
+    /// For how long a token can identify a new connection. After that, etcd's clients get "invalid auth token".
     static let lifeSeconds: UInt64 = 12 * 3600
 
     private static let mark: String = "strata-signin"

@@ -79,11 +79,14 @@ package final class ProduceRequests: @unchecked Sendable {
     /// A batch up to this size delays an idle host's turn until the pass ends, so that batches share the turn.
     /// A larger batch is left to the host's thread, so that the event loop can read the next one meanwhile.
     static let heldBytesMax: Int = 8 * 1024
-    /// The batches that the broker has at a time. One request of Kafka could otherwise fill the node's queues.
+    /// The most batches of one connection that the broker has at a time, cancelled ones included. Further batches of
+    /// Kafka wait in order, and further gRPC Produce calls are refused as unavailable. One request of Kafka could
+    /// otherwise fill the node's queues.
     static let sentMax: Int = 4096
     /// A larger batch that keeps no order is checked in a task. Each such task counts as at least this much.
     static let largeBytes: Int = 64 * 1024
-    /// The bytes in such tasks, or the node's ceiling for requests if that is lower.
+    /// The most bytes in such tasks, or the node's ceiling for requests if that is lower. Further gRPC Produce calls
+    /// are refused as unavailable.
     static let taskBytesMax: Int = 256 * 1024 * 1024
     /// An array for more results is not kept.
     private static let keptResultsMax: Int = 128

@@ -28,7 +28,7 @@ package protocol WatchEncoder: AnyObject {
 
 /// The watches of one stream. It keeps its encoder alive until it is closed.
 package final class WatchFeed {
-    /// How many watches of a multiplexed stream are recalled at a time.
+    /// The most watches of a multiplexed stream that fetch their dropped events again at the same time.
     static let recallsMax: Int = 4
 
     package private(set) var watches: [Int64: WatchCursor] = [:]
