@@ -5,7 +5,8 @@ import Cluster
 import Records
 import Synchronization
 
-/// The turns of one node. Any task may use them.
+/// Lets a node decompress as many large batches at a time as fit the ceiling of writes at their largest decompressed
+/// size, and at least one. The others wait. Any task may use it.
 package final class DecompressionTurns: Sendable {
     private final class Queue: Sendable {
         private struct State {

@@ -6,11 +6,12 @@ import Synchronization
 
 /// The reads of one node. Any thread may use it.
 final class ReadQueue: Sendable {
-    /// The large reads that have a turn. There is one for each reader thread, so a small read is next in their queue.
+    /// The large reads that run at a time. There is one for each reader thread, so a small read is next in their queue.
     static let turnsMax: Int = 2
-    /// The large reads that wait for a turn.
+    /// The large reads that may wait. A further one is refused as unavailable.
     static let waitingMax: Int = 16_384
-    /// How long a read may wait, in nanoseconds. Front ends give a read more time than this.
+    /// How long a large read may wait, in nanoseconds; front ends give a read more time than this. Then Kafka answers
+    /// without records, and a stream reads again.
     static let waitMax: UInt64 = 3_000_000_000
     /// While a read runs, it holds its bytes as read from the file, as frames, and as batches.
     private static let copies: Int = 3

@@ -5,29 +5,37 @@
 // Each use can always fill its own share, so no use can starve another, and no two can wait for each other. Beyond its
 // share, a use borrows from the common part, up to its ceiling. What can't be refused, such as a partition's state,
 // takes from the common part first.
+//
+// No use counts the records that a transaction keeps for its later steps, the state of consumer groups, a batch while
+// it is decompressed, or a result that is still on a reader's thread. Each of those has its own bound. The small
+// buffers that the host, an event loop or a peer's connection reuses are not counted either.
 import Synchronization
 
 /// The bytes that each part of a node holds, and may hold. Any thread may use it.
 package final class MemoryBudget: Sendable {
     /// What memory is held for. The name of a case is the label in the metrics.
     package enum Use: Int, CaseIterable, Sendable {
-        /// Requests in the buffers of connections.
+        /// Requests in the buffers of connections, and batches that wait to be proposed. When it is full, large
+        /// requests are read one after another.
         case requests
-        /// Writes that wait for their turn, or for their entry in a log.
+        /// Writes that are accepted and not answered. When it is full, large writes wait or are refused as unavailable.
         case writes
-        /// Answers and events, from their read until the socket has them.
+        /// Answers and events, from their read until the socket has them. When it is full, large reads shrink or wait,
+        /// writes that return values wait, and large answers are made in chunks.
         case answers
-        /// Entries of the logs: the newest ones, and those that are read back for followers and for applying.
+        /// Entries of the logs: the newest ones, and those that are read back for followers and for applying. When it
+        /// is full, old entries are read from disk, and large writes wait.
         case log
-        /// Messages from and to other nodes, and chunks of snapshots.
+        /// Messages from and to other nodes, and chunks of snapshots. When it is full, the groups take turns to send.
         case peers
-        /// Changes of keys, for watches.
+        /// Changes of keys, for watches. When it is full, the oldest changes are dropped.
         case changes
-        /// Scripts that run or are kept.
+        /// Scripts that run or are kept. When it is full, scripts wait or get an error.
         case scripts
-        /// Cleaning of compacted topics, backups and hashes.
+        /// Cleaning of compacted topics. When it is full, a round takes more passes.
         case maintenance
-        /// Memtables, caches and indexes of the stores.
+        /// Memtables, caches and indexes of the stores, and sessions and leases. When it is full, the cache shrinks,
+        /// and writers and followers wait for flushes.
         case store
         /// The state of each Raft group.
         case partitions

@@ -90,7 +90,7 @@ struct ClientSession: Hashable {
     /// Ascending by sequence.
     var answers: [KeptAnswer] = []
 
-    /// The most bytes of answers in rows. A further answer evicts those with the lowest sequences.
+    /// The most bytes of answers that a session keeps in rows. A further answer evicts those with the lowest sequences.
     static let answerBytesMax: UInt64 = 32 * 1024 * 1024
 
     /// The sequences whose answers are in rows.

@@ -20,7 +20,8 @@ public enum KeyValueLimits {
     public static let keyBytesMax = 64 * 1024
     /// The maximum size of a value, which must fit in one Raft entry.
     public static let valueBytesMax = 16 * 1024 * 1024
-    /// The maximum number of keys in a counting delete. Applying it costs one store read per key.
+    /// The maximum number of keys in a counting delete. Applying it costs one store read per key. A longer list is
+    /// refused as invalid.
     public static let keysPerDeleteMax = 1024
     /// The prefix of internal keys (client sessions). User keys must not start with it.
     public static let reservedPrefix: [UInt8] = [0x00, 0xFF] + Array("strata".utf8) + [0x00]

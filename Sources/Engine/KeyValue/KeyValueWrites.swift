@@ -91,7 +91,8 @@ package struct EncodedWrite {
 
 /// Collects writes into runs, and keeps the order in which they arrived.
 package struct KeyValueWrites {
-    /// The size at which a run ends. It is small enough for the host to apply without handing it to a worker.
+    /// The size at which a run of plain writes ends and the next proposal begins. A single larger write goes whole. The
+    /// size is small enough for the host to apply the run without handing it to a worker.
     static let runBytesMax = 32 * 1024
 
     /// Only writes of equal kind share a run. A leader whose disk is nearly full refuses a run that adds data, so

@@ -11,9 +11,10 @@ extension ReplicatedKeyValue {
     static let fewKeysBytesMax: Int = 8192
     /// The most records of a page that is read on the threads of point reads.
     static let shortPageRecordsMax: Int = 1000
-    /// How often a request is proposed again after entries have deferred it.
+    /// How often a request is proposed again after entries have deferred it; then it fails as unavailable. Also how
+    /// often a long read has expired keys deleted and starts again; then it goes through the log.
     static let deferralsMax: Int = 256
-    /// The names of the expired keys that a long read has deleted at a time.
+    /// The total size of the expired keys that a long read proposes for deletion before it starts again.
     static let expiredBytesMax: Int = 8 << 20
     private static let abandoned: RequestError = .unavailable("the read did not end in time; try again, or read less")
 

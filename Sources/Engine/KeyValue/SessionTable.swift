@@ -10,7 +10,8 @@ struct SessionTable {
     private var slotByClient: [UInt64: Int] = [:]
     private var answerCapacity: Int = 0
 
-    /// The highest slot count accepted from a store. Loading costs one point read per slot.
+    /// The highest slot count accepted from a store; a store with more is refused as damaged. Loading costs one point
+    /// read per slot.
     static let slotsMax: UInt64 = 1 << 16
 
     init(limits: SessionLimits) {

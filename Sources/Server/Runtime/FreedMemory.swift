@@ -5,7 +5,8 @@ import Memory
 
 /// Memory that the process has freed and that `malloc` still holds.
 package enum FreedMemory {
-    /// A node with less memory keeps no freed pages. Under large values they would be a third of its limit.
+    /// A node with less memory returns freed pages to the kernel at once, because with large values they would take a
+    /// third of its limit. Large requests then cost more processor time.
     static let keepingBytesMin: Int = 512 << 20
 
     /// Has it returned to the kernel, unless the operator has chosen how in `MALLOC_CONF`.

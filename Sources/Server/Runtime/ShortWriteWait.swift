@@ -7,7 +7,9 @@ import Synchronization
 
 /// The log writers' progress, as an event loop needs it. Any thread may call it.
 final class ShortWriteWait: WriteWait {
-    /// The longest wait, in nanoseconds.
+    /// The longest time for which an event loop waits for a log write, in nanoseconds. After a slower write, no loop
+    /// waits or writes until writes take half of this on average. A loop that performs the write itself (`--loop-sync`)
+    /// can't stop at this limit, and its clients wait until the disk answers.
     static let standardLimit: UInt64 = 2_000_000
     /// The newest write has one of so many parts in the average.
     private static let averageParts: UInt64 = 8

@@ -2,7 +2,7 @@
 // take turns. The few groups with a store read at once, and never wait for partitions.
 
 final class ReplayReads {
-    /// The most reads of partitions at a time.
+    /// The most reads of partitions at a time; fewer if the log's share of the memory is small. The others wait.
     static let runningMax: Int = 64
 
     private let environment: any HostEnvironment

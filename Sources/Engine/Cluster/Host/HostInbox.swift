@@ -185,8 +185,8 @@ public final class HostInbox: Sendable {
     package let memory: MemoryBudget
     let writeAccount: WriteAccount
     let received: ReceivedBytes = ReceivedBytes()
-    /// Whether the transports must stop reading the bulk lanes for the moment. Leaders with as much memory as this node
-    /// stay below this bound by themselves, unless the disk stalls.
+    /// Whether so many received entries wait for the host or the disk that the transports must stop reading the bulk
+    /// lanes. Leaders with as much memory as this node stay below this bound by themselves, unless the disk stalls.
     package var isBacklogged: Bool { received.value > 2 * memory.shareBytes(of: .peers) }
     private let content = Mutex(Content())
     private let writes: (any WriteWait)?

@@ -3,7 +3,9 @@
 import Raft
 
 final class LogMemory {
-    /// Nanoseconds between sweeps. A group that has had no new entry between two sweeps gives up its cache.
+    /// Nanoseconds between sweeps. A group without a new entry between two sweeps drops its cached entries, and reads
+    /// them from disk if needed. If a follower acknowledges nothing for that long, its entries stop counting in the
+    /// peer's ``SendWindow``, and their group sends no more until the follower answers.
     static let sweepInterval: UInt64 = 1_000_000_000
 
     private let memory: MemoryBudget

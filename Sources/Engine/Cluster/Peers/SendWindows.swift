@@ -54,10 +54,12 @@ final class SendWindow {
 
 /// The windows of a node. The groups of the system have their own, so that they never wait for partitions.
 final class SendWindows {
-    /// The bounds of a window. Both windows of a peer fit into the transport's queue.
+    /// A window is the share for peers divided by their number, within these bounds. Both windows of a peer fit into
+    /// the transport's queue. Groups that find a window full take turns.
     static let bytesMax: Int = 32 * 1024 * 1024
     static let bytesMin: Int = 16 * 1024
-    /// As much as one append holds.
+    /// The quota of entries that a waiting group sends or reads before the next group follows. It is the size of one
+    /// append. A single larger entry goes whole.
     static let turnBytesMax: Int = 1024 * 1024
 
     private let outbox: Outbox

@@ -4,7 +4,8 @@ import Synchronization
 
 /// Any thread may use it.
 final class WriteAccount: Sendable {
-    /// The most bytes of small proposals that are accepted although large ones fill the memory.
+    /// Small proposals are accepted although large ones fill the memory, up to a quarter of the share for writes and at
+    /// most this many bytes. Further ones are refused as unavailable.
     static let smallReserveBytesMax: Int = 16 * 1024 * 1024
 
     private let counters: HostCounters

@@ -3,7 +3,8 @@
 // the same row. The key's hash shifts the steps, so that the rows of many keys do not come due together.
 
 extension DuePosition {
-    /// A time to live up to this many milliseconds gets an exact row.
+    /// A time to live up to this many milliseconds gets an exact row, which is deleted with its key. The rounded row of
+    /// a longer one stays until it is due, and the hash log keeps it in memory.
     static let exactMillisecondsMax: Int64 = 60_000
 
     /// The place for the row of a blind put at `now`. It is early by less than an eighth of the time to live, and a

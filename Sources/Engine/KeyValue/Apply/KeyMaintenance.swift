@@ -15,7 +15,8 @@ enum KeyMaintenance: Hashable, Sendable {
     /// Deletes those of the `due` rows that their keys no longer need.
     case dropDeadlines([DueKey])
 
-    /// The most keys in one ``expire(_:)``.
+    /// The most keys in one ``expire(_:)`` or ``dropDeadlines(_:)``. The other keys follow in later commands. No read
+    /// returns an expired key meanwhile.
     static let keysMax: Int = 1024
 
     private enum Kind: UInt8 { case tick, expire, expireLease, sweepHistory, dropDeadlines }

@@ -6,7 +6,8 @@ struct DeadlineSweep {
     /// The rest after a step is this many times its length, and at least ``restMin``.
     static let restFactor: UInt64 = 20
     static let restMin: UInt64 = 10_000_000
-    /// The time between two walks; after the longer one, any change is enough.
+    /// The shortest and the longest pause between two walks. After the longest, a single change starts a walk. The rows
+    /// of deleted keys stay in memory until then.
     static let pauses: ClosedRange<UInt64> = 2_000_000_000...3_600_000_000_000
 
     /// The last row of a walk that is under way.

@@ -3,7 +3,8 @@
 
 /// Chooses the size of the rounds of expiry and the rest between them. Times are in nanoseconds.
 struct ExpiryPace {
-    /// The keys of a round while clients write.
+    /// The keys that one round deletes while clients write, plus as many as the clients have given deadlines to. Rounds
+    /// are small because other writes wait behind them.
     static let busyKeys: Int = 64
     /// Clients count as writing for this long after their last write.
     static let busyTime: UInt64 = 1_000_000_000

@@ -14,7 +14,7 @@ package final class KeyspaceKeeper: Sendable {
     static let answerInterval: UInt64 = 250_000
     /// Nanoseconds between two entries while leases exist. A new leader counts their time from the last one.
     static let tickInterval: UInt64 = 1_000_000_000
-    /// The leases that end in one round.
+    /// The leases that end in one round. The others end in the next rounds.
     static let leasesMax: Int = 64
 
     private struct State {

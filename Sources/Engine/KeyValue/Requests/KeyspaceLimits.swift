@@ -11,20 +11,23 @@ package enum KeyspaceLimits {
     package static let requestBytesMax: Int = 24 * 1024 * 1024
     /// The size of an encoded answer.
     package static let answerBytesMax: Int = 24 * 1024 * 1024
-    /// The size of a page of a range, unless it has only one record. A list of keys with no limit may fill the answer.
+    /// The size of a page of a range. A full page names the key at which the next page begins. A page always holds at
+    /// least one record, and a list of keys without a limit may fill the whole answer.
     package static let pageBytesMax: Int = 4 * 1024 * 1024
-    /// The keys of ranges that a command of the log visits, and the keys that one page visits.
+    /// The keys that a transaction visits in ranges while it is applied from the log; more are refused as too large.
+    /// One page also ends after this many keys.
     package static let keysWalkedMax: Int = 262_144
-    /// The keys of ranges that a read outside the log visits or counts.
+    /// The keys that a read outside the log visits or counts in ranges; more are refused as too large.
     package static let keysWalkedByReadMax: Int = 100_000_000
     /// The keys that a transaction deletes, expired ones included.
     package static let keysDeletedMax: Int = 65_536
-    /// The keys and values that a transaction reads.
+    /// The bytes of keys and values that a transaction reads; more are refused as too large.
     package static let readBytesMax: Int = 1024 * 1024 * 1024
-    /// The keys and values that a transaction writes.
+    /// The bytes of keys and values that a transaction writes; more are refused as too large.
     package static let writtenBytesMax: Int = 64 * 1024 * 1024
-    /// The expired keys after which a page with a limit ends, and that a read reports.
+    /// A page with a limit ends after it has met this many expired keys, and names the next page. A read also reports
+    /// at most this many expired keys for deletion; a long read reports up to ``keysDeletedMax``.
     package static let expiredKeysMax: Int = 1024
-    /// A lease's time to live, as in etcd.
+    /// The longest time to live of a lease, as in etcd. A longer one is refused as too large.
     package static let leaseSecondsMax: Int64 = 9_000_000_000
 }

@@ -3,9 +3,11 @@ import Storage
 
 /// The rows of a store for one read on one thread. Once the read is abandoned, they throw.
 final class AbandonableRows: RowSource {
-    /// The rows that are read between two questions whether the read is abandoned.
+    /// The rows that are read between two checks whether the read is abandoned. A read past its deadline ends at the
+    /// next check, as unavailable.
     static let rowsPerCheck: Int = 1024
-    /// The keys and values after which a short read ends. It also ends at its first check.
+    /// A read that is tried as a short one ends after this many bytes of keys and values, or at its first check. It
+    /// then waits behind the other long reads.
     static let shortBytesMax: Int = 256 << 10
     /// Not a refusal, which an evaluation may catch.
     private static let end: KeyspaceError = .storage(.damagedRow("a row of an abandoned read"))

@@ -22,7 +22,8 @@ enum KeyspaceRows {
         (ReservedKeys.end, [UInt8](repeating: 0xFF, count: KeyValueLimits.keyBytesMax + 1)),
     ]
 
-    /// Keys share this many `deleted` rows.
+    /// All keys share this many `deleted` rows, by their hash. So the deletion of another key may needlessly abort a
+    /// transaction that watches a missing key.
     static let deletionBuckets: Int = 4096
 
     /// The row with the stored value that `key` had until `revision` replaced or deleted it.

@@ -14,11 +14,13 @@ final class RangeCounts: Sendable {
         let keys: Int
     }
 
+    /// The counts that are remembered. A new one replaces the oldest, whose keys must then be counted again.
     static let countsMax: Int = 64
     /// Fewer keys are walked again.
     static let keysMin: Int = 128
 
-    /// The changes that are read in place of a walk, for each key of it. Passing a change is that much cheaper.
+    /// A count is updated from at most this many bytes of changes for each of its keys. With more changes, walking the
+    /// keys again is cheaper.
     static let changeBytesPerKey: Int = 512
 
     private let ring: ChangeRing?

@@ -5,6 +5,7 @@
 struct RecordCache {
     /// A transaction that has read less keeps nothing, and so allocates nothing.
     private static let startBytes: Int = 256 << 10
+    /// The bytes of the records that are kept. A full cache is emptied, so later steps read and count records again.
     private static let bytesMax: Int = 64 << 20
 
     /// Only looked up.

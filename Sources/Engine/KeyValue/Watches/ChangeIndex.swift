@@ -48,7 +48,7 @@ struct ChangeChunk: Sendable {
         }
     }
 
-    /// The changes after which a chunk ends with the revision that it is in.
+    /// A chunk ends with the revision that brings it to this many changes.
     static let changesMax: Int = 4096
 
     private(set) var revisions: ClosedRange<UInt64> = 0...0

@@ -8,21 +8,23 @@ import Synchronization
 package enum WatchLimits {
     /// The open watches; one more is refused.
     package static let watchesMax: Int = 65_536
-    /// The bytes of the keys that name the ranges of all open watches.
+    /// The total bytes of the keys that name the ranges of all open watches. A further watch is refused as exhausted.
     package static let rangeBytesMax: Int = 16 * 1024 * 1024
     /// What a watch holds in the hub and in its stream, beside three copies of its range.
     static let bytesPerWatch: Int = 1024
-    /// The changes that stay in memory, if they fit three quarters of the budget's share.
+    /// The bytes of changes that stay in memory, or three quarters of the share for changes if that is less. The oldest
+    /// are dropped. A watch that needs them reads the history, or ends as compacted.
     package static let ringBytes: Int = 32 * 1024 * 1024
-    /// The index of past changes, if it fits the last quarter.
+    /// The size of the index of past changes, or a quarter of the share for changes if that is less. The oldest chunks
+    /// are dropped, and are read again when a watch needs them.
     static let indexBytesMax: Int = 32 * 1024 * 1024
     /// The ring grows by this factor, within the budget, before it drops changes that were not yet matched.
     static let ringGrowthMax: Int = 4
-    /// The size after which a batch ends with the revision that it is in.
+    /// A batch of events ends with the revision that brings it to this size. The rest follows in later batches.
     package static let batchBytes: Int = 256 * 1024
-    /// The same while the budget has no room for changes.
+    /// Replaces ``batchBytes`` while the memory for changes is full.
     static let smallBatchBytes: Int = 4 * 1024
-    /// The watches that read history from the store at the same time.
+    /// The watches that read history from the store at the same time. The others wait.
     static let replaysMax: Int = 1
 }
 

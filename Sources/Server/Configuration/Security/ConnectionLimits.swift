@@ -28,8 +28,10 @@ package struct ConnectionLimits: Hashable, Sendable {
     package static let readerBytesMin = 32 * 1024
     /// How long a client may take to send one request. Then its connection is closed, or its gRPC call is reset.
     package static let requestTimeMax = TimeAmount.seconds(120)
-    /// On a node with no more memory than this, each buffer of a client's socket gets one share of the memory.
+    /// A node with at most this much memory shrinks the buffers of its clients' sockets, because control groups count
+    /// them. A distant client then gets less throughput.
     package static let smallMemoryBytes: Int = 1 << 30
+    /// On such a node, each buffer of a socket gets the node's memory divided by this. Linux doubles that size.
     package static let socketShares: Int = 4096
     /// A smaller buffer does not hold two of loopback's packets.
     package static let socketBytesMin: Int = 64 << 10

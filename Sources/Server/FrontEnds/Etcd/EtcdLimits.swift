@@ -24,7 +24,8 @@ enum EtcdLimits {
     static let pagesPerShare: Int = 32
     /// The lower bound on the size of a page, for nodes with little memory.
     static let pageBytesMin: Int = 64 * 1024
-    /// The keys that a descending Range keeps to find its pages. Beyond this, the lowest pages each walk their rest.
+    /// The bytes of keys that a descending Range keeps to find its pages. Beyond this, each of the lowest pages walks
+    /// all remaining keys, and so takes longer.
     static let borderBytesMax: Int = 256 * 1024
     /// The most bytes of a connection's unanswered requests, or twice the memory ceiling for requests if that is less.
     /// A further request that can write gets "too many requests". A single request always passes.

@@ -94,7 +94,9 @@ package final class KafkaServer: SharedPortProtocol {
     let entries: [Int16: Entry]
     /// Counts requests that end their connection before a handler sees them.
     let refused: OperationMetrics
-    /// The batches of one Produce request that the node can hold, with their copies for the log and the followers.
+    /// The bytes of batches that the node keeps of one Produce request. The memory must also hold their copies for the
+    /// log and the followers. A further batch is skipped and gets NOT_ENOUGH_REPLICAS, or MESSAGE_TOO_LARGE if it would
+    /// not fit alone.
     let produceBytesMax: Int
     /// The Fetch requests that run or wait.
     let fetches: Atomic<Int> = Atomic(0)

@@ -70,7 +70,8 @@ enum RESPLimits {
     /// Bytes of answers that are collected into one write; the last value may exceed it. While the socket has not
     /// accepted this many, the server starts no requests and reads no values for the connection.
     static let outputBytesMax = 1024 * 1024
-    /// The same while half of the node's memory for answers is in use.
+    /// Replaces ``outputBytesMax`` while half of the node's memory for answers is in use. One value may exceed it.
+    /// Further answers wait for the socket, and writes that return values run one at a time.
     static let scarceOutputBytesMax: Int = 64 * 1024
     /// How long `close()` waits for requests in flight.
     static let shutdownMillisecondsMax: Int64 = 5000

@@ -4,9 +4,10 @@ internal import Synchronization
 
 /// Intervals of a store that hold only deleted keys. Change them only under the writer's lock.
 final class KeyGaps: Sendable {
-    /// Each put is compared with each gap.
+    /// The gaps that are remembered. They are few, because each put is compared with each gap. A new gap replaces the
+    /// oldest, whose deletes later walks must pass again.
     static let countMax: Int = 8
-    /// Fewer deleted keys are passed again.
+    /// A walk notes a gap only after it has passed this many deleted keys. Shorter runs are passed again by each walk.
     static let deletesMin: Int = 256
 
     private struct Gap {

@@ -12,7 +12,8 @@ import StrataProtocol
 enum GRPCServerSettings {
     /// Bytes that a client may send ahead of the server's reading.
     static let windowBytes = 8 * 1024 * 1024
-    /// The window of a stream on a node with little memory. It holds a small message; see ``MessageIntake``.
+    /// The window of a stream on a node with little memory. It holds a small message. A larger message waits for memory
+    /// and costs a round trip; see ``MessageIntake``.
     static let smallWindowBytes: Int = MemoryBudget.smallBytesMax + 1024
     /// The largest HTTP/2 frame; a longer message takes several. With the usual 16 KiB a batch of records passes every
     /// handler in many parts. A node with little memory sends smaller frames.

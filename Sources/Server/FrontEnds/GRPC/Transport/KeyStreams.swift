@@ -20,7 +20,9 @@ struct KeyCall {
 final class KeyStreams {
     /// Bytes of answers that may wait for the client's window or the socket. Further reads wait.
     static let unsentBytesMax = 4 * 1024 * 1024
-    /// The same while a client leaves a pipeline unread and has other calls, unless the node's budget sets less.
+    /// Replaces ``unsentBytesMax`` while a client leaves a pipeline unread and has other calls, because it may read its
+    /// pipelines in any order. A quarter of the share for answers applies if that is less. A pipeline that still blocks
+    /// another call is reset after ``OutputBudget/holdSecondsMax``.
     static let pipelineBytesMax: Int = 256 * 1024 * 1024
     /// The most cancelled calls whose reads may still wait for the client to read. At this many, those reads are
     /// dropped.

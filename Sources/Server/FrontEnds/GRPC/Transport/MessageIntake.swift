@@ -58,13 +58,16 @@ extension HTTP2Stream {
 
 /// A connection's part of the budget for requests. It lives on the connection's event loop.
 final class MessageIntake {
-    /// How long a message may wait for memory.
+    /// How long a large message may wait for memory. Then its call fails with RESOURCE_EXHAUSTED, or with UNAVAILABLE
+    /// if it is a stream. It fails at once while connections hold twice the share of requests.
     static let waitSecondsMax: Int = 30
-    /// While others wait, a client must send this much of a granted message between two ticks.
+    /// While others wait, a client must send this much of a granted message between two ticks. Otherwise its call fails
+    /// as after ``waitSecondsMax``.
     static let progressBytesMin: Int = 64 * 1024
     /// The window of a producer's stream, or of a client that writes before it reads, while memory is plentiful.
     static let aheadBytesMax: Int = 256 * 1024
-    /// How long a stream may be blocked in both directions.
+    /// How long a stream may be blocked in both directions: its client reads no answers, and its waiting requests have
+    /// closed its window. Then it is reset with ENHANCE_YOUR_CALM. Its earlier batches may be stored.
     static let deadlockSecondsMax: Int64 = 1
 
     /// The memory for one large message that is arriving.

@@ -15,7 +15,8 @@ final class ProduceCall: ProduceClient {
     /// The most bytes of batches in flight. Beyond it, the stream is not read either.
     static let bytesMax: Int = 64 * 1024 * 1024
 
-    /// Answers that the client has not read, unless the node's budget sets less. Further messages wait.
+    /// The bytes of answers that the client has not read: an eighth of the share for answers, and at most this. Further
+    /// messages wait.
     static let unreadBytesMax: Int = 64 * 1024 * 1024
 
     private let method: ProduceMethod

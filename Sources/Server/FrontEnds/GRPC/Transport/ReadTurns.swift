@@ -6,9 +6,11 @@ import Synchronization
 
 /// The turns of the streams that send records or files on one connection. Any thread may use it.
 final class ReadTurns: Sendable {
-    /// A connection's ``ReadSchedule/roomBytes`` is an eighth of the share for answers, and at most this.
+    /// A connection's ``ReadSchedule/roomBytes`` is an eighth of the share for answers, and at most this. When its
+    /// streams hold that much, they take turns to read.
     static let roomBytesMax: Int = 64 * 1024 * 1024
-    /// How long a stream with a closed window may hold the bytes that another stream of its connection waits for.
+    /// How long a stream with a closed window may hold the bytes that another stream of its connection waits for. Then
+    /// it is reset with INTERNAL_ERROR.
     static let blockSecondsMax: Int = 30
 
     fileprivate typealias Waiter = CheckedContinuation<Int?, Never>

@@ -26,9 +26,10 @@ struct StallLimits {
 
 /// The large answers to unary calls on keys. A client reads those at once, so they may hold memory only briefly.
 enum UnaryAnswers {
-    /// A connection with more of them unsent gets no further ones while the node is short of memory.
+    /// While the node is short of memory, the reads of a connection wait if it has more bytes of such answers unsent.
     static let scarceBytesMax: Int = 256 * 1024
-    /// How long a client may read nothing of such an answer, if others then wait for memory.
+    /// How long a client may read nothing of an answer above ``scarceBytesMax``. Then the call is reset with
+    /// INTERNAL_ERROR, if others wait for memory.
     static let holdTimeMax: TimeAmount = .seconds(3)
     static let checkPeriod: TimeAmount = .milliseconds(250)
 }

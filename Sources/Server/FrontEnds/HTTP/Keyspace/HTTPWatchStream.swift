@@ -19,7 +19,8 @@ final class HTTPWatchStream: ChannelDuplexHandler, WatchEncoder {
     typealias OutboundIn = NIOAny
     typealias OutboundOut = IOData
 
-    /// The rest of ``HTTPServer/connectionsMax`` is left for requests.
+    /// The watches that a node streams over HTTP; one more gets 429. The rest of ``HTTPServer/connectionsMax`` is left
+    /// for requests.
     static let streamsMax: Int = 20_000
     /// The period in which the stream sends its position.
     static let progressSeconds: Int = 15

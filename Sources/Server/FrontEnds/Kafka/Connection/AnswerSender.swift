@@ -36,7 +36,7 @@ protocol ChunkedAnswer: Sendable {
 final class AnswerSender {
     /// The interval at which an answer that waits for its socket is checked.
     static let checkPeriod: TimeAmount = .milliseconds(50)
-    /// How often in a row the node may have no memory to read dropped bytes again.
+    /// The attempts in a row to read dropped bytes again that may find no memory. Then the connection is closed.
     static let attemptsMax: Int = 10
     /// A chunk takes 1/512 of the available memory, within these bounds.
     private static let chunkRange: ClosedRange<Int> = (16 << 10)...(256 << 10)

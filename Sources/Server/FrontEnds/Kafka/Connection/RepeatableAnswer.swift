@@ -11,7 +11,8 @@ struct RepeatableAnswer: ChunkedAnswer {
     /// Runs the request again, and returns the whole frame.
     typealias Make = @Sendable () async -> Result<ByteBuffer, RequestError>
 
-    /// A smaller answer is sent whole. A socket takes about this much at once.
+    /// An answer up to this size is sent whole, because a socket takes about this much at once. A larger one may be
+    /// dropped and made again; the connection is closed if the new answer does not continue the old one.
     static let wholeBytesMax: Int = 128 * 1024
     /// How long one attempt to make the answer again waits for memory.
     private static let waitMillisecondsMax: Int64 = 3000
@@ -35,7 +36,8 @@ struct RepeatableAnswer: ChunkedAnswer {
     var holdsBytes: Bool { bytes != nil }
     var isMissing: Bool { bytes == nil }
     var isOverdrawn: Bool { holdsBytes && grant == nil }
-    /// The next answer may differ, so the bytes are dropped later than batches are, and only for others' sake.
+    /// An unread answer is dropped only if other clients need the memory, and later than the batches of a Fetch,
+    /// because the repeated request may give a different answer.
     var holdTimes: ClosedRange<TimeAmount> { .milliseconds(500)...ConnectionFlow.unreadTimeMax }
 
     func chunk(bytesMax: Int) -> ByteBuffer { ByteBuffer(bytes: bytes?[sentBytes...].prefix(bytesMax) ?? []) }

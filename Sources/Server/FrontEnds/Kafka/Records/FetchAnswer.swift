@@ -20,7 +20,9 @@ struct FetchRecords: Sendable {
 
 /// What is left to send of one answer. It does no I/O.
 struct FetchAnswer: ChunkedAnswer {
-    /// How long an answer keeps its batches without progress while the node has plenty of memory.
+    /// How long an answer that the client does not read keeps its batches while the node has plenty of memory. Then it
+    /// drops them, and reads them again when the client reads. If they were deleted or compacted meanwhile, the
+    /// connection is closed.
     static let holdTimeMax: TimeAmount = .seconds(5)
     /// Dropped batches are read again in runs of about this size.
     static let runBytes: Int = 256 * 1024

@@ -11,7 +11,9 @@ import Synchronization
 
 /// The turns of all connections. Any thread may use it.
 package final class InputBudget: Sendable {
-    /// More requests at once would make a large node no faster.
+    /// The most memory for requests, however large the node is: more requests at once would make it no faster. Once
+    /// connections hold half of their limit, they are read one after another, oldest first. If the waiting connections
+    /// alone fill the limit, a further one is closed.
     package static let defaultBytesMax: Int = 512 << 20
     /// A connection or a call that holds no more is never delayed or refused, and takes no lock.
     package static let uncountedBytesMax: Int = MemoryBudget.smallBytesMax
@@ -160,19 +162,23 @@ package final class InputBudget: Sendable {
         memory.change(.requests, by: bytes)
     }
 
-    /// Clients that do not read share a quarter of the memory for requests, so that they hold up nobody else.
+    /// Whether a ``ReadAhead`` without the slot may keep more input. Clients that do not read share a quarter of the
+    /// memory for requests, so that they delay nobody else.
     var admitsReadAhead: Bool {
         let limit = memory.limitBytes(of: .requests)
         return aheadBytes.load(ordering: .relaxed) < limit / 4 && usedBytes < limit
     }
 
-    /// What the connection with the turn may keep. It is constant, so a pipeline that fits alone fits beside others.
+    /// The input that the one ``ReadAhead`` with the slot may keep. It is constant, so a pipeline that fits alone also
+    /// fits beside others.
     var aheadBytesMax: Int { memory.ceilingBytes(of: .requests) / 2 }
 }
 
 /// One connection's part of the ``InputBudget``. It lives on the connection's event loop.
 struct InputShare {
-    /// While others wait, a client in the middle of a large request must send this much in each period.
+    /// While others wait, a client in the middle of a large request or `MULTI` must send this much in each ``period``.
+    /// Otherwise its connection is closed, if it is the one that may overdraw the budget or holds at least
+    /// ``InputBudget/turnBytes``.
     static let progressBytesMin: Int = 64 << 10
     static let period: TimeAmount = .seconds(5)
 

@@ -3,7 +3,7 @@
 // nothing, this handler goes on reading, and keeps the input until the protocol asks for it.
 //
 // Many such clients could fill the memory with halves of pipelines. So when their shared part is full they take turns,
-// oldest first. A turn lasts until the protocol has taken all input that was kept.
+// oldest first. One client has the slot (``Turn``), until the protocol has taken all its input that was kept.
 //
 // It must never refuse a client that reads while it sends, and never pass on input behind input that it has dropped.
 import NIOCore
@@ -25,13 +25,16 @@ final class ReadAhead: ChannelDuplexHandler {
 
     /// Input is kept in chunks, so that it is copied once.
     static let chunkBytes: Int = 32 << 10
-    /// What may be kept for each millisecond in which the client has read nothing. So a slow reader gets little.
+    /// The input that may be kept for each millisecond in which the client has read nothing. So a client that only
+    /// reads slowly takes little memory.
     static let bytesPerMillisecond: Int = 64 << 10
-    /// How long a client may read nothing if its input does not fit in its turn, or if it has stopped sending and
-    /// others wait for the turn.
+    /// How long the client with the slot may read nothing, if its input does not fit, or if it has stopped sending
+    /// while others wait. Then the requests that have started are answered, later ones are refused with
+    /// ``InputOverflow``, and the connection closes.
     static let stallTimeMax: TimeAmount = .seconds(3)
-    /// How long a client waits for its turn while nobody is served, and in all. It is refused before it would be cut.
+    /// How long a client waits for the slot while no client is served. Then it is refused with ``InputOverflow``.
     static let standstillTimeMax: TimeAmount = .seconds(10)
+    /// How long a client waits for the slot in all. It is refused before it would be closed for not reading.
     static let waitTimeMax: TimeAmount = ConnectionFlow.unreadTimeMax - .seconds(10)
     /// The time between two checks grows with the stall.
     private static let periods: ClosedRange<TimeAmount> = .milliseconds(20)...(.milliseconds(500))

@@ -3,7 +3,8 @@
 // arrives until its answer. This counts no memory. ``ReadAhead`` has its own instance, with one turn at a time.
 import Synchronization
 
-/// The turns of all connections, in the order of asking. Any thread may use it.
+/// Admits writes up to a total size, and always one. The others wait in the order of asking. All connections share it,
+/// and any thread may use it.
 package final class WriteTurns: Sendable {
     /// A turn or a place in the queue, for as long as this object lives.
     package final class Turn: Sendable {

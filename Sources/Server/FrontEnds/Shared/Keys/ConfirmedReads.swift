@@ -13,14 +13,16 @@ import NIOCore
 
 /// The confirmed reads of one event loop.
 final class ConfirmedReads {
-    /// Tasks that one event loop has with the readers, and the keys and the bytes of values at which a task ends. Keys
-    /// wait in batches, and a task takes its share of those. A run may make a batch as large as a task.
+    /// The tasks that one event loop may have on the reader threads. Further reads wait until their deadline.
     static let diskTasksMax = 2
+    /// Keys wait in batches of this size, and a task takes several batches. A run may make a batch as large as a task.
     static let diskBatchKeysMax: Int = 32
-    /// The most GETs in one task of a reader. A connection's later reads wait in order, until their deadline.
+    /// A task ends after this many keys, or this many bytes of values. The remaining keys go into a later task.
+    /// A connection's later reads wait in order, until their deadline.
     static let diskTaskKeysMax = 128
     static let diskTaskBytesMax = 1024 * 1024
-    /// The transactions and ranges of one connection that are with the readers.
+    /// The transactions and ranges of one connection that the reader threads run at a time, so that one client can't
+    /// fill their queue. The others wait until their deadline. A connection with a ``ReadOrder`` runs only one.
     static let evaluationsMax: Int = 2
 
     let store: any KeyValueBatchService

@@ -14,16 +14,20 @@ import NIOCore
 
 /// The waiting reads of one event loop, oldest first. They count as open requests, and keep their deadlines.
 final class LargeReads {
+    /// An answer of at most this size never waits for memory.
     static let smallBytesMax: Int = MemoryBudget.smallBytesMax
+    /// An answer of at most this size passes the larger ones that wait, and may overdraw the limit of answers by an
+    /// eighth. A larger one waits for memory until its deadline.
     static let mediumBytesMax: Int = 256 << 10
     /// Any loop may free the memory, and a timer spares each write the search for waiters.
     private static let period: TimeAmount = .milliseconds(2)
     /// A read is late if others have been waiting for this long.
     private static let lateTime: TimeAmount = .milliseconds(200)
-    /// The reserve is a tenth of the limit, which leaves medium reads a part of their eighth.
+    /// While clients that don't read block the queue, the newest large reads may overdraw the limit of answers by one
+    /// part in this many. That reserve is below an eighth, so medium reads still find memory.
     private static let reserveShares: Int = 10
-    /// The reserve is fully open when those who don't read are cut. It closes soon afterwards, so that late reads can't
-    /// starve the queue.
+    /// The reserve grows over this time, after which clients that don't read are disconnected. It closes soon
+    /// afterwards, so that late reads can't starve the queue.
     private static let openingTime: TimeAmount = .seconds(Int64(OutputBudget.holdSecondsMax))
     private static let closingTime: TimeAmount = openingTime + .seconds(2)
 

@@ -1,7 +1,7 @@
 // Slows writes that return values, on a node that is short of memory. Their answers are made when their entry is
-// applied, and can't wait then. So they wait before they are proposed, and go to the log in *turns*:
+// applied, and can't wait then. So they wait before they are proposed, and go to the log in batches (``Turn``):
 //
-//   a place among the node's turns - memory for answers as large as the last ones - one pass - the engine's answers
+//   one of the node's places - memory for answers as large as the last ones - one pass - the engine's answers
 //
 // An entry bounds its answers, and defers the other writes, which then wait here again.
 import Base
@@ -10,7 +10,9 @@ import KeyValue
 import NIOCore
 import Synchronization
 
-/// The places for turns that all event loops share, and the size of the last answers.
+/// While a node is short of memory, each batch of writes that return values needs one of these places before it is
+/// proposed. A write that gets none before its deadline is refused as unavailable. All event loops share the places,
+/// and the size of the last answers.
 final class AnswerPlaces: Sendable {
     /// Is held for as long as it lives.
     final class Place: Sendable {
@@ -93,8 +95,8 @@ final class LargeWrites {
 
     typealias Waiter = (write: WriteOrder.Waiter, order: WriteOrder?)
 
-    /// A turn takes no further write once it has this many, or this many bytes of requests, or expects this many bytes
-    /// of answers.
+    /// A batch is full once it has this many writes, or this many bytes of requests, or expects this many bytes of
+    /// answers. It always takes one write. The other writes wait for a later batch.
     static let turnWritesMax: Int = 1024
     static let turnRequestBytesMax: Int = 256 << 10
     static let turnAnswerBytesMax: Int = 4 << 20

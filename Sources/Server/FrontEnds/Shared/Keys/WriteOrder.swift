@@ -11,7 +11,8 @@ package final class WriteOrder {
         var open: OpenRequest
     }
 
-    /// Waiting writes are proposed until a chain has this many bytes. Each break writes them to the log once more.
+    /// Waiting writes are proposed until their chain has this many bytes; the rest wait for its answers. If the chain
+    /// is deferred again, all its writes go to the log once more, so it must stay small.
     static let resumedBytesMax: Int = 256 << 10
     /// About what a command takes in the log besides its keys and values.
     private static let commandBytes: Int = 80

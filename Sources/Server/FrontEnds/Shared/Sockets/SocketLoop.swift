@@ -24,7 +24,7 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
         var isAsleep: Bool = false
     }
 
-    /// Tasks that add tasks keep the sockets waiting for no more rounds than this.
+    /// The rounds of tasks that add tasks in one pass. Further tasks run in the next pass, so that sockets are served.
     private static let roundsMax: Int = 64
     /// The list of tasks gives back the memory of a longer burst.
     private static let idleJobsMax: Int = 4096
