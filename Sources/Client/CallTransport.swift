@@ -9,7 +9,8 @@ final class CallTransport: ClientTransport {
     typealias Connection = HTTP2ClientTransport.Posix
     typealias Bytes = Connection.Bytes
 
-    /// The calls at which a connection counts as full. RFC 9113 asks servers to allow at least 100.
+    /// With this many calls a connection is full, and the client opens another one. RFC 9113 asks servers to allow at
+    /// least 100.
     static let callsMax = 90
     /// The most connections to one server. When all are full, further calls are spread evenly.
     static let connectionsMax = 32

@@ -10,7 +10,8 @@ internal import Synchronization
 final class KeyPipelines: Sendable {
     /// The server's limit for one pipeline.
     static let operationsMax: Int = 128
-    /// The most bytes of key and value of a request that shares a call. A full pipeline stays below the server's 1 MiB.
+    /// The most bytes of key and value of a request that shares a call; a larger request has its own call. A full
+    /// pipeline stays below the server's 1 MiB.
     static let operationBytesMax: Int = 7 * 1024
     /// The least `responseBytesMax` with which the results of many writes certainly fit a message.
     private static let responseBytesMin: Int = 1024 * 1024
@@ -19,7 +20,7 @@ final class KeyPipelines: Sendable {
 
     /// While this many requests are in pipelines under way, a new pipeline waits for the end of one, and takes more.
     static let lingerRequests: Int = 16
-    /// The longest such wait, in real time.
+    /// The longest time, in real time, for which a new pipeline waits for more requests. Then its call begins.
     static let lingerMax: Duration = .milliseconds(2)
 
     private struct State {

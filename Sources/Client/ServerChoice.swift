@@ -11,7 +11,9 @@ final class ServerChoice: Sendable {
         var turn = 0
     }
 
+    /// The shortest time for which a failed server is passed over. Three times its failed attempt's duration is added.
     private static let avoidanceMin = Duration.seconds(1)
+    /// The longest time for which a failed server is passed over.
     private static let avoidanceMax = Duration.seconds(10)
 
     private let endpoints: [String]

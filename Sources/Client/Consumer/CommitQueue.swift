@@ -22,7 +22,7 @@ final class CommitQueue: Sendable {
 
     /// The most concurrent calls to one server: one is answered while the next is on its way.
     private static let callsMax = 2
-    /// Commits in one call.
+    /// The most commits in one call. The others go with the next call.
     private static let commitsMax = 1_000
     /// The offsets at which a call takes no further commit. A server bounds the elements of a request.
     private static let offsetsMax: Int = 100_000

@@ -61,7 +61,8 @@ struct PartitionReader {
     private func goesOn(after error: ClientError, deniedSince: ClientClock.Instant?) -> Bool {
         var problem = error
         problem.description = "\(partition.topic)-\(partition.number) can't be read: \(error)"
-        // The coordinator learns of a deleted topic too, and then takes its partitions away.
+        // The coordinator learns of a deleted topic too, and then takes its partitions away. If the member still
+        // owns an unknown partition after this time, the consumer fails with `unknownTopic`.
         let timeout = options.sessionTimeout + client.options.requestTimeout
         let isDeniedForGood = deniedSince.map { client.clock.now - $0 >= timeout } ?? false
         switch error.code {

@@ -9,9 +9,12 @@ public struct KeyPageSequence: AsyncSequence, Sendable {
     /// A page. The first one may be empty.
     public typealias Element = KeyPage
 
-    /// Pages begin small and grow towards `bytesGoal`, because the server counts the rest of the range for each.
+    /// The records of the first page. Pages begin small and grow towards `bytesGoal`, because the server counts the
+    /// rest of the range for each.
     static let recordsFirst: Int = 256
+    /// The most records of a page.
     static let recordsMax: Int = 16_384
+    /// The size that a page aims at. A page that is too large for one answer is requested again with fewer records.
     static let bytesGoal: Int = 2 << 20
 
     fileprivate let first: Iterator

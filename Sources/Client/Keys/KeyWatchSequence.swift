@@ -30,7 +30,8 @@ public struct KeyChanges: Hashable, Sendable {
 ///
 /// The sequence ends only with an error, or when its task is cancelled.
 public struct KeyWatchSequence<Element: Sendable>: AsyncSequence, Sendable {
-    /// Hands over an element, and waits until the reader has taken it.
+    /// Hands over an element, and waits until the reader has taken it. So a watch reads only one element and the
+    /// stream's window ahead, and a slow reader falls behind on the server.
     typealias Offer = @Sendable (Element) async -> Void
 
     private typealias Offers = AsyncThrowingStream<(Element, AsyncStream<Void>.Continuation), any Error>

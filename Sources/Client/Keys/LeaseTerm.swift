@@ -46,7 +46,8 @@ final class LeaseTerm: Sendable {
 }
 
 extension KeyLease {
-    /// The last part of the time to live. It allows for clocks of different speed, and lets the holder stop.
+    /// The last part of the time to live, in which the lease is not trusted. It allows for clocks of different speed,
+    /// and lets the holder stop. `Server lock` waits this long between SIGTERM and SIGKILL.
     package var stoppingTime: Duration { timeToLive / 10 }
 
     fileprivate var trustedTime: Duration { timeToLive - stoppingTime }

@@ -7,7 +7,8 @@ final class ResumingWatch: Sendable {
     /// Takes changes or progress, and returns whether the watch goes on.
     typealias Receiver = @Sendable (KeyChanges) async -> Bool
 
-    /// Progress keeps the position of a quiet watch among the revisions that another member still has.
+    /// How often the client asks for its progress. Progress keeps the position of a quiet watch among the revisions
+    /// that another member still has.
     static let progressPeriod: Duration = .seconds(5)
 
     private let client: StrataClient

@@ -6,7 +6,7 @@ internal import Synchronization
 
 final class ProduceStream: Sendable {
     /// The server's window for one stream. The producers of a stream keep to it together, so that a partition that gets
-    /// no answers holds up no other.
+    /// no answers holds up no other. A producer that does not fit uses another stream.
     static let batchesMax: Int = 1024
 
     /// What a producer learns at its seat.

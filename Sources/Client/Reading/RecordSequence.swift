@@ -15,7 +15,8 @@ public struct ReadOptions: Hashable, Sendable {
     public var minBytes = 0
     /// How long the server waits for `minBytes`; at most one minute.
     public var maxWait = Duration.milliseconds(500)
-    /// The bytes of decoded records that are queued for the reader, over all partitions. One chunk always fits.
+    /// The most bytes of decoded records that are queued for the reader, over all partitions. When the queue is full,
+    /// the server waits. One chunk always fits.
     public var bufferBytesMax = 8 * 1024 * 1024
     /// Whether the records of open and of aborted transactions are read too. Otherwise a partition ends, for this read,
     /// where its oldest open transaction begins.

@@ -9,7 +9,7 @@ public struct ClientTLS: Hashable, Sendable {
     /// How long a closing connection waits for the server's last message. The calls on a dead connection fail only
     /// after this wait.
     private static let shutdownTimeout = TimeAmount.milliseconds(100)
-    /// The size of one PEM file. A system's whole bundle of authorities is far smaller.
+    /// The size limit of a PEM file; a larger one is refused. A system's whole bundle of authorities is far smaller.
     private static let fileBytesMax: Int = 16 * 1024 * 1024
 
     /// The same settings for protocols other than gRPC.

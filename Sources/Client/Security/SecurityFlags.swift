@@ -15,7 +15,7 @@ package protocol SecurityFlags {
 }
 
 extension SecurityFlags {
-    /// The longest file with a password or a token.
+    /// The longest password or token in the first line of a file. A longer one is refused.
     private static var secretBytesMax: Int { 4096 }
 
     /// Reads the files, and returns the default options with TLS and credentials.

@@ -30,7 +30,8 @@ extension ReplicatedGroups {
         }
     }
 
-    /// Nanoseconds without a leader that no election explains.
+    /// Nanoseconds without a coordinator's leader after which this node assumes that only its own link has failed,
+    /// because an election takes less. Its lists then leave that coordinator's groups to the leader.
     private static let electionTime: UInt64 = 3_000_000_000
 
     private func noteLeaderless() {
@@ -92,7 +93,7 @@ extension ReplicatedGroups {
 
     /// Nanoseconds between lag measurements.
     private static let lagInterval: UInt64 = 10_000_000_000
-    /// The maximum number of groups in ``ReplicatedGroups/lags``.
+    /// The maximum number of groups in ``ReplicatedGroups/lags``. Those with the largest lag are kept.
     public static let lagsMax = 100
 
     /// The groups with the highest lag among those that this node coordinates. Updated every ten seconds.

@@ -20,6 +20,8 @@ internal import Synchronization
 package struct EntryHeap {
     @inlinable static var offsetBits: Int { 21 }
     private static var windowBits: Int { offsetBits + 3 }
+    /// The size of the table of windows; number 0 is not used. When no number is left, the memtable is sealed early. A
+    /// single batch that needs more windows is refused.
     static var windowsMax: Int { 1 << (32 - offsetBits) }
     /// Marks a number without a window. Every origin is a multiple of a window's size.
     private static var unused: UInt { 1 }

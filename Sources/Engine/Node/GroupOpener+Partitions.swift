@@ -9,7 +9,7 @@ import SegmentedLog
 import Synchronization
 
 extension GroupOpener {
-    /// Partitions opened per registry write.
+    /// The most partitions that are opened per write of the registry. A larger topic needs several writes.
     private static let partitionsPerNote = 64
 
     struct OpenedPartition: Sendable {

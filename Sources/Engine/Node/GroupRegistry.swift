@@ -12,7 +12,7 @@ import Synchronization
 public final class GroupRegistry: Sendable {
     private static let magic = Array("SGR1".utf8)
     private static let stateSuffix = ".state"
-    /// The longest names of all partitions take under 3 MiB.
+    /// A larger registry is not read, and counts as damaged. The longest names of all partitions take under 3 MiB.
     private static let fileBytesMax: Int = 16 << 20
 
     private let path: String

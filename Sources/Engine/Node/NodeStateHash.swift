@@ -71,7 +71,8 @@ extension StateHashService {
 public final class NodeStateHash: StateHashService {
     /// The maximum number of running and waiting hashes. Each may pin a store snapshot.
     public static let pendingMax = 8
-    /// The time limit of a hash in nanoseconds, counted from its snapshot.
+    /// The time limit of a hash in nanoseconds, counted from its snapshot. Over HTTP, the request's timeout may end the
+    /// hash earlier.
     public static let timeMax: UInt64 = 30_000_000_000
 
     private let inbox: HostInbox

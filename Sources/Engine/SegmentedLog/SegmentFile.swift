@@ -6,7 +6,7 @@ import Synchronization
 
 /// A file with write-behind. Any thread may call it.
 final class SegmentFile: File {
-    /// Fewer bytes than this wait for their write.
+    /// Bytes that are in the journal wait in memory until there are this many. Then they are written to the file.
     static let waitingBytesMax: Int = 16 * 1024
 
     /// Bytes and their position in the file. They stay after a failed write, so no sync can succeed without them.

@@ -13,6 +13,7 @@ package struct DataSet: Hashable, Sendable {
         var ports: [UInt16]
     }
 
+    /// The time limit for copying a data set. A run whose copy takes longer fails.
     private static let copySecondsMax: Double = 600
 
     /// The seed of its keys and values.

@@ -61,7 +61,9 @@ package struct BlockOptions: ParsableArguments {
     @Flag(help: "Run a debug build as it is; the result is then not valid.")
     var debugOk = false
 
+    /// The allowed values of `--budget`, in seconds.
     private static let budgetRange = 1.0...86_400
+    /// The allowed values of `--precision` and `--fail-if-slower`, as fractions.
     private static let precisionRange = 0.005...0.5
     /// In seconds. The quick total leaves time to start and to report within five minutes.
     private static let quickBudget = (each: 80.0, total: 280.0)

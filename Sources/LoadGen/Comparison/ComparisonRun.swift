@@ -12,6 +12,7 @@ enum ComparisonLength: Hashable, Sendable {
     /// When the intervals are narrow enough, or when no further block fits into the time.
     case budget(seconds: Double, precision: Double?)
 
+    /// The most blocks of one measurement. A measurement with a budget ends here, and a larger `--blocks` is refused.
     static let blocksMax = 1000
 }
 

@@ -5,6 +5,7 @@ import UserInput
 
 /// A run that LoadGen has written.
 package enum StoredRun {
+    /// The size limit of a stored report. A larger file is refused.
     static let bytesMax: Int = 256 << 20
 
     /// The file that holds a run.

@@ -10,7 +10,7 @@ package struct ReadOrderChecker: Sendable {
         let end: UInt64
     }
 
-    /// Further stale reads that go back are not judged.
+    /// The most stale reads that went back in time and are kept for the verdict. Further ones are not judged.
     package static let setbacksMax: Int = 10_000
 
     private var findings: ReadOrderVerdict = ReadOrderVerdict()

@@ -2,7 +2,8 @@
 
 /// Finds a number that no run can have measured.
 package enum StoredNumbers {
-    /// As seconds, this still fits into 64 bits of milliseconds. As a count, thousands of them can be added.
+    /// A stored run with a larger number is refused. As seconds, this still fits into 64 bits of milliseconds. As a
+    /// count, thousands of them can be added.
     package static let magnitudeMax: Double = 1e15
     /// Fields that use all 64 bits, and that no report calculates with.
     private static let unbounded: Set<String> = ["seed", "memoryBytes"]

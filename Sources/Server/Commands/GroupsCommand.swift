@@ -33,7 +33,7 @@ package struct GroupsCommand: AsyncParsableCommand {
             }
         }
 
-        /// The most groups that are asked for at a time.
+        /// The most groups that are asked for at a time. The others wait.
         static let requestsMax: Int = 32
 
         /// Describes groups concurrently, and returns them in the order of `names`. Leaves out deleted groups.

@@ -9,6 +9,7 @@ import UserInput
 ///
 /// One reader; a call must have ended before the next begins.
 package actor StandardInput {
+    /// The longest line, without its end. A longer line makes the command fail.
     package static let lineBytesMax = 1024 * 1024
     private static let readBytes = 64 * 1024
     /// The interval between checks for cancellation.

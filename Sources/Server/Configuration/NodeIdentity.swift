@@ -11,7 +11,8 @@ import UserInput
 /// The content of `node/node.json`.
 package struct NodeIdentity: Codable, Hashable {
     package static let formatVersion = 2
-    /// Bounds `node.json` and `starts.json`. They grow by a few hundred bytes with each member there ever was.
+    /// The size limit of `node.json` and `starts.json`; a larger file counts as damaged. They grow by a few hundred
+    /// bytes with each member that the cluster ever had.
     static let fileBytesMax: Int = 4 << 20
     /// This format has neither `keepsRegistry` nor `checksum`.
     static let oldestFormatVersion = 1
@@ -103,7 +104,8 @@ package struct NodeIdentity: Codable, Hashable {
 
 /// A locked data folder with its identity.
 package final class DataFolder: Sendable {
-    /// The free bytes required to create a folder. A half-created folder would be neither new nor usable.
+    /// The free bytes required to create a folder. With less, the node does not start, because a half-created folder
+    /// would be neither new nor usable.
     private static let newBytesMin: UInt64 = 1 << 20
     /// The subfolder in which `Server restore` works. No partition's folder has this name.
     package static let restoringName = ".restoring"

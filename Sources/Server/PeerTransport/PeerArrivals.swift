@@ -14,8 +14,9 @@ package final class PeerArrivals: Sendable {
         fileprivate func count() { number.add(1, ordering: .relaxed) }
     }
 
-    /// A peer process counts as alive for this long after its last message, while its connection is open. A killed
-    /// process's sockets close at once, so its successor need not wait that long.
+    /// A peer process counts as alive for this long after its last message, while its connection is open. A second
+    /// process with the same data folder is refused meanwhile. A killed process's sockets close at once, so its
+    /// successor need not wait that long.
     static let aliveNanoseconds: UInt64 = 500_000_000
 
     private struct Key: Hashable {

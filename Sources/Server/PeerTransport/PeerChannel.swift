@@ -34,18 +34,19 @@ enum PeerLimits {
     static let backlogCheckMilliseconds: Int64 = 2
     /// Bytes joined into one gRPC message.
     static let batchBytesMax = 4 * 1024 * 1024
-    /// The size limit of a TCP frame from an admitted peer.
+    /// The size limit of a TCP frame from an admitted peer. A larger frame closes the connection.
     static let frameBytesMax = 128 * 1024 * 1024
-    /// The most memory reserved for a frame on its claimed length alone, because that can't be trusted. A longer
-    /// snapshot chunk is received like any other frame, with extra copying.
+    /// The most memory reserved for a frame on its claimed length alone, because that can't be trusted. For a longer
+    /// frame the buffer grows to twice the bytes received, which costs extra copying.
     static let frameReservedBytes = 4 * 1024 * 1024
     /// The size limit of the hello, the first TCP frame, which identifies the caller. It bounds an unauthenticated
-    /// connection's memory.
+    /// connection's memory. A larger hello closes the connection.
     static let helloBytesMax = 4 * 1024
-    /// How long a TCP connection may take to send its hello.
+    /// How long a TCP connection may take to send its hello. Then it is closed.
     static let helloSecondsMax: Int64 = 10
-    /// The most nodes in each list of a handshake, and the size limit of each string in its identity.
+    /// The most nodes in each list of a handshake. A handshake with more is refused, with the reason.
     static let handshakeMembersMax = 1024
+    /// The size limit of each string in a handshake's identity. A handshake with a longer one is refused.
     static let handshakeTextBytesMax = 1024
 }
 

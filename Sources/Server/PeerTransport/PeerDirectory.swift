@@ -51,7 +51,7 @@ package final class PeerDirectory: Sendable {
     /// previous start for at most `PeerArrivals.aliveNanoseconds`.
     private static let doubleNanoseconds: UInt64 = 2 * PeerArrivals.aliveNanoseconds
 
-    /// The most nodes that can wait to join. Beyond it, the oldest is forgotten.
+    /// The most nodes that can wait to join. Beyond it, the oldest is forgotten until it asks again.
     static let applicantsMax = 64
     /// A joining node asks several times a second. It is forgotten after this long without a request.
     static let applicantNanoseconds: UInt64 = 5_000_000_000

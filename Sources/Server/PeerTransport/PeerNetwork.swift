@@ -20,15 +20,17 @@ import Synchronization
 package final class PeerNetwork: PeerTransport {
     static let reconnectMilliseconds = 20...80
     static let refusedPause = Duration.seconds(1)
-    /// The interval between checks of a connection, and the fewest checks without a message after which it is silent.
-    /// `fewestSilentChecks` raises the count for longer time-outs.
+    /// The interval between checks of a connection for messages.
     static let silenceCheck = Duration.milliseconds(100)
+    /// After this many checks without a message, a connection is silent and the node dials a second one.
+    /// `fewestSilentChecks` raises the count for longer time-outs.
     static let silentChecks = 5
     /// The back-off limit for redialing a peer that accepts connections but sends nothing (it may be starting).
     /// `fewestSilentChecks` applies if it is larger.
     static let silentChecksMax = 80
-    /// The interval and count of the last checks of a silent connection, after a new handshake with its peer.
+    /// The interval of the last checks of a silent connection, after a new handshake with its peer.
     static let graceLook = Duration.milliseconds(10)
+    /// The number of those checks. A connection on which TCP is retransmitting gets none.
     static let graceLooks = 20
     /// The connect time-out is short, so that peers reconnect quickly after a network partition heals.
     package static let liveness = SocketLiveness(connectTimeout: .milliseconds(500), unacknowledgedMax: .seconds(10))

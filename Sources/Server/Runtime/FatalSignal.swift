@@ -9,7 +9,7 @@ import Synchronization
 import UserInput
 
 package final class FatalSignal: Sendable {
-    /// How long services may take to shut down gracefully.
+    /// How long services may take to shut down gracefully. Then the process exits, and its connections end.
     static let timeoutMilliseconds: UInt32 = 600
 
     private let stream: AsyncStream<ServerError>

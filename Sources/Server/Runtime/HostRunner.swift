@@ -13,7 +13,7 @@ final class HostRunner: Sendable {
         let prepareToSleep: () -> Bool
     }
 
-    /// The most turns in a row on another thread, which has work of its own.
+    /// The most turns in a row on another thread, which has work of its own. Then the host's own thread continues.
     static let guestTurnsMax: Int = 2
     /// Nanoseconds by which a timer may be late. Under load most timers are overtaken by an event, and waking the
     /// host's thread for each would cost what the guests save.

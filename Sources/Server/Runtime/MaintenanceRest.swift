@@ -3,10 +3,11 @@
 
 /// The pause after one step of maintenance.
 struct MaintenanceRest {
-    /// With all the time in the world, maintenance rests this many times as long as it has worked.
+    /// When the store has full slack, maintenance rests this many times as long as its last step took.
     static let factor: Double = 7
-    /// Nanoseconds of the longest rest, and of the slices after which it looks at the store again.
+    /// The longest rest, in nanoseconds.
     static let nanosecondsMax: Double = 500_000_000
+    /// A rest checks the store at this interval, so that it can end early.
     static let sliceNanoseconds: UInt64 = 10_000_000
 
     private let start: UInt64

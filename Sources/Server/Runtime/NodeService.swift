@@ -15,7 +15,8 @@ import StrataNode
 import UserInput
 
 package struct NodeService: Service {
-    /// How long a restarted member refuses requests while it has no link to a leader.
+    /// How long a restarted member refuses requests while it has no link to the leader of the keys. After this time it
+    /// accepts requests, and writes wait for a leader.
     private static let rejoinTime: Duration = .milliseconds(500)
 
     private let configuration: ServerConfiguration

@@ -6,9 +6,9 @@ import CYaml
 package struct YAMLSize {
     /// The most keys and values in one file: a few aliases can expand to billions.
     package static let valuesMax: Int = 10_000
-    /// The most bytes of all keys and values.
+    /// The most bytes of all keys and values, with aliases expanded. A file with more is refused.
     static let bytesMax: Int = 4 * 1024 * 1024
-    /// The deepest nesting of mappings and lists.
+    /// The deepest nesting of mappings and lists. A deeper file is refused.
     static let depthMax: Int = 32
 
     private var values: Int = 0

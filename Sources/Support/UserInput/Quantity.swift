@@ -2,7 +2,7 @@
 
 /// One term of a typed value, such as `1.5h` or `64 MiB`.
 struct Quantity {
-    /// No number with a unit is longer.
+    /// The longest text of a number with its unit. A longer text is refused.
     private static let textBytesMax: Int = 128
 
     private let integer: String

@@ -2,7 +2,7 @@
 
 extension TypedValue {
     private static let second: UInt128 = 1_000_000_000_000_000_000
-    /// The longest duration, about 290 years. Callers can convert it to nanoseconds of 64 bits.
+    /// The longest duration that is accepted, about 290 years. Callers can convert it to nanoseconds of 64 bits.
     private static let secondsMax: UInt128 = 9_200_000_000
     private static let timeUnits: [(names: [String], attoseconds: UInt128)] = [
         (["ns", "nanosecond", "nanoseconds"], second / 1_000_000_000),

@@ -20,9 +20,10 @@ public struct ControllerSnapshot: Hashable, Sendable {
         self.point = point
     }
 
-    /// The maximum size of an encoded state. 10,000 partitions with three replicas each take about 1.5 MB.
+    /// The maximum size of an encoded state. A larger state is not saved, so the log is not trimmed (`trim_failed`).
+    /// 10,000 partitions with three replicas each take about 1.5 MB.
     public static let bytesMax = 64 << 20
-    /// No real log index, term, group number or producer id is higher.
+    /// A state with a higher log index, term, group number or producer id is refused. Counting never reaches this.
     static let positionMax: UInt64 = 1 << 61
     /// The file's name in the controller's log folder.
     static let fileName = "state"

@@ -10,8 +10,8 @@ import Synchronization
 
 /// The snapshots of the controller's group; see ``SnapshotFolder`` for the files.
 public final class ControllerSnapshots: SnapshotStore {
-    /// Bytes of log kept for lagging members. Beyond this, the state is saved and older segments are deleted, about
-    /// once per this many bytes of commands.
+    /// Bytes of log kept for lagging members; a member that lags further receives the state. Beyond this size, the
+    /// state is saved and older segments are deleted, about once per this many bytes of commands.
     public static let logRetainedBytes: UInt64 = 1 << 20
     /// Bytes of a segment of the controller's log.
     public static let segmentBytesMax: UInt64 = 256 << 10

@@ -8,7 +8,8 @@ struct ApplyLag {
     static let noticeable: UInt64 = 200_000_000
     /// From this lag on, a leader hands over to a member that keeps up.
     static let unfitToLead: UInt64 = 1_000_000_000
-    /// From this lag on, a replica says that it can't serve, and sends its readers away.
+    /// From this lag on, in nanoseconds, a follower of the keys fails `/health`, and a follower of a partition sends
+    /// consumers to the leader. A log write that lasts this long fails `/health` too.
     static let unfitToServe: UInt64 = 3_000_000_000
     /// With one sample for each heartbeat, these cover more than `unfitToServe`.
     private static let samplesMax: Int = 128

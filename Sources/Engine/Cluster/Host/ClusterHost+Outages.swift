@@ -6,7 +6,8 @@ import Raft
 extension ClusterHost {
     /// Nanoseconds before the first attempt to reopen a group. The delay doubles up to ``ClusterHost/reopenDelayMax``.
     public static let reopenDelayMin: UInt64 = 1_000_000_000
-    /// The longest delay between attempts to reopen a group, in nanoseconds.
+    /// The longest delay between attempts to reopen a group, in nanoseconds. Until the group is open, its requests fail
+    /// as unavailable, with the reason.
     public static let reopenDelayMax: UInt64 = 60_000_000_000
 
     /// Takes a group out of service on this node and answers its requests with the reason from now on. Call it on the

@@ -17,7 +17,7 @@ public final class ClusterHost: HostPart {
         /// Length of one Raft tick.
         public var tickInterval: UInt64 = 10_000_000
         /// How long a client's request may stay unanswered, in nanoseconds. Then it fails as unavailable, or as unknown
-        /// if it may be in the log.
+        /// if it may be in the log. This also bounds a stale read that waits for entries to be applied.
         public var requestTimeout: UInt64 = 5_000_000_000
         /// The maximum number of proposals that wait for a leader. One more is refused as unavailable.
         public var parkedMax = 16_384

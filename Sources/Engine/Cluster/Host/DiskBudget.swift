@@ -12,7 +12,8 @@ package final class DiskBudget: Sendable {
     private let tight: Atomic<Bool> = Atomic(false)
     private let anyLow: Atomic<Bool> = Atomic(false)
 
-    /// A command is stored in the log and in a store. The third part is for those on their way during a check.
+    /// A check grants a third of the free space above half of the reserve. A command is stored twice, in the log and in
+    /// a store, and the last third is for commands that are in flight during a check.
     private static let copies: UInt64 = 3
     /// The least grant, as a part of the reserve.
     private static let leastPart: UInt64 = 1024
@@ -42,7 +43,8 @@ package final class DiskBudget: Sendable {
 
     func spend(_ bytes: Int) { grantedBytes.wrappingSubtract(Int64(bytes), ordering: .relaxed) }
 
-    /// The largest command that may store data.
+    /// The largest command that may store data: half of the free space above a quarter of the reserve. A larger one is
+    /// refused as unavailable.
     var commandBytesMax: UInt64 { commandLimit.load(ordering: .relaxed) }
 
     package var reserveBytes: UInt64 { reserve.load(ordering: .relaxed) }

@@ -10,7 +10,8 @@ final class GroupTable: HostPart {
     /// whose votes wait for the same disk.
     static let sealsPerTickMax: Int = 32
     static let sealsPerTickInElections: Int = 1
-    /// The most ticks over which the seals of busy logs are spread.
+    /// The most ticks over which the seals of busy logs are spread. A tick seals one busy log, and one more for each
+    /// `busySealTicks` unsealed logs. The others wait for a later tick.
     static let busySealTicks: Int = 500
 
     let context: HostContext

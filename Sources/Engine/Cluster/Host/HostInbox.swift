@@ -173,7 +173,8 @@ public final class HostInbox: Sendable {
     /// Until this time on the host's clock, the node's threads count as waiting for processors. The host then saves
     /// work at the cost of its followers' freshness.
     package let shortOfProcessorsUntil: Atomic<UInt64> = Atomic(0)
-    /// The state of the disk, as reported to operators.
+    /// The state of the disk: low below the reserve, and full below half of it. A node with a full disk refuses entries
+    /// from leaders, and new topics, partitions, groups and offsets.
     public var diskRoom: DiskRoom {
         if followerRoom.load(ordering: .relaxed) == 0 { return .full }
         return isDiskLow.load(ordering: .relaxed) ? .low : .enough

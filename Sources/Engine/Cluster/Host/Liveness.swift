@@ -7,7 +7,8 @@ final class Liveness: HostPart {
     /// After a pause of this many ticks, writes are forwarded only to peers that have answered an echo since. A leader
     /// that stops waits out shorter pauses of its followers.
     static let longPauseTicks: UInt64 = 5
-    /// Nanoseconds without the controller's leader after which an election is no longer a likely reason.
+    /// Nanoseconds without the controller's leader after which the node is not ready, and hands over its groups. An
+    /// election is unlikely to take this long. Four loss times apply instead if they are longer.
     static let controllerLossTime: UInt64 = 3_000_000_000
 
     let context: HostContext

@@ -33,7 +33,8 @@ struct PeerWatch {
     /// Checks without a majority before a starting node reports it. Its peers may be starting too.
     static let awaitedChecksMax = 40
 
-    /// Nanoseconds for which a peer that has not answered is passed over.
+    /// Nanoseconds for which the messages of transactions go around a peer that has not answered. Then the direct link
+    /// is tried again.
     static let passOverTime: UInt64 = 10_000_000_000
 
     mutating func passOver(_ id: NodeID, now: UInt64) {

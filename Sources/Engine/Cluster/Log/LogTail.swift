@@ -6,12 +6,13 @@ import SegmentedLog
 struct LogTail {
     /// Bytes that a group keeps for followers beyond what durability and apply need.
     static let keptBytesMax = 4 * 1024 * 1024
-    /// What all groups of a node share equally. Each gets `keptBytesMin` at least, while ``LogMemory`` has space.
+    /// Bytes of log that all groups of a node keep in memory for followers, in equal shares. Older entries are read
+    /// from disk. Each group gets at least `keptBytesMin`, while ``LogMemory`` has space.
     static let nodeBytesMax = 64 * 1024 * 1024
     /// The smallest share of a group.
     static let keptBytesMin = 64 * 1024
-    /// Bytes that stay although no follower needs them, for the case that this member becomes the leader. New entries
-    /// reuse the memory of evicted ones while it is still in the processor's caches.
+    /// Bytes that stay although no follower needs them, in case this member becomes the leader; an idle group frees
+    /// them too. New entries reuse the memory of evicted ones while it is still in the processor's caches.
     static let spareBytes: Int = 16 * 1024
 
     /// The share of each of `count` groups.

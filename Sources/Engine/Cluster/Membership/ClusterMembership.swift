@@ -54,7 +54,7 @@ public enum MembershipCommand: Hashable, Sendable {
 
     /// The first byte of an encoded command; the controller's other commands begin with others.
     public static let tags: ClosedRange<UInt8> = 2...5
-    /// The maximum length of an address in bytes. Host names have at most 253.
+    /// The maximum length of an address in bytes; a move to a longer one is refused. Host names have at most 253.
     public static let addressBytesMax = 512
 
     /// The command's encoding.

@@ -5,7 +5,7 @@ import Raft
 
 /// A leader's report that its group has reached the desired membership.
 public struct ReachedTarget: Hashable, Sendable {
-    /// The maximum number of groups in one report.
+    /// The maximum number of groups in one report. The others follow in the next report.
     public static let countMax: Int = 4096
     /// The group that reached its target.
     public var group: GroupID
@@ -25,11 +25,12 @@ final class MembershipReconciler: HostPart {
     static let settledInterval: UInt64 = 1_000_000_000
     /// How long the controller group keeps a removed node, so that the node learns of its removal.
     static let farewellTime: UInt64 = 1_000_000_000
-    /// How long a removed node waits for the answers to the writes that it has forwarded, before it stops.
+    /// How long a removed node waits for the answers to the writes that it has forwarded, before it stops. The outcome
+    /// of an unanswered write is unknown.
     static let lastAnswersTime: UInt64 = 1_000_000_000
     /// The retry interval for reporting a new address or reached targets to the controller.
     static let recordInterval: UInt64 = 500_000_000
-    /// The most partitions per leader whose new replicas catch up at the same time.
+    /// The most partitions per leader whose new replicas catch up at the same time. The other partitions wait.
     static let fillingMax: Int = 4
     /// How long a group stays at its target before old replicas are deleted, so that all members learn of the change.
     static let settledTime: UInt64 = 1_000_000_000

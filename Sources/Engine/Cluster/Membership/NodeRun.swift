@@ -13,9 +13,9 @@ public struct NodeRun: Hashable, Sendable {
     /// The nonces of the starts before this one, newest first, as far as they are remembered.
     public var earlier: [UInt64]
 
-    /// The largest start number that peers accept.
+    /// The largest start number that peers accept. A handshake with a larger one is refused.
     public static let numberMax: UInt64 = 1 << 48
-    /// The number of earlier starts that a folder remembers.
+    /// The number of earlier starts that a folder remembers. A handshake that names more is refused.
     public static let earlierMax = 64
 
     /// Creates the record of one start.

@@ -11,10 +11,11 @@ final class Outbox {
     /// The control bytes of one turn beyond which answers with bytes take the bulk lane, and so delay no heartbeat.
     static let controlAnswerBytesMax: Int = 64 * 1024
 
-    /// Spare appends leave with the first turn after this many nanoseconds, or once they have this many bytes.
+    /// Spare appends are sent in the first turn after they have waited this many nanoseconds.
     static let spareTimeMax: UInt64 = 30_000_000
+    /// Spare appends for one peer are sent at once when they have this many bytes.
     static let spareBytesMax: Int = 64 * 1024
-    /// The same time for keys. It is shorter, because followers serve stale reads and watches.
+    /// Replaces `spareTimeMax` for keys. It is shorter, because followers serve stale reads and watches.
     static let keysSpareTimeMax: UInt64 = 10_000_000
     /// Nanoseconds for which a peer gets the entries of keys at once, after it has asked for something.
     static let askingTime: UInt64 = 1_000_000_000

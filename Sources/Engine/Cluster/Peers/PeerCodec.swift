@@ -39,7 +39,7 @@ struct Echo: Hashable {
 
 /// A group that the sender of a message leads, and in which term.
 struct LedGroup: Hashable {
-    /// Groups in one message.
+    /// The most groups in one message. A node that leads more groups sends several messages.
     static let countMax = 4096
     var group: GroupID
     var term: Term
@@ -390,17 +390,18 @@ extension PeerCodec {
     }
 }
 
-/// Limits on values from peers.
+/// Limits on values from peers. A batch that exceeds one is dropped, and reported as `undecodable_batch`.
 enum PeerCodecLimits {
     /// The largest index, term or offset. Counting never reaches it, and the sum of any two fits into 64 bits.
     static let positionMax: UInt64 = 1 << 62
-    /// Messages in one batch. A turn sends a few for each group and peer.
+    /// The most messages in one batch. A turn sends a few for each group and peer.
     static let messagesMax = 1 << 18
     /// The largest forwarded payload; equal to `Proposer.commandBytesMax`.
     static let proposalBytesMax = 32 * 1024 * 1024
-    /// The answers to one forwarded proposal.
+    /// The most answers to one forwarded proposal. Beyond it, the client's outcome is unknown.
     static let answersMax: Int = 1 << 16
-    /// Their bytes in all. Every transport carries as many, because a proposal may have them.
+    /// The most bytes of all answers to one forwarded proposal; beyond it, the client's outcome is unknown. Every
+    /// transport can carry this many, because a proposal may be as large.
     static let answerBytesMax: Int = proposalBytesMax
 }
 

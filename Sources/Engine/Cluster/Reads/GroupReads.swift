@@ -4,7 +4,8 @@
 import Raft
 
 final class GroupReads {
-    /// The most stale reads that wait. A request of an event loop holds all reads of one pass.
+    /// The most stale reads that wait until this node has applied all that it has shown or acknowledged. Further reads
+    /// fail as unavailable. All reads of one pass of an event loop count as one.
     static let heldMax: Int = 16_384
 
     private(set) var queue: ReadQueue

@@ -46,7 +46,7 @@ final class IncomingFiles: Sendable {
     /// Bytes that the disk has for files that are still to come.
     private let capacity: UInt64
     /// Up to this many bytes are accepted even on a full disk. Such a snapshot belongs to a log whose records were
-    /// removed, so installing it frees space.
+    /// removed, so installing it frees space. A larger one that does not fit is refused, and offered again.
     private static let smallBytes: UInt64 = 1 << 20
     private let state: Mutex<State>
     /// A writer is locked while it writes a chunk. `close()` locks each one to wait for running writes.

@@ -65,7 +65,8 @@ public struct SnapshotManifest: Hashable, Sendable {
     static let filesMax = 1 << 20
     static let nameBytesMax = 200
     static let fileBytesMax: UInt64 = 1 << 40
-    /// The largest index or offset of a snapshot. Half of the range remains for later entries.
+    /// The largest index or offset of a snapshot; a batch with a larger one is dropped as undecodable. Half of the
+    /// range remains for later entries.
     static let positionMax = PeerCodecLimits.positionMax / 2
 
     func encode(into writer: inout ByteWriter) {

@@ -22,7 +22,7 @@ struct SnapshotSender {
         var refusedSince: UInt64?
     }
 
-    /// Retry intervals for which a refused checkpoint is offered again.
+    /// Retry intervals for which a refused checkpoint is offered again. After them, the leader makes a new one.
     private static let refusedIntervalsMax: UInt64 = 5
     /// How a member of any version says that it has refused the content of files, and not for a reason of its own.
     private static let wordsOfBadFiles: [String] = ["does not match the manifest", "the received files are refused"]

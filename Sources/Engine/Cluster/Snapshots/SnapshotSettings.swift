@@ -30,7 +30,7 @@ public struct SnapshotSettings: Sendable {
     public var checkpointLifetime: UInt64 = 30_000_000_000
     /// The rate at which the node reads its files to find damage, in bytes per second; 0 turns that off.
     package let scrubBytesPerSecond: AdjustableLimit = AdjustableLimit(usualScrubRate)
-    /// The time before the first pass of the scrub, and the least between two passes.
+    /// Nanoseconds before the first pass of the scrub, and the shortest pause between two passes.
     package var scrubPause: UInt64 = 30_000_000_000
     /// A fiftieth of a slow SSD's rate. A terabyte then takes a day and a half.
     static let usualScrubRate: UInt64 = 8 << 20

@@ -37,10 +37,12 @@ package enum TransactionLimits {
     package static let heldBytesMax: Int = 32 << 20
     /// The most producers whose last transaction a group's coordinator remembers. Beyond it, the oldest is forgotten.
     package static let closedMax: Int = 16_384
-    /// The longest time for which a backup holds commits, and for which its cut lasts without a sign of life.
+    /// The longest time for which a backup holds commits, which get `CONCURRENT_TRANSACTIONS` meanwhile. After it, the
+    /// backup's cut is released, and the backup begins again or fails.
     package static let cutHoldMs: UInt64 = 10_000
+    /// After the hold, a backup's cut is released if the backup does not renew it within this time.
     package static let cutLeaseMs: UInt64 = 60_000
-    /// Backups that run at once.
+    /// The most backups that run at once. A further one is refused.
     package static let cutsMax: Int = 8
 }
 

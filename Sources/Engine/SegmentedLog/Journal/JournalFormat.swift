@@ -11,6 +11,7 @@ struct JournalHeader: Hashable {
     static let blockBytes: Int = FileCaching.alignmentBytes
     /// The two checkpoint blocks come first.
     static let ringStart: Int = 2 * blockBytes
+    /// The most bytes of one write to the journal.
     static let batchBytesMax: Int = 512 * 1024
     /// "SLJ1" when read as bytes.
     private static let magic: UInt32 = 0x314A_4C53

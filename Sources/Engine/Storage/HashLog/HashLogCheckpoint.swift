@@ -23,7 +23,8 @@ struct HashLogCheckpoint: Hashable {
     var files: [Entry]
 
     static let name = "CHECKPOINT"
-    /// Lists more data files than a process can hold open.
+    /// A larger checkpoint is not read, and counts as damaged. This size lists more data files than a process can hold
+    /// open.
     static let fileBytesMax: Int = 64 << 20
     static let version: UInt32 = 1
     /// "STRATAHC" read as little endian.

@@ -20,7 +20,7 @@ public struct HashLogOptions: Sendable, Hashable {
 
     /// The largest `fileBytes`. File offsets have 32 bits, and the last batch may exceed the limit.
     public static let fileBytesMax = 1 << 30
-    /// The largest encoded batch, in bytes.
+    /// The largest encoded batch, in bytes. A larger one fails with `invalidBatch`, and nothing is written.
     public static let batchBytesMax = 1 << 30
 
     /// Creates the default options.

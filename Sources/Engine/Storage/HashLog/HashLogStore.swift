@@ -85,7 +85,8 @@ public final class HashLogStore: KeyValueStore {
     /// The current file sizes and dead bytes. The hash log has no cache.
     public var activity: StoreActivity { summary(\.activity, or: { $0.files.activity }) }
 
-    /// Whether deletes of all keys fit one batch, with as much again for the keys that are on their way.
+    /// Whether the deletes of all keys fit half a batch; otherwise `FLUSHDB` is refused. Each key counts with a
+    /// record's header, and so do the rows of deadlines and leases. The other half is for writes in flight.
     var canDeleteAll: Bool { summary(\.deleteAllBytes, or: { $0.deleteAllBytes }) <= HashLogOptions.batchBytesMax / 2 }
 
     var reservedKeys: OrderedKeys { log.state.withLock { $0.reservedKeys } }

@@ -8,7 +8,7 @@ struct MergePolicy {
     /// Nil if the disk has no limit.
     let space: DiskSpace?
 
-    /// Fewer bytes are not worth a merge of their own.
+    /// The fewest bytes of deletes that start a merge. Fewer wait until a file is merged for its share of dead bytes.
     static let deletedBytesMin: UInt64 = 64 << 10
     /// Live bytes that may be copied for each byte of deletes that is dropped.
     static let copiesPerDelete: UInt64 = 4

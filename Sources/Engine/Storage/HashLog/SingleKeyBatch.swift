@@ -7,7 +7,8 @@ struct SingleKeyBatch {
     /// Each operation's sequence, relative to the batch's first. All deletes of one range share a sequence.
     private(set) var sequences: [UInt32] = []
 
-    /// If the reserved rows that are left have more bytes, the keys are deleted one by one.
+    /// The most bytes of reserved rows that a delete of all keys moves to a new file. With more, the keys are deleted
+    /// one by one, and reads wait meanwhile.
     private static let keptBytesMax: Int = 256 << 20
 
     /// - Throws: ``StorageError/invalidBatch(_:)`` if the deletes do not fit into one data file.

@@ -7,7 +7,8 @@ public enum ReceivedStore {
     /// Memory for memtables and cached blocks while a store is only read once, in bytes.
     private static let memoryBytes = 4 << 20
 
-    /// The highest sequence that a received store may have: half of the 56-bit range.
+    /// The highest sequence that a received store may have: half of the 56-bit range. A snapshot with a higher one is
+    /// refused.
     public static let sequenceMax: UInt64 = 1 << 55
 
     /// Opens the files as a store, reads every entry, and removes the folder of links again.

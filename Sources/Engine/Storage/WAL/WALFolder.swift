@@ -94,7 +94,7 @@ struct WALFolder {
         return []
     }
 
-    /// 64 times the size that these files had by default.
+    /// A larger file is not read, and counts as damaged. The limit is 64 times the default size of these files.
     private static let fileBytesMax: UInt64 = 4 << 30
 
     /// Reads one whole file.

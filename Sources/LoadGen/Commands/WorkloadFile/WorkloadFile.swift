@@ -31,6 +31,7 @@ struct WorkloadFile {
         "compressibility",
     ]
     private static let workloadKey: String = "workload"
+    /// The size limit of a workload file. A larger one is refused.
     private static let bytesMax: Int = 1 << 20
     private static let example: String = "write for example 'workload: kv_a', and 'clients: 16' in the next line"
 

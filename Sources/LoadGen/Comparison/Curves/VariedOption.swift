@@ -9,6 +9,7 @@ struct VariedOption: Codable, Hashable, Sendable {
     /// As they were typed; numbers ascend.
     let values: [String]
 
+    /// The most values of `--vary`. More are refused.
     static let valuesMax: Int = 24
     private static let example: String = "--vary clients=1,8,64"
     /// Options that add to each other, so a side may have them too.

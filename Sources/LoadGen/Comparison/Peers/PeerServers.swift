@@ -13,7 +13,10 @@ final class PeerServers {
     private var processes: [ChildProcess] = []
     private let folder: String
 
+    /// How long a peer may take to become ready. Then the measurement fails.
     static let startSeconds = 20.0
+    /// The most starts of a NATS cluster for one block, because some new clusters never become ready. Then the
+    /// measurement fails.
     static let clusterStartsMax: Int = 5
 
     /// Each process gets two ports: one for clients and one for its peers.

@@ -77,7 +77,8 @@ final class EtcdConnections: EtcdChannel {
     /// A long read is followed by another, so that events don't wait in a socket while new writes begin.
     private static let longReadBytes: Int = 16 << 10
     private static let readsMax: Int = 64
-    /// etcd sends a watcher that lags up to 1000 revisions in one message.
+    /// The size limit of one answer. It is large because etcd sends a watcher that lags up to 1000 revisions in one
+    /// message.
     private static let answerBytesMax: Int = 256 << 20
 
     private let addresses: [SocketAddress]

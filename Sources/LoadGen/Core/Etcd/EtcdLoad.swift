@@ -7,7 +7,7 @@ import StrataProtocol
 import SwiftProtobuf
 
 package final class EtcdLoad {
-    /// How long the servers may leave all calls and events unanswered.
+    /// How long the servers may leave all calls and events unanswered. Then the run fails.
     static let timeoutNanoseconds: UInt64 = 10_000_000_000
     static let silence: LoadGenError = .cluster("no answer within 10 s")
     private static let tickNanoseconds: UInt64 = 10_000_000

@@ -19,7 +19,8 @@ package struct IngestLedger: Sendable {
 
     package init() {}
 
-    /// About 64 MiB of entries: 4 billion records of batches of a thousand.
+    /// The most batches of one partition that a run can check; at this count the run fails. Their entries take about 64
+    /// MiB.
     package static let batchesMax = 4_000_000
     /// A load ends when a partition has refused so many batches and taken none.
     package static let refusalsMax: Int = 1000

@@ -12,7 +12,7 @@ package enum Payload: Hashable, Sendable {
 
     /// Bytes that don't compress.
     package static let random: Payload = .compressible(0)
-    /// The whole file is kept in memory.
+    /// The size limit of `--payload-file`; a larger file is refused. The whole file is kept in memory.
     package static let fileBytesMax: Int = 64 << 20
     /// About what a compressor pays for a value's numbers and for its run of zeros.
     private static let overheadBytes: Int = 8

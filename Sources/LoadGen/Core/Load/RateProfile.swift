@@ -6,9 +6,11 @@ package struct RateProfile: Hashable, Sendable {
     /// At least one, and not all are pauses.
     package let phases: [RatePhase]
 
-    /// Also counts the repetitions. Each phase is a row of the results.
+    /// The most phases, with their repetitions; more are refused. Each phase is a row of the results.
     package static let phasesMax: Int = 64
+    /// A shorter phase is refused.
     package static let phaseSecondsMin: Double = 0.01
+    /// The longest time of all phases together. A longer profile is refused.
     package static let secondsMax: Double = 3600
     private static let perSecondMax: Double = 50e6
     private static let example: String = "write 1k..20k:30s for a ramp, or 1k:5s,20k:1s,1k:10s for a burst"

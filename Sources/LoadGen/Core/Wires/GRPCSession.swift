@@ -43,6 +43,7 @@ struct GRPCSession {
     private static let firstWindowBytes: Int = 65_535
     private static let receiveWindowBytes: Int = 1 << 30
 
+    /// The size limit of one answer. A larger one counts as malformed, and the measurement fails.
     private let answerBytesMax: Int
     private var metadata: [(String, String)] = []
     private var output: [UInt8] = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)

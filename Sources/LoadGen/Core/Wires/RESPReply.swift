@@ -38,8 +38,9 @@ enum RESPParse {
 
 enum RESPParser {
     static let lineBytesMax = 64 * 1024
+    /// The size limit of a bulk string or an array. A larger reply counts as malformed.
     static let bulkBytesMax = 64 * 1024 * 1024
-    /// Of arrays within arrays.
+    /// The deepest nesting of arrays. A deeper reply counts as malformed.
     static let depthMax: Int = 8
 
     /// Looks at the first reply in `bytes`.

@@ -19,7 +19,8 @@ package struct KeyspaceChecker {
         var time: UInt64
     }
 
-    /// A history of this many calls takes a few hundred megabytes.
+    /// The most calls of one run; a long run sends fewer each second. A history of this many calls takes a few hundred
+    /// megabytes.
     package static let callsMax: Int = 200_000
     /// Servers count whole milliseconds, on clocks whose rates differ slightly.
     private static let slackNanoseconds: UInt64 = 20_000_000

@@ -3,7 +3,7 @@
 
 /// Compares each holding with all that have a higher token, in one pass from the highest token down.
 package struct LockChecker {
-    /// A client that records more holdings should slow down.
+    /// About the most holdings of the lock in one run. A long run takes the lock less often to stay near it.
     package static let holdingsMax: Int = 200_000
     /// For the rounding of the cluster's clock, as in the ``KeyspaceChecker``.
     private static let slackNanoseconds: UInt64 = 20_000_000

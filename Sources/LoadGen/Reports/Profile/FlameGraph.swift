@@ -4,7 +4,7 @@
 enum FlameGraph {
     /// Narrower boxes are left out; they would be about one pixel wide.
     private static let shareMin: Double = 0.001
-    /// perf records no more calls.
+    /// The most calls of one stack. perf records no more, so a deeper stack loses its outermost calls.
     private static let depthMax: Int = 127
     private static let style: String = """
         <style>

@@ -58,7 +58,8 @@ final class TraceFeed {
         var times: TraceTimes
     }
 
-    /// The queue holds 16,384 operations, which is over a tenth of a second of what one thread can send.
+    /// The most chunks that are read ahead; then the reading waits. They hold 16,384 operations, which is over a tenth
+    /// of a second of what one thread can send.
     private static let chunksMax: Int = 64
     private static let chunkOperations: Int = 256
     private static let waitSecondsMax: Double = 60

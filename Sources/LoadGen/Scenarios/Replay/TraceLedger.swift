@@ -13,6 +13,7 @@ struct TraceLedger {
         var expiry: UInt64
     }
 
+    /// The most keys whose last write is checked. A newer key replaces an older one with the same place in the table.
     static let keysMax: Int = 16_384
     /// Servers round deadlines, and have another clock.
     private static let expirySlackNanoseconds: UInt64 = 20_000_000

@@ -4,7 +4,8 @@ import LoadCore
 import UserInput
 
 final class TraceLines {
-    /// MONITOR prints a binary value of 4 MiB in so many bytes.
+    /// The longest line; a trace with a longer one is refused. MONITOR needs this many bytes to print a binary value of
+    /// 4 MiB.
     static let lineBytesMax: Int = 16 << 20
     private static let chunkBytes: Int = 64 << 10
     private static let decompressors: [(magic: [UInt8], command: [String])] = [

@@ -24,8 +24,9 @@ final class TraceReader {
         var isCut: Bool = false
     }
 
+    /// A command with a longer key is skipped and counted.
     static let keyBytesMax: Int = 1024
-    /// A trace that goes back further is not sorted by time.
+    /// How far a line's time may go back. A trace that goes back further is refused, because it is not sorted by time.
     private static let disorderNanosecondsMax: UInt64 = 10_000_000_000
     /// So many lines of a title may stand above a header.
     private static let titleLinesMax: Int = 10

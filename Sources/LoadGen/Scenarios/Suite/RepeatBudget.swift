@@ -1,13 +1,13 @@
 // Bounds how often, and for how long, a run measures disturbed windows again.
 
 struct RepeatBudget: Hashable, Sendable {
-    /// Further windows for one figure.
+    /// The most further windows for one figure. A figure that is still disturbed after them is marked.
     static let repeatsMax: Int = 2
-    /// For all further windows of a run, and the waits before them. Rows that don't lead may use a third.
+    /// The time for all further windows of a run, and the waits before them. Rows that don't lead may use a third.
     static let secondsMax: Double = 60
     /// A shorter window is a smoke test.
     static let windowSecondsMin: Double = 2
-    /// How long a run waits for the machine to become quiet. After one wait in vain, it only takes a look.
+    /// How long a run waits for the machine to become quiet. After one wait in vain, it only checks and does not wait.
     static let waitSecondsMax: Double = 4
 
     private let seconds: Double

@@ -74,8 +74,10 @@ package struct SuitePlan: Hashable, Sendable {
     static let clientsUsual = 64
     /// Enough to see that a fault is survived.
     package static let trialsQuick = 3
-    /// Bounds that keep a run's ledger within memory and its table readable.
+    /// The most clients of a run. This bound and those below keep a run's ledger within memory and its table readable.
+    /// Options beyond them are refused.
     package static let clientsMax = 10_000
+    /// The largest value. A replay skips and counts a command with a larger one.
     static let valueBytesMax = 1 << 20
     static let trialsMax = 1000
     package static let nodesMax = 9

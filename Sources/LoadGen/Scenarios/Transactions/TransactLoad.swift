@@ -17,8 +17,11 @@ struct TransactPlan: Hashable, Sendable {
     /// False for the baseline. With `records` it still waits for each so many records; it ignores the interval.
     var isTransactional: Bool = true
 
+    /// The longest `--commit-interval`. An option beyond this bound, or beyond the next two, is refused.
     static let commitMillisecondsMax: Int = 60_000
+    /// The most records of one transaction.
     static let recordsMax: Int = 1_000_000
+    /// The most `--clients`; each is a producer.
     static let producersMax: Int = 256
     /// For each partition; the most that Kafka allows an idempotent producer.
     static let batchesInFlight: Int = 5

@@ -16,8 +16,11 @@ package struct KubernetesPlan: Hashable, Sendable {
 
     package static let valueBytes: Int = 2048
     static let listsPerSecond: Double = 10
+    /// The allowed numbers of objects. An option outside this bound, or outside the next two, is refused.
     static let keysRange: ClosedRange<Int> = 20...1_000_000
+    /// The allowed numbers of watchers.
     static let watchersRange: ClosedRange<Int> = 0...10_000
+    /// The largest object.
     static let valueBytesMax: Int = 64 << 10
 
     package init(isQuick: Bool) {

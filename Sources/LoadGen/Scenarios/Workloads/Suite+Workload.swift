@@ -56,7 +56,7 @@ enum PreparedLoad {
 }
 
 extension Suite {
-    /// Time limit for preloading keys or reading a topic to its end.
+    /// The time limit for preloading keys or reading a topic to its end. A longer preload fails the run.
     private static let preparationSecondsMax = 600.0
     /// More keys than this for each client are preloaded by further clients.
     private static let initialKeysPerClient: Int = 2000

@@ -66,17 +66,26 @@ package struct WorkloadPlan: Hashable, Sendable {
     /// A topic that the run neither makes, nor reads back, nor removes.
     var existingTopic: String?
 
+    /// The most keys of a workload, also the record keys of `compact`. An option beyond this bound, or beyond one of
+    /// those below, is refused with exit status 2.
     static let keysMax: UInt32 = 10_000_000
+    /// The largest record.
     static let recordBytesMax = 1 << 20
+    /// The largest `--batch`.
     static let recordsPerBatchMax = 10_000
     /// The limit for a batch's values. The broker's limit is the same, but also counts the batch's framing.
     static let batchBytesMax = 8 << 20
-    /// Of all topics. A cluster of Strata holds no more.
+    /// The most partitions of all topics together. A cluster of Strata holds no more.
     package static let partitionsMax: Int = 10_000
+    /// The longest `--duration`. A longer time in another tool's workload file is cut to this, with a note.
     package static let windowSecondsMax: Int = 3600
+    /// The longest `--warmup`. A longer time in another tool's workload file is cut to this, with a note.
     package static let warmupSecondsMax: Int = 600
+    /// The most readers of one partition.
     package static let readersMax = 64
+    /// The most keys of one scan.
     package static let scanLengthMax: Int = 1000
+    /// The longest `--ttl`.
     static let expirySecondsMax: Int = 365 * 86_400
     /// On one machine.
     static let generatorsMax = 64

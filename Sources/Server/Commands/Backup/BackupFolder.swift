@@ -51,7 +51,8 @@ struct BackupManifest: ChecksummedDocument, Hashable {
 /// The folder of a backup. Its methods block on disk I/O.
 struct BackupFolder {
     static let manifestName = "backup.json"
-    /// The most partitions with the longest names take 7 MiB. The rest lists 200,000 files of stores.
+    /// The size limit of `backup.json`; a restore does not read a larger one. The most partitions with the longest
+    /// names take 7 MiB, and the rest can list 200,000 files of stores.
     static let manifestBytesMax: Int = 32 << 20
 
     let path: String

@@ -15,7 +15,7 @@ final class ClusterCopy {
     /// The least number of times that each node is asked. Retention or a move can end a long copy more than once.
     private static let roundsMin = 5
     private static let pause = Duration.milliseconds(250)
-    /// How long a node may take to show that it is not frozen.
+    /// How long a node may take to show that it is not frozen. After this time the backup asks another node.
     private static let probeTimeout = Duration.seconds(3)
 
     private let client: StrataClient

@@ -9,7 +9,8 @@ struct EventStreamParser {
         var data: [UInt8] = []
     }
 
-    /// Two of the longest values fit, also if JSON has escaped each of their bytes.
+    /// The longest line of an event; a longer one makes the command fail. Two of the longest values fit, even if JSON
+    /// has escaped each of their bytes.
     static let lineBytesMax: Int = 256 * 1024 * 1024
 
     private var line: [UInt8] = []

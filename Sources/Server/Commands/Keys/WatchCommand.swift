@@ -20,9 +20,9 @@ package struct WatchCommand: AsyncParsableCommand {
               \(ProgramName.server) watch locks/backup --revision 13 --max-events 1
             """)
 
-    /// A node sends its position every 15 s, so a longer silence means that it is gone.
+    /// A node sends its position every 15 s. After this much silence it counts as gone, and the next node is tried.
     static let silenceMax: TimeAmount = .seconds(20)
-    /// How long it looks for a node after a stream has ended.
+    /// How long the command searches for another node after a stream has ended. Then it fails.
     static let resumeTimeMax: Duration = .seconds(60)
 
     @Argument(help: "The key.")

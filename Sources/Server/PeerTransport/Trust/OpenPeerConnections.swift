@@ -6,7 +6,8 @@ import Synchronization
 
 /// The open connections from and to members. Each one leaves the table when it ends.
 package final class OpenPeerConnections: Sendable {
-    /// Looks in a row that must find a removed member unneeded. An honest one has ended by itself until then.
+    /// A removed member's connections are closed once this many checks in a row find that no group needs it. A member
+    /// that behaves correctly has stopped by then.
     static let farewellLooks = 3
 
     private struct Entry {

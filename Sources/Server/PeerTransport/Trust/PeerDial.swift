@@ -11,7 +11,7 @@ import Synchronization
 
 /// One attempt to reach one peer, with all its connections.
 package final class PeerDial: Sendable {
-    /// How long the TLS handshake of one connection may take, connecting included.
+    /// How long the TLS handshake of one connection may take, connecting included. Then the node dials again.
     static let handshakeSecondsMax: Int64 = 3
 
     private struct State {

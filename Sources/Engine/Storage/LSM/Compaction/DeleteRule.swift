@@ -4,11 +4,14 @@
 import Base
 
 struct DeleteRule {
-    /// Fewer deleted entries are left alone, unless they have about `deletedBytesMin` bytes.
+    /// The fewest deleted entries that start a compaction. Fewer wait for a compaction by size.
     static let deletedEntriesMin: UInt64 = 1000
+    /// Deleted entries of about this many bytes start a compaction, even if they are fewer than `deletedEntriesMin`.
     static let deletedBytesMin: UInt64 = 4 << 20
-    /// Entries that may be rewritten for each deleted one. A compaction by size rewrites about ten.
+    /// Entries that may be rewritten for each deleted one, in each level. If a compaction would rewrite more, the
+    /// deletes wait. A compaction by size rewrites about ten.
     static let rewritesWhileBusy: UInt64 = 4
+    /// Replaces `rewritesWhileBusy` while the store is quiet.
     static let rewritesWhileQuiet: UInt64 = 64
 
     private let rewrites: UInt64

@@ -22,7 +22,7 @@ enum GRPCServerSettings {
     /// RESOURCE_EXHAUSTED.
     static let requestBytesMax = KeyValueLimits.valueBytesMax + 2 * KeyValueLimits.keyBytesMax
     /// The largest message of the stream on which a peer sends entries, proposals and their answers. It is as much as
-    /// the peer queues for that stream.
+    /// the peer queues for that stream. A larger message ends the stream.
     static let peerBytesMax: Int = 64 * 1024 * 1024 + 1024
     static let peerPath: String = "/" + Strata_V1_Peer.Method.AppendEntries.descriptor.fullyQualifiedMethod
     /// On a secured node, a client's largest message to a method that carries no values or records. It holds an offset

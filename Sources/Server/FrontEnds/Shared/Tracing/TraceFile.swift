@@ -13,7 +13,7 @@ package import Tracing
 package final class TraceFile: Tracer {
     /// The size limit of one file. At most one rotated file is kept.
     package static let bytesMax: UInt64 = 64 << 20
-    /// The most spans in the queue; further ones are dropped.
+    /// The most spans in the queue. Further ones are dropped, and counted as `lost` in `strata_trace_spans_total`.
     static let waitingMax = 8192
 
     private struct Output {
