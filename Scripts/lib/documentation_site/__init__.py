@@ -1,0 +1,1 @@
+"""Turns the Markdown documents into the pages of the site that Scripts/docs builds."""
