@@ -1,5 +1,6 @@
 """Renders the documents and every file that their links reach. It never publishes a file that Git does not track."""
 import collections
+import dataclasses
 import functools
 import html
 import os
@@ -12,18 +13,38 @@ from .programs import run
 
 # A browser shows or downloads these files as they are. Every other linked file becomes a page.
 COPIED = {".svg", ".png", ".html", ".json", ".csv", ".gz", ".zst"}
-PAGE = """<!doctype html>
-<html lang="en">
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<title>{title}</title>
-<link rel="icon" href="data:,">
-<link rel="stylesheet" href="/site.css">
-<nav><a href="/"><b>Strata</b></a> <a href="/Docs/">Documentation</a> <a href="/api/documentation/">API</a></nav>
-<main>
-{body}</main>
-</html>
-"""
+HEADING = re.compile(r'<h(\d) id="(.*?)">(.*?)</h\1>')
+
+
+@dataclasses.dataclass(frozen=True)
+class Section:
+    """A heading and the HTML up to the next heading of any level."""
+    level: int
+    anchor: str
+    heading: str
+    body: str
+
+
+@dataclasses.dataclass(frozen=True)
+class Page:
+    """A file or folder of the repository as HTML. Its links to other files are URLs from the root of the site."""
+    source: pathlib.Path
+    body: str
+
+    @property
+    def url(self) -> str:
+        return url(self.source)
+
+    @functools.cached_property
+    def sections(self) -> list[Section]:
+        headings = list(HEADING.finditer(self.body))
+        ends = [*(heading.start() for heading in headings), len(self.body)][1:]
+        return [Section(int(heading[1]), heading[2], plain_text(heading[3]), self.body[heading.end():end])
+                for heading, end in zip(headings, ends, strict=True)]
+
+    @property
+    def title(self) -> str:
+        return next((section.heading for section in self.sections if section.level == 1), str(self.source))
 
 
 def address(path: pathlib.Path) -> pathlib.Path:
@@ -35,8 +56,13 @@ def address(path: pathlib.Path) -> pathlib.Path:
     return path if path.suffix in COPIED else path.with_name(path.name + ".html")
 
 
-def without_tags(text: str) -> str:
-    return re.sub(r"<.*?>", "", text)
+def url(path: pathlib.Path) -> str:
+    return urllib.parse.quote(f"/{address(path)}")
+
+
+def plain_text(markup: str) -> str:
+    """The text that a reader sees, on one line and not escaped."""
+    return " ".join(html.unescape(re.sub(r"<!--.*?-->|<.*?>", "", markup, flags=re.S)).split())
 
 
 def render(path: pathlib.Path, tracked: set[pathlib.Path]) -> str:
@@ -44,7 +70,7 @@ def render(path: pathlib.Path, tracked: set[pathlib.Path]) -> str:
     seen: collections.Counter[str] = collections.Counter()
 
     def anchored(heading: re.Match[str]) -> str:
-        name = re.sub(r"[^\w -]", "", html.unescape(without_tags(heading[2])).lower()).replace(" ", "-")
+        name = re.sub(r"[^\w -]", "", plain_text(heading[2]).lower()).replace(" ", "-")
         suffix = f"-{seen[name]}" if seen[name] else ""
         seen[name] += 1
         return f'<{heading[1]} id="{name}{suffix}">{heading[2]}</{heading[1]}>'
@@ -58,12 +84,15 @@ def render(path: pathlib.Path, tracked: set[pathlib.Path]) -> str:
     return f"{title}<pre><code>{html.escape(path.read_text('utf-8'))}</code></pre>\n"
 
 
-def write_pages(site: pathlib.Path) -> list[str]:
-    """Writes the documents and every file that their links reach. -> the problems"""
+def collect_pages(site: pathlib.Path) -> tuple[list[Page], list[str]]:
+    """Renders the documents and every file that their links reach, and copies the files that need no page to the site.
+
+    Returns the pages and the problems.
+    """
     files = [pathlib.Path(name) for name in run("git", "ls-files").splitlines()]
     tracked = {*files, *(folder for file in files for folder in file.parents)}
     queue = [file for file in files if file.suffix == ".md" and file.parts[0] in ("Docs", file.name)]
-    problems = []
+    pages, problems = [], []
 
     def relinked(path: pathlib.Path, attribute: re.Match[str]) -> str:
         link = urllib.parse.urlsplit(html.unescape(attribute[2]))
@@ -76,18 +105,15 @@ def write_pages(site: pathlib.Path) -> list[str]:
             problems.append(f"{path}: {link.path} leads to no tracked file; correct the link")
         elif target not in queue:
             queue.append(target)
-        link = link._replace(path=urllib.parse.quote(f"/{address(target)}"))
+        link = link._replace(path=url(target))
         return f'{attribute[1]}="{html.escape(link.geturl())}"'
 
     # The queue grows while the loop runs.
     for path in queue:
-        output = site / address(path)
-        output.parent.mkdir(parents=True, exist_ok=True)
+        (site / address(path)).parent.mkdir(parents=True, exist_ok=True)
         if path.suffix in COPIED:
-            shutil.copyfile(path, output)
+            shutil.copyfile(path, site / address(path))
             continue
         body = re.sub(r'\b(href|src)="(.*?)"', functools.partial(relinked, path), render(path, tracked))
-        title = re.search(r"<h1.*</h1>", body)
-        output.write_text(PAGE.format(title=without_tags(title[0]) if title else path, body=body), "utf-8")
-    shutil.copy(pathlib.Path(__file__).with_name("site.css"), site)
-    return problems
+        pages.append(Page(path, body))
+    return pages, problems
