@@ -12,7 +12,7 @@ import time
 from harness import Failure
 
 ANSWER_SECONDS = 120
-KEY_CODES = {"Tab": 9, "Enter": 13, "Escape": 27, " ": 32}
+KEY_CODES = {"Tab": 9, "Enter": 13, "Escape": 27, " ": 32, "ArrowUp": 38, "ArrowDown": 40, "/": 191}
 
 
 class Browser:
@@ -95,7 +95,8 @@ class Browser:
 
     def press(self, key):
         stroke = {"key": key, "windowsVirtualKeyCode": KEY_CODES[key]}
-        self.send("Input.dispatchKeyEvent", type="keyDown", text={"Enter": "\r", " ": " "}.get(key, ""), **stroke)
+        text = {"Enter": "\r", " ": " ", "/": "/"}.get(key, "")
+        self.send("Input.dispatchKeyEvent", type="keyDown", text=text, **stroke)
         self.send("Input.dispatchKeyEvent", type="keyUp", **stroke)
 
     def emulate(self, scheme="light", width=1280, height=800, scale=1):

@@ -52,6 +52,7 @@ def all_tier() -> list[Job]:
         # Each query of Grafana's dashboards and each rule of Prometheus returns data from a cluster under load.
         Job("check-dashboards", Lane.WAIT, f"Tests/Scripts/check-dashboards --server {BUILD}/Server", [programs]),
         Job("soundness --self-test", Lane.COMPUTE, f"Scripts/soundness --programs {BUILD} --self-test", [programs]),
+        command("Tests/Scripts/check-site", Lane.COMPUTE),
         processes(".", tests),
         Job("the engine's example", Lane.WAIT, EMBEDDED_EXAMPLE, [others]),
         checked_tests("whole clusters", r"^WholeClusterTests\.", checked, variables="STRATA_CLUSTER_SEEDS=200"),
