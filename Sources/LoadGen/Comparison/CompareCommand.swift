@@ -126,12 +126,12 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
         let sampler = Sampler(sides: sides ?? planned, size: options.size)
         if let text = vary.first { return try sampler.curve(over: VariedOption(parsing: text), typed: words) }
         let all = kind == .run ? [try sampler.workload(typed: words)] : sampler.preset(kind)
-        guard !isTour else { return all.filter { Sampler.tour(of: kind).contains($0.name) } }
+        guard !runsOnlyMainRows else { return all.filter { Sampler.mainRows(of: kind).contains($0.name) } }
         return try options.choose(among: all, name: \.name)
     }
 
     /// Whether only the main measurements of a preset run.
-    var isTour: Bool { kind != .run && options.quick && options.rows == nil }
+    var runsOnlyMainRows: Bool { kind != .run && options.quick && options.rows == nil }
 
     /// Validates the arguments.
     package func check() throws(LoadGenError) {

@@ -9,7 +9,7 @@ struct RatioAxis {
     static let width = 220.0
     static let height = 24.0
     /// Sets of round tick values, ordered by increasing range.
-    private static let ladders = [
+    private static let tickSets = [
         [0.95, 1, 1.05], [0.9, 1, 1.1], [0.8, 1, 1.25], [0.5, 1, 2], [0.25, 1, 4], [0.1, 1, 10],
         [0.01, 0.1, 1, 10, 100],
     ]
@@ -30,7 +30,7 @@ struct RatioAxis {
         let reach = max(ends, farthest(rows.map(\.ratio)), 0.052) * 1.1
         self.reach = reach
         scale = Scale(.logarithmic, exp(-reach)...exp(reach), from: 6, to: Self.width - 6)
-        ticks = Self.ladders.last { abs(log($0[0])) <= reach } ?? [1]
+        ticks = Self.tickSets.last { abs(log($0[0])) <= reach } ?? [1]
     }
 
     private func drawing(_ label: String) -> Drawing { Drawing(width: Self.width, height: Self.height, label: label) }

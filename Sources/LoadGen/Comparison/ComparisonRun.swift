@@ -29,7 +29,7 @@ final class ComparisonRun {
         var isRunning: Bool { failure == nil && measurement.untouchedReason == nil }
 
         /// The lowest runs next.
-        var turn: (Int, Int) {
+        var rank: (Int, Int) {
             (progress == .decided ? 1 : 0, figures.count * (progress == .promising ? 1 : ComparisonRun.promisingLead))
         }
 
@@ -120,7 +120,7 @@ final class ComparisonRun {
     /// The measurement whose block is next. Decided ones wait for all others.
     private var next: Int? {
         guard tallies.first?.measurement.place == nil else { return nextOfCurve }
-        return tallies.indices.filter { needsBlock(tallies[$0]) }.min { tallies[$0].turn < tallies[$1].turn }
+        return tallies.indices.filter { needsBlock(tallies[$0]) }.min { tallies[$0].rank < tallies[$1].rank }
     }
 
     /// The values of a curve are compared with each other, so they take their turns as sides do, and end together.

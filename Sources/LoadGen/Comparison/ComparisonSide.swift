@@ -82,15 +82,15 @@ package enum ComparisonKind: String, CaseIterable, Codable, Sendable {
 
     /// The sides of a comparison of option values, the baseline first. `aa` has two identical sides.
     package func sides(executable: String) -> [ComparisonSide] {
-        func positions(_ of: ComparedOption, _ words: [String]) -> [ComparisonSide] {
+        func varying(_ of: ComparedOption, _ words: [String]) -> [ComparisonSide] {
             words.map { ComparisonSide(name: $0, executable: executable, changed: [of: $0]) }
         }
         switch self {
-        case .backends: return positions(.io, ["posix", "uring"])
-        case .allocators: return positions(.allocator, ["system", "arena", "jemalloc"])
-        case .engines: return positions(.engine, ["lsm", "hashlog"])
-        case .transports: return positions(.transport, ["tcp", "grpc"])
-        case .security: return positions(.security, SecurityLevel.allCases.map(\.rawValue))
+        case .backends: return varying(.io, ["posix", "uring"])
+        case .allocators: return varying(.allocator, ["system", "arena", "jemalloc"])
+        case .engines: return varying(.engine, ["lsm", "hashlog"])
+        case .transports: return varying(.transport, ["tcp", "grpc"])
+        case .security: return varying(.security, SecurityLevel.allCases.map(\.rawValue))
         case .matrix:
             return ["posix", "uring"].flatMap { io in
                 ["arena", "jemalloc", "system"].map { allocator in

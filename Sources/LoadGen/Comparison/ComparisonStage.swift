@@ -26,7 +26,7 @@ package enum ComparisonStage {
         let sides = try sides(command, arguments: arguments)
         var measurements = try command.measurements(on: sides)
         var notes: [String] = []
-        if command.isTour {
+        if command.runsOnlyMainRows {
             notes.append("--quick measures only the main rows. Leave it out for all, or choose others with --rows.")
         }
         let isOwnBuild = command.kind != .commits && command.options.loadgen == nil

@@ -35,9 +35,9 @@ final class StorageSubject: Sendable {
     private static let sleepNanosecondsMin: UInt64 = 200_000
     /// Polling intervals of the background threads and of blocked writers.
     private static let maintenanceSeconds = 0.001
-    private static let brakeSeconds = 0.0001
+    private static let pollSeconds = 0.0001
     /// A writer that is blocked for this long gets an error.
-    private static let brakeSecondsMax = 60.0
+    private static let stallSecondsMax = 60.0
     /// A marker file in every folder that this type prepared. This type removes no folder without it.
     private static let marker = "loadgen-storage"
 
@@ -123,7 +123,7 @@ final class StorageSubject: Sendable {
     /// - Parameter isSynced: whether the batch is durable on return. Otherwise it is in the page cache, or only in
     ///   memory if there is no log.
     func write(_ batch: WriteBatch, isSynced: Bool) throws(StorageError) {
-        if store.needsBackpressure { try brake() }
+        if store.needsBackpressure { try waitForBackpressureToEnd() }
         if let standalone { try standalone.write(batch, durability: isSynced ? .power : .process) }
         let wait = try log.withLock { (log) throws(StorageError) -> UInt64 in
             if standalone == nil {
@@ -153,7 +153,7 @@ final class StorageSubject: Sendable {
     func close() throws(StorageError) {
         defer {
             isClosing.store(true, ordering: .releasing)
-            while running.load(ordering: .acquiring) > 0 { MonotonicClock.sleep(seconds: Self.brakeSeconds) }
+            while running.load(ordering: .acquiring) > 0 { MonotonicClock.sleep(seconds: Self.pollSeconds) }
             if let standalone { standalone.close() } else { store.close() }
         }
         if let failure = failure.withLock({ $0 }) { throw failure }
@@ -173,14 +173,14 @@ final class StorageSubject: Sendable {
         }
     }
 
-    private func brake() throws(StorageError) {
-        let deadline = MonotonicClock.now() + UInt64(Self.brakeSecondsMax * 1e9)
+    private func waitForBackpressureToEnd() throws(StorageError) {
+        let deadline = MonotonicClock.now() + UInt64(Self.stallSecondsMax * 1e9)
         while store.needsBackpressure {
             if let failure = failure.withLock({ $0 }) { throw failure }
             guard MonotonicClock.now() < deadline else {
-                throw .readOnly("no memtable was written out for \(Int(Self.brakeSecondsMax)) s")
+                throw .readOnly("no memtable was written out for \(Int(Self.stallSecondsMax)) s")
             }
-            MonotonicClock.sleep(seconds: Self.brakeSeconds)
+            MonotonicClock.sleep(seconds: Self.pollSeconds)
         }
     }
 

@@ -27,7 +27,7 @@ extension Sampler {
 
     /// The names of the measurements that `--quick` makes without `--rows`. Each further one would take blocks from
     /// the others.
-    static func tour(of kind: ComparisonKind) -> Set<String> {
+    static func mainRows(of kind: ComparisonKind) -> Set<String> {
         switch kind {
         case .aa: ["kv_write"]
         case .backends: ["skiplist", "kv_write", "cold reads", "catch-up", "many partitions"]
