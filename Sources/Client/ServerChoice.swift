@@ -8,7 +8,7 @@ final class ServerChoice: Sendable {
         var members: [String] = []
         /// When each failed server gets its turn again.
         var avoided: [String: ClientClock.Instant] = [:]
-        var turn = 0
+        var cursor = 0
     }
 
     /// The shortest time for which a failed server is passed over. Three times its failed attempt's duration is added.
@@ -27,14 +27,14 @@ final class ServerChoice: Sendable {
 
     func next() -> String {
         state.withLock { state in
-            let turn = state.turn
-            state.turn = turn == .max ? 0 : turn + 1
-            if state.avoided.isEmpty { return endpoints[turn % endpoints.count] }
+            let cursor = state.cursor
+            state.cursor = cursor == .max ? 0 : cursor + 1
+            if state.avoided.isEmpty { return endpoints[cursor % endpoints.count] }
             let now = clock.now
             state.avoided = state.avoided.filter { $0.value > now }
             for servers in [endpoints, state.members] {
                 let usable = servers.filter { state.avoided[$0] == nil }
-                if !usable.isEmpty { return usable[turn % usable.count] }
+                if !usable.isEmpty { return usable[cursor % usable.count] }
             }
             return (endpoints + state.members).min { state.avoided[$0] ?? now < state.avoided[$1] ?? now }
                 ?? endpoints[0]

@@ -67,7 +67,7 @@ import Testing
         let isReserved = batch.lend { table.reserve($0) }
         let expected = table.list.comingLowNodes
         var low: UInt32 = 0
-        for number in 0..<SkipList.approachMax {
+        for number in 0..<SkipList.prefetchKeysMax {
             let node = put(number, 1, into: table)
             if table.list.fields(node).levels == 1 { low |= 1 << number }
         }

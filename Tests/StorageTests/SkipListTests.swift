@@ -134,14 +134,14 @@ import Testing
     }
 
     /// Inserts batches of scattered keys into a list large enough for interleaved searches. The keys vary in length,
-    /// share prefixes and repeat, and a batch may exceed `approachMax`.
+    /// share prefixes and repeat, and a batch may exceed `prefetchKeysMax`.
     @Test(arguments: [1, 2, 3] as [UInt64], AllocatorKind.allCases)
     func searchesSideBySideFindEachKeysPlace(seed: UInt64, allocator: AllocatorKind) throws {
         let list = try SkipList(capacity: 16 << 20, source: PageSource(allocator), seed: seed)
         var random = SeededRandom(seed: seed)
         var model: [[UInt8]: UInt64] = [:]
         var sequence: UInt64 = 0
-        var approached = 0
+        var prefetched = 0
         let walks = SkipListWalks()
         while sequence < 20_000 {
             var batch = WriteBatch()
@@ -156,9 +156,9 @@ import Testing
                 var cursor = BatchCursor(bytes)
                 while !cursor.isAtEnd {
                     // Also for the first keys, which make the list higher within a group.
-                    let searched = list.isScattered || sequence < 500 ? list.approach(cursor, by: walks) : 0
-                    if searched != 0 { approached += 1 }
-                    for position in 0..<SkipList.approachMax {
+                    let searched = list.isScattered || sequence < 500 ? list.prefetchInserts(cursor, by: walks) : 0
+                    if searched != 0 { prefetched += 1 }
+                    for position in 0..<SkipList.prefetchKeysMax {
                         guard let operation = cursor.next() else { break }
                         if searched != 0 { list.arrive(at: position, of: walks) }
                         sequence += 1
@@ -170,7 +170,7 @@ import Testing
                 }
             }
         }
-        #expect(approached > 100 && list.count == Int(sequence))
+        #expect(prefetched > 100 && list.count == Int(sequence))
         var (node, visited) = (list.firstNode, 1)
         while case let following = list.node(after: node), following != 0 {
             let order = compare(list.key(of: node), list.key(of: following))

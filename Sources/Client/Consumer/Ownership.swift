@@ -36,7 +36,7 @@ final class Ownership: Sendable {
         var slots: [OwnedPartition: Slot] = [:]
         /// The round-robin order of delivery, so that no partition starves.
         var order: [OwnedPartition] = []
-        var turn = 0
+        var cursor = 0
         /// The record that the reader is processing.
         var current: (partition: OwnedPartition, offset: UInt64)?
         /// Partitions were lost while they had delivered but uncommitted records.
@@ -450,8 +450,8 @@ extension Ownership.State {
         if isClosed { return .end(nil) }
         guard !isOver(at: now) else { return .wait }
         for _ in order.indices {
-            turn = turn + 1 < order.count ? turn + 1 : 0
-            let partition = order[turn]
+            cursor = cursor + 1 < order.count ? cursor + 1 : 0
+            let partition = order[cursor]
             guard var slot = slots[partition], !slot.isRevoked, slot.waiting > 0 else { continue }
             // Remove the slot while changing it, so that its records are not copied.
             slots[partition] = nil

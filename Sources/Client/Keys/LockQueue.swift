@@ -61,18 +61,18 @@ struct LockQueue: Sendable {
     /// Reports the leader, and again whenever it has changed.
     func observe(_ report: @escaping @Sendable (ElectedLeader?) async -> Void) async throws {
         let reported: Mutex<ElectedLeader??> = Mutex(.none)
-        let look: @Sendable () async throws -> UInt64 = {
+        let check: @Sendable () async throws -> UInt64 = {
             let (current, revision): (ElectedLeader?, UInt64) = try await leader()
             let last: ElectedLeader?? = reported.withLock { exchange(&$0, with: .some(current)) }
             if last != .some(current) { await report(current) }
             return revision
         }
         while true {
-            let revision = try await look()
+            let revision = try await check()
             do {
                 try await ResumingWatch(client, .prefix(prefix), from: revision + 1).run { batch in
                     // A look that fails ends the watch, and is repeated above.
-                    batch.changes.isEmpty ? true : (try? await look()) != nil
+                    batch.changes.isEmpty ? true : (try? await check()) != nil
                 }
             } catch let error as ClientError where error.reason == .compacted {
                 try await client.clock.sleep(for: client.options.retryPause)

@@ -63,17 +63,17 @@ struct SegmentIndex: Hashable, Sendable {
     func index(of entry: Entry) -> UInt64 { head.lastIndex + UInt64(entry.index) }
 
     /// The last entry at or below an index.
-    func floor(index: UInt64) -> Entry? {
-        floor { head.lastIndex + UInt64($0.index) <= index }
+    func lastEntry(upToIndex index: UInt64) -> Entry? {
+        lastEntry { head.lastIndex + UInt64($0.index) <= index }
     }
 
     /// The last entry whose base offset is at or below an offset.
-    func floor(offset: UInt64) -> Entry? {
-        floor { head.nextOffset + UInt64($0.offset) <= offset }
+    func lastEntry(upToOffset offset: UInt64) -> Entry? {
+        lastEntry { head.nextOffset + UInt64($0.offset) <= offset }
     }
 
     /// The last entry for which `isBelow` holds; it must hold for a prefix of the entries.
-    private func floor(_ isBelow: (Entry) -> Bool) -> Entry? {
+    private func lastEntry(where isBelow: (Entry) -> Bool) -> Entry? {
         let low = entries.partitioningIndex { !isBelow($0) }
         return low == 0 ? nil : entries[low - 1]
     }

@@ -23,8 +23,8 @@ extension SegmentedLog {
                         path: directory)
                 }
                 let segment = state.segmentPosition(index: index)
-                let floor = state.segments[segment].index.floor(index: index)
-                return ReadPlan(state, segment, floor)
+                let indexEntry = state.segments[segment].index.lastEntry(upToIndex: index)
+                return ReadPlan(state, segment, indexEntry)
             }
             guard let plan, through >= index else { return FrameBatch() }
             var batch = FrameBatch()
@@ -83,7 +83,7 @@ extension SegmentedLog {
         }
         let segment = max(wanted, state.segmentPosition(offset: offset))
         guard segment < state.segments.count else { return nil }
-        return ReadPlan(state, segment, state.segments[segment].index.floor(offset: offset))
+        return ReadPlan(state, segment, state.segments[segment].index.lastEntry(upToOffset: offset))
     }
 
     /// The header of an entry, nil when the log does not hold it.
@@ -105,7 +105,8 @@ extension SegmentedLog {
                 try state.checkHealth()
                 let position = state.segmentPosition(index: index)
                 let isFirst = index <= state.segments[position].head.lastIndex + 1
-                return ReadPlan(state, position, isFirst ? nil : state.segments[position].index.floor(index: index))
+                return ReadPlan(
+                    state, position, isFirst ? nil : state.segments[position].index.lastEntry(upToIndex: index))
             }
             // With nothing collected, any damage is thrown.
             var nothing = FrameBatch()
@@ -132,14 +133,14 @@ extension SegmentedLog {
         /// The index before the first entry at or after `start`.
         var before: UInt64
 
-        init(_ state: SegmentList, _ position: Int, _ floor: SegmentIndex.Entry?) {
+        init(_ state: SegmentList, _ position: Int, _ indexEntry: SegmentIndex.Entry?) {
             let segment = state.segments[position]
             self.segment = position
             path = segment.logPath
             file = position == state.segments.count - 1 ? state.activeFile : nil
-            start = floor.map { UInt64($0.position) } ?? 0
+            start = indexEntry.map { UInt64($0.position) } ?? 0
             end = segment.byteCount
-            before = floor.map { segment.index.index(of: $0) - 1 } ?? segment.head.lastIndex
+            before = indexEntry.map { segment.index.index(of: $0) - 1 } ?? segment.head.lastIndex
         }
     }
 

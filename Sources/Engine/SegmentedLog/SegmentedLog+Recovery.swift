@@ -89,7 +89,7 @@ struct LogOpening {
             let stem = stems.removeLast()
             let torn = stem + ".log"
             if segments.isEmpty, floor != nil { throw incomplete("the log is empty") }
-            try checkFloor(of: segments)
+            try checkDurableEnd(of: segments)
             if let end = segments.last?.end, SegmentedLog.stem(directory, end, options.naming) != stem {
                 throw corruption("it does not continue the segment before, which ends at \(end.lastIndex)", torn, 0)
             }
@@ -109,7 +109,7 @@ struct LogOpening {
 
     /// Throws if the segments do not reach the floor.
     /// - Parameter bad: why the scan of the last segment stopped, if invalid bytes follow its frames.
-    private func checkFloor(
+    private func checkDurableEnd(
         of segments: [SegmentedLog.Segment], bad: String? = nil
     ) throws(SegmentedLogError) {
         guard let floor, let first = segments.first, let last = segments.last else { return }
@@ -223,7 +223,7 @@ struct LogOpening {
                     + " \(proof.marker.index) were durable", path, end)
         }
         let reason = scan.bad ?? "bytes follow that are not a frame"
-        try checkFloor(of: closed + [scan.segment], bad: rest.dirtyEnd == nil ? nil : reason)
+        try checkDurableEnd(of: closed + [scan.segment], bad: rest.dirtyEnd == nil ? nil : reason)
         let torn = rest.dirtyEnd.map {
             SegmentedLog.TornTail(path: path, offset: end, byteCount: $0 - end, reason: reason)
         }
@@ -235,7 +235,7 @@ struct LogOpening {
         try onDisk { () throws(FileIOError) in
             if isCut { try file.truncate(to: end) }
             if scan.markedIndex < segment.end.lastIndex {
-                let promised = segment.index.floor(index: scan.markedIndex)
+                let promised = segment.index.lastEntry(upToIndex: scan.markedIndex)
                 try writeAgain(file, from: promised.map { UInt64($0.position) } ?? 0, to: end)
             }
             // A killed process may have left its writes in the page cache only.
@@ -368,7 +368,7 @@ extension SegmentedLog.Segment {
     /// Term of an entry of this segment; nil when it holds none at that index.
     func term(at index: UInt64) -> UInt64? {
         guard index > head.lastIndex, index <= end.lastIndex else { return nil }
-        return self.index.floor(index: index)?.term
+        return self.index.lastEntry(upToIndex: index)?.term
     }
 
     /// The encoded sync marker that covers the whole segment; nil if there is no room for one.

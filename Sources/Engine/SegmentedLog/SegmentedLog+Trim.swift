@@ -54,7 +54,7 @@ extension SegmentedLog {
         segment: Int, index: UInt64
     ) throws(SegmentedLogError) -> (position: UInt64, end: LogEnd) {
         let (plan, term) = state.withLock {
-            (ReadPlan($0, segment, $0.segments[segment].index.floor(index: index)), $0.term(at: index - 1))
+            (ReadPlan($0, segment, $0.segments[segment].index.lastEntry(upToIndex: index)), $0.term(at: index - 1))
         }
         let file = try openFile(plan)
         var scanner = SegmentScanner(file, from: plan.start, end: plan.end)

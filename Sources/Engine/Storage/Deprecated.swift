@@ -84,7 +84,7 @@ extension KeyValueStore {
 @available(*, deprecated, message: "a skip list has one writer at a time; call insert(key:sequence:kind:value:)")
 public struct SkipListWriter: ~Copyable, Sendable {
     /// Makes the writers of all lists take turns. Readers need no lock.
-    fileprivate static let turn = Mutex(())
+    fileprivate static let lock = Mutex(())
 
     /// Creates a writer. The list draws the heights of its nodes itself, so `seed` has no effect.
     public init(_ list: borrowing SkipList, seed: UInt64) {}
@@ -97,6 +97,6 @@ extension SkipList {
         key: UnsafeRawBufferPointer, sequence: UInt64, kind: OperationKind, value: UnsafeRawBufferPointer,
         writer: borrowing SkipListWriter
     ) -> Bool {
-        SkipListWriter.turn.withLock { _ in insert(key: key, sequence: sequence, kind: kind, value: value) }
+        SkipListWriter.lock.withLock { _ in insert(key: key, sequence: sequence, kind: kind, value: value) }
     }
 }

@@ -35,7 +35,7 @@ extension SuperVersion {
             for place in keys.indices {
                 let position = place % Self.groupMax
                 if position == 0, keys.count > 1 {
-                    approach(UnsafeBufferPointer(rebasing: keys[place...].prefix(Self.groupMax)), noting: blocks)
+                    prefetchReads(UnsafeBufferPointer(rebasing: keys[place...].prefix(Self.groupMax)), noting: blocks)
                 }
                 var isTaken = false
                 read(keys[place], sequence: sequence, expectedIn: blocks[position]) { isTaken = body($0) }
@@ -46,7 +46,7 @@ extension SuperVersion {
     }
 
     /// Brings what the reads of the keys will need into the processor's caches.
-    private func approach(
+    private func prefetchReads(
         _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, noting blocks: UnsafeMutableBufferPointer<FirstBlock?>
     ) {
         for key in keys { active.prefetchSlot(of: keyHash(key)) }

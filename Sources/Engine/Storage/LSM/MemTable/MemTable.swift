@@ -52,9 +52,9 @@ final class MemTable: Sendable {
         var wasRepeat = skipsRepeats
         var searched: UInt32 = 0
         while cursor.seen < batch.count {
-            let position = cursor.seen % SkipList.approachMax
+            let position = cursor.seen % SkipList.prefetchKeysMax
             if position == 0, batch.count > 1 {
-                searched = list.isScattered ? approach(cursor, withEmptyPuts: !wasRepeat) : 0
+                searched = list.isScattered ? prefetchInserts(cursor, withEmptyPuts: !wasRepeat) : 0
             }
             guard let operation = cursor.next() else { break }
             defer { sequence += 1 }
@@ -79,12 +79,12 @@ final class MemTable: Sendable {
     /// A new version of a key goes right before the version that the index names. If its node has one level, as three
     /// of four have, it needs no search.
     /// - Returns: a bit for each position in the group whose key was searched for.
-    private func approach(_ operations: BatchCursor, withEmptyPuts: Bool) -> UInt32 {
+    private func prefetchInserts(_ operations: BatchCursor, withEmptyPuts: Bool) -> UInt32 {
         // Unsafe: the buffer is used only during the call, and a hash is read only after it was written.
-        withUnsafeTemporaryAllocation(of: UInt64.self, capacity: SkipList.approachMax) { hashes in
+        withUnsafeTemporaryAllocation(of: UInt64.self, capacity: SkipList.prefetchKeysMax) { hashes in
             var (ahead, count, comingLow) = (operations, 0, list.comingLowNodes)
             var (repeats, low, known): (UInt32, UInt32, UInt32) = (0, 0, 0)
-            while count < SkipList.approachMax, let operation = ahead.next() {
+            while count < SkipList.prefetchKeysMax, let operation = ahead.next() {
                 hashes[count] = keyHash(operation.key)
                 index.prefetch(hashes[count])
                 if withEmptyPuts || !operation.isEmptyPut {
@@ -103,7 +103,7 @@ final class MemTable: Sendable {
             for position in 0..<count where (known & low) &>> position & 1 == 1 {
                 list.prefetch(list.node(before: index.likelyNode(of: hashes[position])))
             }
-            return list.approach(operations, skipping: repeats | known & low, by: walks)
+            return list.prefetchInserts(operations, skipping: repeats | known & low, by: walks)
         }
     }
 

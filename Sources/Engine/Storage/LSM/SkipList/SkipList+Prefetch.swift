@@ -24,10 +24,10 @@ struct SkipListWalks: ~Copyable, @unchecked Sendable {
         var next: SkipListNode
     }
 
-    fileprivate let walks: UnsafeMutablePointer<Walk> = .allocate(capacity: SkipList.approachMax)
+    fileprivate let walks: UnsafeMutablePointer<Walk> = .allocate(capacity: SkipList.prefetchKeysMax)
     /// The nodes between which each walk ends, on every level.
     fileprivate let neighbours: UnsafeMutablePointer<Neighbours> = .allocate(
-        capacity: SkipList.approachMax * SkipList.heightMax)
+        capacity: SkipList.prefetchKeysMax * SkipList.heightMax)
 
     init() {}
 
@@ -39,17 +39,17 @@ struct SkipListWalks: ~Copyable, @unchecked Sendable {
 
 extension SkipList {
     /// Keys whose searches run side by side. Each has a bit in a `UInt32`.
-    static var approachMax: Int { 32 }
+    static var prefetchKeysMax: Int { 32 }
     /// A smaller list stays in the caches by itself.
-    private static var approachBytesMin: Int { 1 << 20 }
+    private static var prefetchBytesMin: Int { 1 << 20 }
 
     /// Whether searches miss the caches: the list is large, and the last keys were not near each other.
-    var isScattered: Bool { usedBytes >= Self.approachBytesMin && splice.credit == 0 }
+    var isScattered: Bool { usedBytes >= Self.prefetchBytesMin && splice.credit == 0 }
 
-    /// A bit for each of the next ``approachMax`` inserts whose node will have one level, and so can use a hint.
+    /// A bit for each of the next ``prefetchKeysMax`` inserts whose node will have one level, and so can use a hint.
     var comingLowNodes: UInt32 {
         var (low, random, reserved) = (UInt32(0), splice.random, splice.reserved)
-        for position in 0..<Self.approachMax {
+        for position in 0..<Self.prefetchKeysMax {
             let levels = reserved == 0 ? SkipListSplice.nextHeight(&random) : fields(reserved).levels
             if reserved != 0 { reserved = node(after: reserved) }
             low |= (levels == 1 ? 1 : 0) &<< position
@@ -65,16 +65,17 @@ extension SkipList {
         strata_prefetch(memory + (NodeField.key + 8))
     }
 
-    /// Searches for the next ``approachMax`` keys of a batch. For the writer, before it inserts them.
+    /// Searches for the next ``prefetchKeysMax`` keys of a batch. For the writer, before it inserts them.
     /// - Parameter skipped: a bit for each position in the group whose key needs no search.
     /// - Returns: a bit for each position in the group whose key was searched for.
-    func approach(_ operations: BatchCursor, skipping skipped: UInt32 = 0, by group: borrowing SkipListWalks) -> UInt32
+    func prefetchInserts(_ operations: BatchCursor, skipping skipped: UInt32 = 0, by group: borrowing SkipListWalks)
+        -> UInt32
     {
-        if let heap { return approach(operations, skipped, group, heap) }
-        return approach(operations, skipped, group, InArena())
+        if let heap { return prefetchInserts(operations, skipped, group, heap) }
+        return prefetchInserts(operations, skipped, group, InArena())
     }
 
-    private func approach(
+    private func prefetchInserts(
         _ operations: BatchCursor, _ skipped: UInt32, _ group: borrowing SkipListWalks,
         _ placement: some NodePlacement
     ) -> UInt32 {
@@ -82,7 +83,7 @@ extension SkipList {
         var searched: UInt32 = 0
         let top = Int(height.pointee.load(ordering: .relaxed)) &- 1
         let first = next(head, top, placement)
-        for position in 0..<Self.approachMax {
+        for position in 0..<Self.prefetchKeysMax {
             guard let operation = operations.next() else { break }
             guard skipped &>> position & 1 == 0 else { continue }
             (group.walks + position).initialize(
