@@ -94,9 +94,9 @@ import Testing
     ) throws -> CleaningRound.Goal? {
         let settings = TopicSettings().applying(try given.map { try .init(name: $0.key, value: $0.value) })
         let first = manifest.end
-        let look = RoundPlanner.Look(
+        let input = RoundPlanner.Input(
             manifest: manifest, dirty: first..<end, leftoverBytes: 0, isDiskTight: false, time: Self.now + after)
-        return planner.plan(look, settings, bytes: { ($0 - first) << 20 }) { offsets, body in
+        return planner.plan(input, settings, bytes: { ($0 - first) << 20 }) { offsets, body in
             for offset in offsets where !body(times(offset), offset + 1) { return }
         }?.goal
     }

@@ -38,7 +38,7 @@ private final class NoTopics: TopicDirectory {
         groups.insert(coordinator)
         defer { groups.close() }
         let errors = Mutex<[RequestError]>([])
-        let waiter = ClassicWaiter(look: { _ in nil }, fail: { error in errors.withLock { $0.append(error) } })
+        let waiter = ClassicWaiter(findAnswer: { _ in nil }, fail: { error in errors.withLock { $0.append(error) } })
         try coordinator.wait(waiter, for: GroupMemberName(group: "readers", member: "a"))
 
         let outage = GroupOutage(group: coordinator.group, name: "groups-3", reason: "damaged", isRetried: false)

@@ -259,7 +259,7 @@ public struct ClusterDescription: Hashable, Sendable {
 
 /// What front ends ask of a broker for their producers, beyond ``BrokerService``.
 package protocol ProducerService: Sendable {
-    var decompression: DecompressionTurns { get }
+    var decompression: DecompressionSlots { get }
 
     /// Whether the topic stores batches in a codec of its own, so that producing may take too long for an event loop.
     func recompresses(topic: String) -> Bool

@@ -137,8 +137,8 @@ extension ReplicatedBroker: LeaderService {
                 allBytes: size.allBytes + min(part.allBytes, max(position.maxBytes, 0)))
         }
         guard needsDisk else { return completion(collect(nil)) }
-        reads.submit(size, maxBytes: min(maxBytes, BrokerLimits.fetchBytesMax)) { turn in
-            switch turn {
+        reads.submit(size, maxBytes: min(maxBytes, BrokerLimits.fetchBytesMax)) { admission in
+            switch admission {
             case .success(let allowance):
                 var fetched = collect(allowance.maxBytes)
                 fetched.grant = allowance.keep(bytes: fetched.heldBytes)

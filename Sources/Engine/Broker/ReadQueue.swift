@@ -7,7 +7,7 @@ import Synchronization
 /// The reads of one node. Any thread may use it.
 final class ReadQueue: Sendable {
     /// The large reads that run at a time. There is one for each reader thread, so a small read is next in their queue.
-    static let turnsMax: Int = 2
+    static let slotsMax: Int = 2
     /// The large reads that may wait. A further one is refused as unavailable.
     static let waitingMax: Int = 16_384
     /// How long a large read may wait, in nanoseconds; front ends give a read more time than this. Then Kafka answers
@@ -47,14 +47,14 @@ final class ReadQueue: Sendable {
     private struct State {
         var waiting: ArraySlice<Read> = []
         /// A read that has a turn may still wait for its memory.
-        var turns: [(read: Read, ticket: MemoryBudget.Ticket?)] = []
+        var slots: [(read: Read, ticket: MemoryBudget.Ticket?)] = []
         var newestNumber: UInt64 = 0
 
-        mutating func nextTurn() -> Read? {
-            guard turns.count < ReadQueue.turnsMax, let read = waiting.popFirst() else { return nil }
+        mutating func assignSlot() -> Read? {
+            guard slots.count < ReadQueue.slotsMax, let read = waiting.popFirst() else { return nil }
             // A slice keeps the elements that it has dropped.
             if waiting.startIndex > waiting.count { waiting = Array(waiting)[...] }
-            turns.append((read, nil))
+            slots.append((read, nil))
             return read
         }
     }
@@ -83,7 +83,7 @@ final class ReadQueue: Sendable {
             state.newestNumber += 1
             state.waiting.append(
                 Read(number: state.newestNumber, size: size, maxBytes: maxBytes, deadline: deadline, body: body))
-            return (true, state.nextTurn())
+            return (true, state.assignSlot())
         }
         if !isTaken { body(.failure(.tooManyReads)) }
         if let next { begin(next) }
@@ -93,10 +93,10 @@ final class ReadQueue: Sendable {
     func expire(now: UInt64) {
         let isShort = isShort
         func leaves(_ read: Read) -> Bool { read.deadline <= now || isShort && read.canBeSmall }
-        let (leaving, turns): ([Read], [(read: Read, ticket: MemoryBudget.Ticket?)]) = state.withLock { state in
+        let (leaving, slots): ([Read], [(read: Read, ticket: MemoryBudget.Ticket?)]) = state.withLock { state in
             let leaving: [Read] = state.waiting.filter(leaves)
             if !leaving.isEmpty { state.waiting = state.waiting.filter { !leaves($0) }[...] }
-            return (leaving, state.turns)
+            return (leaving, state.slots)
         }
         for read in leaving {
             guard read.canBeSmall else {
@@ -105,10 +105,10 @@ final class ReadQueue: Sendable {
             }
             offer(maxBytes: min(read.maxBytes, MemoryBudget.smallBytesMax), read.body)
         }
-        for (read, ticket) in turns where read.deadline <= now {
+        for (read, ticket) in slots where read.deadline <= now {
             guard let ticket, memory.cancel(ticket) else { continue }
             read.body(.failure(.noMemoryForReads))
-            endTurn(of: read)
+            releaseSlot(of: read)
         }
     }
 
@@ -132,20 +132,20 @@ final class ReadQueue: Sendable {
                 let maxBytes = min(read.maxBytes, max(affordableBytes, read.size.firstBytes))
                 grant.resize(to: Self.copies * max(read.size.firstBytes, min(read.size.allBytes, maxBytes)))
                 read.body(.success(Allowance(maxBytes: maxBytes, grant: grant, memory: memory)))
-                endTurn(of: read)
+                releaseSlot(of: read)
             }
         }
         guard let ticket else { return }
         state.withLock { state in
-            guard let place = state.turns.firstIndex(where: { $0.read.number == read.number }) else { return }
-            state.turns[place].ticket = ticket
+            guard let place = state.slots.firstIndex(where: { $0.read.number == read.number }) else { return }
+            state.slots[place].ticket = ticket
         }
     }
 
-    private func endTurn(of read: Read) {
+    private func releaseSlot(of read: Read) {
         let next = state.withLock { state in
-            state.turns.removeAll { $0.read.number == read.number }
-            return state.nextTurn()
+            state.slots.removeAll { $0.read.number == read.number }
+            return state.assignSlot()
         }
         if let next { begin(next) }
     }

@@ -19,7 +19,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     /// Nanoseconds on the clock that `expire` is called with.
     private let clock: @Sendable () -> UInt64
     let budget: ProduceBudget
-    package let decompression: DecompressionTurns
+    package let decompression: DecompressionSlots
     let reads: ReadQueue
     let retention: Retention
     let cleaner: LogCleaner
@@ -74,7 +74,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
         retention = Retention(topics: topics, statuses: statuses, inbox: inbox, blocking: blocking)
         intervalFlush = IntervalFlush(topics: topics, blocking: blocking)
         budget = ProduceBudget(memory: inbox.memory, clock: clock)
-        decompression = DecompressionTurns(memory: inbox.memory)
+        decompression = DecompressionSlots(memory: inbox.memory)
         reads = ReadQueue(memory: inbox.memory, blocking: blocking, clock: clock)
         producerIDs = ProducerIDs(inbox: inbox)
         transactionGate = TransactionGate(coordinators: coordinators, inbox: inbox)
@@ -139,9 +139,9 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
         let (reads, inbox) = (reads, inbox)
         // A function, so that only a read that waits allocates a closure.
         @Sendable func read() {
-            reads.submit(local.sizeOfRead(from: offset, isolation: isolation), maxBytes: bytes) { turn in
+            reads.submit(local.sizeOfRead(from: offset, isolation: isolation), maxBytes: bytes) { admission in
                 do throws(RequestError) {
-                    let allowance = try turn.get()
+                    let allowance = try admission.get()
                     var batches = try local.read(from: offset, maxBytes: allowance.maxBytes, isolation: isolation) {
                         damage in
                         inbox.post(.run { $0.noteDamage(of: local.group, "\(damage)") }, lane: .control)

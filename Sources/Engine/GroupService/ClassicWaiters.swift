@@ -7,7 +7,7 @@ import ConsumerGroups
 struct ClassicWaiter: Sendable {
     /// Looks for the answer in the applied state; nil: not yet. The returned closure sends the answer and must run
     /// outside all locks.
-    let look: @Sendable (GroupCoordinator) -> (@Sendable () -> Void)?
+    let findAnswer: @Sendable (GroupCoordinator) -> (@Sendable () -> Void)?
     /// Fails the request when this node can't answer it.
     let fail: @Sendable (RequestError) -> Void
 }
@@ -34,7 +34,7 @@ struct ClassicWaiters: Sendable {
         for name in group.map({ [$0] }) ?? groups.keys.sorted() {
             guard let members = groups[name] else { continue }
             for (id, waiter) in members.sorted(by: { $0.key < $1.key }) {
-                guard let answer = waiter.look(state) else { continue }
+                guard let answer = waiter.findAnswer(state) else { continue }
                 answers.append(answer)
                 groups[name]?[id] = nil
             }

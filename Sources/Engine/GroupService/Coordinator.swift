@@ -193,7 +193,7 @@ public final class Coordinator: Sendable {
     /// Answers a member of a classic group now, or after the command that answers it.
     func wait(_ waiter: ClassicWaiter, for name: GroupMemberName) throws(StorageError) {
         let (answer, replaced) = try locked { state -> ((@Sendable () -> Void)?, ClassicWaiter?) in
-            if let answer = waiter.look(state.groups) { return (answer, nil) }
+            if let answer = waiter.findAnswer(state.groups) { return (answer, nil) }
             return (nil, state.waiters.insert(waiter, for: name))
         }
         answer?()

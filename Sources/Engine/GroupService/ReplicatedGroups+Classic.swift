@@ -99,12 +99,12 @@ extension ReplicatedGroups: ClassicGroupService {
     /// Proposes a command of a member, and waits until there is an answer to it.
     private func carryOut<Value: Hashable & Sendable>(
         _ command: GroupCommand, of name: GroupMemberName, at coordinator: Coordinator,
-        _ look: @escaping @Sendable (GroupCoordinator) throws(GroupError) -> ClassicAnswer<Value>,
+        _ findAnswer: @escaping @Sendable (GroupCoordinator) throws(GroupError) -> ClassicAnswer<Value>,
         completion: @escaping @Sendable (Result<Value, RequestError>) -> Void
     ) {
         let waiter = ClassicWaiter { groups in
             do throws(GroupError) {
-                guard case .ready(let value) = try look(groups) else { return nil }
+                guard case .ready(let value) = try findAnswer(groups) else { return nil }
                 return { completion(.success(value)) }
             } catch {
                 let refusal = RequestError(error)

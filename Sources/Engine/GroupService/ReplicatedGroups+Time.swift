@@ -102,8 +102,8 @@ extension ReplicatedGroups {
     private func measureLags() {
         let now = clock()
         let isDue = lagging.withLock { lagging in
-            guard now >= lagging.nextLook else { return false }
-            lagging.nextLook = now + Self.lagInterval
+            guard now >= lagging.nextCheck else { return false }
+            lagging.nextCheck = now + Self.lagInterval
             return true
         }
         guard isDue else { return }

@@ -22,7 +22,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
     let early = Mutex(EarlyRequests())
     /// One ``poll()`` at a time.
     let isPolling = Atomic<Bool>(false)
-    let lagging = Mutex<(groups: [GroupLag], nextLook: UInt64)>(([], 0))
+    let lagging = Mutex<(groups: [GroupLag], nextCheck: UInt64)>(([], 0))
     /// Since when each coordinator on this node knows no leader; ``poll()`` keeps it.
     let leaderless: Mutex<[GroupID: UInt64]> = Mutex([:])
     let clock: @Sendable () -> UInt64
@@ -238,7 +238,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
     }
 
     /// Reads the state of any replica, once it covers everything that was acknowledged before.
-    func look<Value: Sendable>(
+    func readState<Value: Sendable>(
         at group: String, _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
         _ body: @escaping @Sendable (GroupCoordinator) -> Result<Value, GroupError>
     ) {
@@ -249,11 +249,11 @@ public final class ReplicatedGroups: ConsumerGroupService {
             guard let coordinator = coordinator(id) else {
                 return completion(.failure(.notLeader(leader: directory.leader(of: id))))
             }
-            look(at: coordinator, completion, body)
+            readState(at: coordinator, completion, body)
         }
     }
 
-    private func look<Value: Sendable>(
+    private func readState<Value: Sendable>(
         at coordinator: Coordinator, _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
         _ body: @escaping @Sendable (GroupCoordinator) -> Result<Value, GroupError>
     ) {
@@ -360,7 +360,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
     public func offsets(
         of group: String, completion: @escaping @Sendable (Result<[CommittedOffset], RequestError>) -> Void
     ) {
-        look(at: group, completion) { [self] in .success(currentOffsets(of: group, in: $0)) }
+        readState(at: group, completion) { [self] in .success(currentOffsets(of: group, in: $0)) }
     }
 
     func currentOffsets(of group: String, in groups: GroupCoordinator) -> [CommittedOffset] {
@@ -375,7 +375,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
     public func describe(
         _ group: String, completion: @escaping @Sendable (Result<GroupDescription, RequestError>) -> Void
     ) {
-        look(at: group, completion) { [directory] groups in
+        readState(at: group, completion) { [directory] groups in
             guard let found = groups.group(group) else { return .failure(.groupNotFound(group)) }
             return .success(found.resolvingAssignments(by: directory.layout(of:)))
         }
@@ -412,7 +412,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
         }
         let collected = ListingInProgress(of: local.count, coordinatorCount: count, completion)
         for coordinator in local {
-            look(at: coordinator, { collected.add($0, from: coordinator.number) }) { [directory] groups in
+            readState(at: coordinator, { collected.add($0, from: coordinator.number) }) { [directory] groups in
                 .success(groups.allGroups.map { $0.resolvingAssignments(by: directory.layout(of:)) })
             }
         }

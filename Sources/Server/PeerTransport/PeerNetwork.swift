@@ -29,9 +29,9 @@ package final class PeerNetwork: PeerTransport {
     /// `fewestSilentChecks` applies if it is larger.
     static let silentChecksMax = 80
     /// The interval of the last checks of a silent connection, after a new handshake with its peer.
-    static let graceLook = Duration.milliseconds(10)
+    static let graceCheckInterval = Duration.milliseconds(10)
     /// The number of those checks. A connection on which TCP is retransmitting gets none.
-    static let graceLooks = 20
+    static let graceChecks = 20
     /// The connect time-out is short, so that peers reconnect quickly after a network partition heals.
     package static let liveness = SocketLiveness(connectTimeout: .milliseconds(500), unacknowledgedMax: .seconds(10))
 
@@ -86,11 +86,11 @@ package final class PeerNetwork: PeerTransport {
 
     package func send(_ messages: PeerBatch, lane: PeerLane, to peer: NodeID) {
         connections.withLock { $0[peer] }?.channel.push(messages, lane: lane)
-        if sends.wrappingAdd(1, ordering: .relaxed).newValue.isMultiple(of: Self.sendsPerLook) { reportDrops() }
+        if sends.wrappingAdd(1, ordering: .relaxed).newValue.isMultiple(of: Self.sendsPerCheck) { reportDrops() }
     }
 
     /// The number of sends between checks for dropped batches. Checking on every send would cost a lock each time.
-    private static let sendsPerLook: UInt64 = 64
+    private static let sendsPerCheck: UInt64 = 64
 
     private func reportDrops() {
         let now = dropped
@@ -316,8 +316,8 @@ package final class PeerNetwork: PeerTransport {
         if await current.channel.isStuck() { return true }
         let arrivals = directory.arrivals.counter(of: id)
         let heard = arrivals.value
-        for _ in 0..<Self.graceLooks {
-            try await Task.sleep(for: Self.graceLook)
+        for _ in 0..<Self.graceChecks {
+            try await Task.sleep(for: Self.graceCheckInterval)
             if arrivals.value != heard { return false }
         }
         return true

@@ -43,7 +43,7 @@ package struct RemovedPeers: Service {
             guard let topic = topics.record(id: id), !topic.isEverywhere else { continue }
             for partition in topic.partitions { needed.formUnion(partition.replicas + partition.leaving) }
         }
-        let closed = connections.look(unneeded: Set(removed.map(\.id)).subtracting(needed))
+        let closed = connections.check(unneeded: Set(removed.map(\.id)).subtracting(needed))
         for member in removed where closed.contains(member.id) {
             logger.notice("ended the connections of a removed member", metadata: ["peer": "\(member.name)"])
         }

@@ -57,10 +57,10 @@ import Testing
         let connections = OpenPeerConnections()
         let closed = Mutex<[String]>([])
         for member in [a, gone] { _ = connections.add(member.id) { closed.withLock { $0.append(member.name) } } }
-        _ = connections.look(unneeded: [gone.id])
-        _ = connections.look(unneeded: [])
-        for _ in 1..<OpenPeerConnections.farewellLooks { #expect(connections.look(unneeded: [gone.id]).isEmpty) }
-        #expect(connections.look(unneeded: [gone.id]) == [gone.id])
+        _ = connections.check(unneeded: [gone.id])
+        _ = connections.check(unneeded: [])
+        for _ in 1..<OpenPeerConnections.farewellChecks { #expect(connections.check(unneeded: [gone.id]).isEmpty) }
+        #expect(connections.check(unneeded: [gone.id]) == [gone.id])
         let names = closed.withLock { $0 }
         #expect(names == ["gone"])
     }

@@ -8,7 +8,7 @@ struct RoundPlanner {
     typealias Visit = (Range<UInt64>, (_ newest: Int64, _ end: UInt64) -> Bool) -> Void
 
     /// A partition at one check.
-    struct Look {
+    struct Input {
         let manifest: BaseManifest
         /// The committed offsets that are not cleaned.
         let dirty: Range<UInt64>
@@ -44,74 +44,74 @@ struct RoundPlanner {
     /// Returns the next round if one is due. The replica must have finished all earlier ones.
     /// - Parameter bytes: the log's size from the first dirty offset to a later one.
     mutating func plan(
-        _ look: Look, _ settings: TopicSettings, bytes: (UInt64) -> UInt64, visit: Visit
+        _ input: Input, _ settings: TopicSettings, bytes: (UInt64) -> UInt64, visit: Visit
     ) -> CleaningRound? {
-        let (finished, first) = (look.manifest.finished, look.dirty.lowerBound)
-        let settled = min(exchange(&lastEnd, with: look.dirty.upperBound), look.dirty.upperBound)
+        let (finished, first) = (input.manifest.finished, input.dirty.lowerBound)
+        let settled = min(exchange(&lastEnd, with: input.dirty.upperBound), input.dirty.upperBound)
         let end = ripeEnd(
-            of: first..<max(first, settled), look, lag: settings[.minCompactionLagMilliseconds] ?? 0, visit)
+            of: first..<max(first, settled), input, lag: settings[.minCompactionLagMilliseconds] ?? 0, visit)
         let retention = settings[.deleteRetentionMilliseconds] ?? TopicSettings.deleteRetentionMillisecondsDefault
         // Kafka never removes a partition's last record. Faust waits for it, and kafka-go loops without it.
-        let mayGo = look.dirty.upperBound - min(look.dirty.upperBound, 1)
-        let tombstonesEnd = max(min(Self.tombstonesEnd(look, retention: retention), mayGo), finished.tombstonesEnd)
+        let mayGo = input.dirty.upperBound - min(input.dirty.upperBound, 1)
+        let tombstonesEnd = max(min(Self.tombstonesEnd(input, retention: retention), mayGo), finished.tombstonesEnd)
         let dirtyBytes = end > first ? bytes(end) : 0
         let isCleaningDue =
-            end > first && (isWorthwhile(dirtyBytes, end: end, look, settings) || isOverdue(look, settings, visit))
-        guard isCleaningDue || tombstonesEnd > max(look.manifest.firstTombstone, finished.tombstonesEnd) else {
+            end > first && (isWorthwhile(dirtyBytes, end: end, input, settings) || isOverdue(input, settings, visit))
+        guard isCleaningDue || tombstonesEnd > max(input.manifest.firstTombstone, finished.tombstonesEnd) else {
             return nil
         }
         if isCleaningDue { lastRoundBytes = dirtyBytes }
         // A round for tombstones alone reads only the files that have some.
         let goal = CleaningRound.Goal(end: isCleaningDue ? end : finished.end, tombstonesEnd: tombstonesEnd)
-        let lateTime = Self.time(look.time, plus: max(retention, Self.roundMillisecondsMin))
-        return CleaningRound(goal, time: look.time, lateTime: min(lateTime, .max - 1))
+        let lateTime = Self.time(input.time, plus: max(retention, Self.roundMillisecondsMin))
+        return CleaningRound(goal, time: input.time, lateTime: min(lateTime, .max - 1))
     }
 
     /// A replica may serve a deleted value for `retention` after a round was proposed, and a consumer then has that
     /// long again to reach the tombstone. The leader's own delay counts even if it is longer.
-    private static func tombstonesEnd(_ look: Look, retention: UInt64) -> UInt64 {
-        look.manifest.marks.last { mark in
-            time(max(time(mark.roundTime, plus: retention), mark.finishTime), plus: retention) <= look.time
+    private static func tombstonesEnd(_ input: Input, retention: UInt64) -> UInt64 {
+        input.manifest.marks.last { mark in
+            time(max(time(mark.roundTime, plus: retention), mark.finishTime), plus: retention) <= input.time
         }?.end ?? 0
     }
 
-    private func isWorthwhile(_ bytes: UInt64, end: UInt64, _ look: Look, _ settings: TopicSettings) -> Bool {
+    private func isWorthwhile(_ bytes: UInt64, end: UInt64, _ input: Input, _ settings: TopicSettings) -> Bool {
         // A round to the very end also frees the segments that earlier rounds had to leave, here and on the followers.
-        let freed = bytes + (end == look.dirty.upperBound ? max(look.leftoverBytes, lastRoundBytes) : 0)
+        let freed = bytes + (end == input.dirty.upperBound ? max(input.leftoverBytes, lastRoundBytes) : 0)
         if freed < Self.smallRoundBytes {
             guard
-                look.time &- look.manifest.round.time >= Self.smallRoundMilliseconds
-                    || look.time < look.manifest.round.time
+                input.time &- input.manifest.round.time >= Self.smallRoundMilliseconds
+                    || input.time < input.manifest.round.time
             else { return false }
-        } else if look.isDiskTight, bytes >= Self.smallRoundBytes {
+        } else if input.isDiskTight, bytes >= Self.smallRoundBytes {
             return true
         }
         let ratio = settings[.minCleanableDirtyRatio].map(Double.init(bitPattern:)) ?? 0.5
-        return Double(freed) >= ratio * Double(freed + look.manifest.byteCount)
+        return Double(freed) >= ratio * Double(freed + input.manifest.byteCount)
     }
 
-    private mutating func isOverdue(_ look: Look, _ settings: TopicSettings, _ visit: Visit) -> Bool {
+    private mutating func isOverdue(_ input: Input, _ settings: TopicSettings, _ visit: Visit) -> Bool {
         guard let lag = settings[.maxCompactionLagMilliseconds], lag < TopicSettings.unlimited else { return false }
-        var time = oldest?.time ?? look.time
-        if oldest?.offset != look.dirty.lowerBound {
-            time = look.time
-            visit(look.dirty) { newest, _ in
+        var time = oldest?.time ?? input.time
+        if oldest?.offset != input.dirty.lowerBound {
+            time = input.time
+            visit(input.dirty) { newest, _ in
                 if newest >= 0 { time = min(newest, time) }
                 return false
             }
-            oldest = (look.dirty.lowerBound, time)
+            oldest = (input.dirty.lowerBound, time)
         }
-        return Self.time(time, plus: lag) <= look.time
+        return Self.time(time, plus: lag) <= input.time
     }
 
     /// The end of the batches at the start of a range that are all older than `lag`.
-    private mutating func ripeEnd(of offsets: Range<UInt64>, _ look: Look, lag: UInt64, _ visit: Visit) -> UInt64 {
+    private mutating func ripeEnd(of offsets: Range<UInt64>, _ input: Input, lag: UInt64, _ visit: Visit) -> UInt64 {
         guard lag > 0 else { return offsets.upperBound }
         var ripe = lag > ripeLag ? offsets.lowerBound : max(ripeEnd, offsets.lowerBound)
-        let seen = seen.flatMap { $0.end > ripe ? $0 : nil } ?? (end: look.dirty.upperBound, time: look.time)
+        let seen = seen.flatMap { $0.end > ripe ? $0 : nil } ?? (end: input.dirty.upperBound, time: input.time)
         visit(min(ripe, offsets.upperBound)..<offsets.upperBound) { newest, end in
-            let hasTime = SegmentAges.counts(newest, arrival: look.time)
-            guard hasTime || end <= seen.end, Self.time(hasTime ? newest : seen.time, plus: lag) <= look.time else {
+            let hasTime = SegmentAges.counts(newest, arrival: input.time)
+            guard hasTime || end <= seen.end, Self.time(hasTime ? newest : seen.time, plus: lag) <= input.time else {
                 return false
             }
             ripe = end

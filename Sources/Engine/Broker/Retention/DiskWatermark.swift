@@ -21,9 +21,9 @@ public final class DiskWatermark: Sendable {
     private let fileSystem: any FileSystem
     private let directory: String
     private let blocking: any BlockingExecutor
-    private let nextLook = Atomic<UInt64>(0)
+    private let nextCheck = Atomic<UInt64>(0)
     /// Allows one check at a time, so that a hung disk blocks only one thread.
-    private let isLooking = Atomic<Bool>(false)
+    private let isChecking = Atomic<Bool>(false)
     private let isLow = Atomic<Bool>(false)
     private let isNearlyLow = Atomic<Bool>(false)
     private let lastSpace = Mutex<DiskSpace?>(nil)
@@ -66,11 +66,13 @@ public final class DiskWatermark: Sendable {
     /// Starts a check if one is due. Returns at once.
     /// - Parameter now: monotonic nanoseconds.
     public func poll(now: UInt64) {
-        guard now >= nextLook.load(ordering: .relaxed), !isLooking.exchange(true, ordering: .acquiring) else { return }
+        guard now >= nextCheck.load(ordering: .relaxed), !isChecking.exchange(true, ordering: .acquiring) else {
+            return
+        }
         let pause = isNearlyLow.load(ordering: .relaxed) ? Self.intervalWhileLow : Self.interval
-        nextLook.store(now + pause, ordering: .relaxed)
+        nextCheck.store(now + pause, ordering: .relaxed)
         blocking.run { [self] in
-            defer { isLooking.store(false, ordering: .releasing) }
+            defer { isChecking.store(false, ordering: .releasing) }
             let unwritten = UInt64(unwrittenBytes())
             // The next write reports a failing disk.
             let found = try? fileSystem.space(at: directory)

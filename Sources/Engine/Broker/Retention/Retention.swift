@@ -25,12 +25,12 @@ public final class Retention: Sendable {
         var active: (firstOffset: UInt64, time: Int64)?
     }
     private struct State {
-        var nextLook: UInt64 = 0
+        var nextCheck: UInt64 = 0
         var times: [GroupID: KnownTimes] = [:]
     }
     private let state = Mutex(State())
     /// Allows one check at a time.
-    private let isLooking = Atomic<Bool>(false)
+    private let isChecking = Atomic<Bool>(false)
     private let topics: TopicTable
     private let statuses: StatusTable
     private let inbox: HostInbox
@@ -50,19 +50,19 @@ public final class Retention: Sendable {
     ///   - time: milliseconds since 1970.
     public func poll(now: UInt64, time: Int64) {
         let isDue = state.withLock { state in
-            guard now >= state.nextLook else { return false }
-            state.nextLook = now + Self.interval
+            guard now >= state.nextCheck else { return false }
+            state.nextCheck = now + Self.interval
             return true
         }
-        guard isDue, !isLooking.exchange(true, ordering: .acquiringAndReleasing) else { return }
+        guard isDue, !isChecking.exchange(true, ordering: .acquiringAndReleasing) else { return }
         let isTaken = blocking.offer { [self] in
-            look(now: now, time: time)
-            isLooking.store(false, ordering: .releasing)
+            checkPartitions(now: now, time: time)
+            isChecking.store(false, ordering: .releasing)
         }
-        if !isTaken { isLooking.store(false, ordering: .releasing) }
+        if !isTaken { isChecking.store(false, ordering: .releasing) }
     }
 
-    private func look(now: UInt64, time: Int64) {
+    private func checkPartitions(now: UInt64, time: Int64) {
         let known = state.withLock { $0.times }
         var held: [GroupID: KnownTimes] = [:]
         for partition in topics.partitions {
@@ -87,7 +87,7 @@ public final class Retention: Sendable {
         }
         state.withLock { state in
             state.times = held
-            if held.values.contains(where: \.ages.isUnfinished) { state.nextLook = now }
+            if held.values.contains(where: \.ages.isUnfinished) { state.nextCheck = now }
         }
     }
 
@@ -146,10 +146,10 @@ public final class Retention: Sendable {
         else { return planner.skip(end: partition.highWatermark) }
         let first = min(max(partition.baseEnd, partition.logStartOffset), partition.highWatermark)
         let end = max(first, cleanable)
-        let look = RoundPlanner.Look(
+        let input = RoundPlanner.Input(
             manifest: base.view.manifest, dirty: first..<end, leftoverBytes: partition.log.bytes(in: 0..<first),
             isDiskTight: inbox.diskBudget.isTight, time: time)
-        let round = planner.plan(look, settings, bytes: partition.dirtyBytes) { offsets, body in
+        let round = planner.plan(input, settings, bytes: partition.dirtyBytes) { offsets, body in
             partition.visitTimes(in: offsets, bytesMax: Self.lagBytesPerCheck) { newest, _, end in body(newest, end) }
         }
         guard let round else { return }

@@ -15,7 +15,7 @@ final class TransactionWatch: Sendable {
         let firstOffset: UInt64
     }
     private struct State {
-        var nextLook: UInt64 = 0
+        var nextCheck: UInt64 = 0
         /// When each open transaction of the led partitions was first seen.
         var seen: [Key: UInt64] = [:]
         var oldestAge: UInt64 = 0
@@ -39,8 +39,8 @@ final class TransactionWatch: Sendable {
     ///   - time: milliseconds since 1970.
     func poll(now: UInt64, time: Int64) {
         let before: [Key: UInt64]? = state.withLock { state in
-            guard now >= state.nextLook else { return nil }
-            state.nextLook = now + Self.interval
+            guard now >= state.nextCheck else { return nil }
+            state.nextCheck = now + Self.interval
             return state.seen
         }
         guard let before else { return }

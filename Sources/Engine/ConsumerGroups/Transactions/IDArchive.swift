@@ -9,10 +9,10 @@ package struct IDArchive: Sendable {
     package static let firstAgeKey: [UInt8] = [UInt8(ascii: "f")]
     /// The ids that one entry of the log deletes.
     package static let sweptIDsMax: Int = 4096
-    static let floorKey: [UInt8] = [UInt8(ascii: "d")]
+    static let voidBeforeKey: [UInt8] = [UInt8(ascii: "d")]
 
     /// Ids that were last used before this time are void.
-    private var floor: UInt64 = 0
+    private var voidBefore: UInt64 = 0
     /// No archived id was last used before this time; nil if there is none.
     private var oldestUse: UInt64?
 
@@ -32,13 +32,13 @@ package struct IDArchive: Sendable {
 
     /// Takes the floor's record, or the first record in the order of last use. Returns false if it can't be read.
     mutating func load(key: [UInt8], value: [UInt8]) -> Bool {
-        guard key == Self.floorKey else {
+        guard key == Self.voidBeforeKey else {
             oldestUse = Self.lastUse(in: key)
             return key.count > 9
         }
         var reader = ByteReader(value[...])
         guard let stored = reader.read(UInt64.self), reader.isAtEnd else { return false }
-        floor = stored
+        voidBefore = stored
         return true
     }
 
@@ -47,7 +47,7 @@ package struct IDArchive: Sendable {
 
     /// Whether an archived id still counts.
     package func holds(_ id: TransactionalID, at time: UInt64) -> Bool {
-        id.usedAt >= floor && !Self.isExpired(id.usedAt, at: time)
+        id.usedAt >= voidBefore && !Self.isExpired(id.usedAt, at: time)
     }
 
     mutating func add(_ id: TransactionalID) -> [GroupChange] {
@@ -77,9 +77,9 @@ package struct IDArchive: Sendable {
     /// Makes all ids void that were used up to this time. There may be too many to delete at once.
     mutating func forget(through time: UInt64) -> [GroupChange] {
         guard oldestUse != nil else { return [] }
-        floor = time.after(1)
+        voidBefore = time.after(1)
         var writer = ByteWriter()
-        writer.write(floor)
-        return [GroupChange(key: Self.floorKey, value: writer.bytes)]
+        writer.write(voidBefore)
+        return [GroupChange(key: Self.voidBeforeKey, value: writer.bytes)]
     }
 }

@@ -36,7 +36,7 @@ package struct TransactionCoordinator: Sendable {
     }
 
     private static func isOfArchive(_ key: [UInt8]) -> Bool {
-        key == IDArchive.floorKey || key.starts(with: IDArchive.firstAgeKey)
+        key == IDArchive.voidBeforeKey || key.starts(with: IDArchive.firstAgeKey)
     }
 
     /// Adds a stored record. Of ``IDArchive/keys`` it takes only the first one in the order of last use.
@@ -175,13 +175,13 @@ package struct TransactionCoordinator: Sendable {
             )
         }
         guard spareID >= 0 else { return .refused(.concurrent, "the transactional id has just expired; try again") }
-        makeRoom(archiving: settings?.archivesIDs == true)
+        evictIDs(archiving: settings?.archivesIDs == true)
         store(TransactionalID(caller, producerID: spareID, timeoutMs: timeoutMs, time: time))
         return .number(0)
     }
 
     /// Evicts the ids that were unused for longest. There are some, because far fewer transactions may be unfinished.
-    private mutating func makeRoom(archiving: Bool) {
+    private mutating func evictIDs(archiving: Bool) {
         guard ids.count >= TransactionLimits.idsMax else { return }
         let oldest = ids.lazy.filter { !$0.value.isUnfinished }
             .map { (usedAt: $0.value.usedAt, producerID: $0.value.producer.producerID, name: $0.key) }
@@ -302,7 +302,7 @@ package struct TransactionCoordinator: Sendable {
         assert(self[id.producer.id] == nil, "an id is in memory or in the archive")
         changes += archive.remove(id)
         guard archive.holds(id, at: time) else { return }
-        makeRoom(archiving: true)
+        evictIDs(archiving: true)
         store(id)
     }
 

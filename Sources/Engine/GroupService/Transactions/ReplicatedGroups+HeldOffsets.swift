@@ -73,7 +73,7 @@ extension ReplicatedGroups {
     package func stableOffsets(
         of group: String, completion: @escaping @Sendable (Result<StableOffsets, RequestError>) -> Void
     ) {
-        look(at: group, completion) { [self] groups in
+        readState(at: group, completion) { [self] groups in
             let unstable = groups.heldOffsets(of: group).map {
                 NamedPartition(topic: $0.topicName, partition: $0.partition.partition)
             }

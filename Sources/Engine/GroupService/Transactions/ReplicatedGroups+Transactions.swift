@@ -78,13 +78,13 @@ extension ReplicatedGroups: TransactionService {
         _ found: @escaping @Sendable ([Result<TopicPartition, RequestError>]) -> Void
     ) {
         guard let participants else { return completion(.failure(Self.withoutParticipants)) }
-        let look: @Sendable () -> [Result<TopicPartition, RequestError>] = {
+        let resolveAll: @Sendable () -> [Result<TopicPartition, RequestError>] = {
             partitions.map { partition in Result { () throws(RequestError) in try participants.participant(partition) }
             }
         }
-        let known = look()
+        let known = resolveAll()
         if known.allSatisfy({ (try? $0.get()) != nil }) { return found(known) }
-        directory.catchUp { $0.proceed(orFail: completion) { found(look()) } }
+        directory.catchUp { $0.proceed(orFail: completion) { found(resolveAll()) } }
     }
 
     package func add(

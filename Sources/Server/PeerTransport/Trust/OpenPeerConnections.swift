@@ -8,12 +8,12 @@ import Synchronization
 package final class OpenPeerConnections: Sendable {
     /// A removed member's connections are closed once this many checks in a row find that no group needs it. A member
     /// that behaves correctly has stopped by then.
-    static let farewellLooks = 3
+    static let farewellChecks = 3
 
     private struct Entry {
         var peer: NodeID
         var close: @Sendable () -> Void
-        var looks = 0
+        var checks = 0
     }
 
     private let entries = Mutex<[UInt64: Entry]>([:])
@@ -32,13 +32,13 @@ package final class OpenPeerConnections: Sendable {
 
     /// Counts one look, and closes the connections whose time is over.
     /// - Returns: the peers that have lost connections.
-    package func look(unneeded: Set<NodeID>) -> Set<NodeID> {
+    package func check(unneeded: Set<NodeID>) -> Set<NodeID> {
         let due = entries.withLock { entries -> [Entry] in
             var due: [Entry] = []
             for (number, var entry) in entries {
-                entry.looks = unneeded.contains(entry.peer) ? entry.looks + 1 : 0
-                entries[number] = entry.looks < Self.farewellLooks ? entry : nil
-                if entry.looks >= Self.farewellLooks { due.append(entry) }
+                entry.checks = unneeded.contains(entry.peer) ? entry.checks + 1 : 0
+                entries[number] = entry.checks < Self.farewellChecks ? entry : nil
+                if entry.checks >= Self.farewellChecks { due.append(entry) }
             }
             return due
         }

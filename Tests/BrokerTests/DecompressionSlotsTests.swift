@@ -6,18 +6,18 @@ import Testing
 
 @testable import Broker
 
-@Suite(.shared) struct DecompressionTurnsTests {
+@Suite(.shared) struct DecompressionSlotsTests {
     private final class Bodies: Sendable {
         let running = Atomic(0)
         let ended = Atomic(0)
     }
 
     @Test(arguments: [100, 100_000]) func batchesTakeTurns(bytes: Int) async {
-        let (turns, bodies) = (DecompressionTurns(memory: MemoryBudget(totalBytes: 128 << 20)), Bodies())
+        let (slots, bodies) = (DecompressionSlots(memory: MemoryBudget(totalBytes: 128 << 20)), Bodies())
         await withDiscardingTaskGroup { tasks in
             for _ in 0..<200 {
                 tasks.addTask {
-                    await turns.run(batchBytes: bytes) {
+                    await slots.run(batchBytes: bytes) {
                         #expect(bodies.running.add(1, ordering: .relaxed).newValue == 1)
                         bodies.running.subtract(1, ordering: .relaxed)
                         bodies.ended.add(1, ordering: .relaxed)

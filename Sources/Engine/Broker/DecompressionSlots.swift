@@ -7,7 +7,7 @@ import Synchronization
 
 /// Lets a node decompress as many large batches at a time as fit the ceiling of writes at their largest decompressed
 /// size, and at least one. The others wait. Any task may use it.
-package final class DecompressionTurns: Sendable {
+package final class DecompressionSlots: Sendable {
     private final class Queue: Sendable {
         private struct State {
             var freeCount: Int
@@ -48,7 +48,7 @@ package final class DecompressionTurns: Sendable {
     }
 
     /// From this many turns on, only the number of threads bounds the small batches.
-    private static let smallTurnsMax: Int = 8
+    private static let smallSlotsMax: Int = 8
 
     private let large: Queue
     /// Nil if small batches need no turn.
@@ -57,7 +57,7 @@ package final class DecompressionTurns: Sendable {
     init(memory: MemoryBudget) {
         let count = max(memory.ceilingBytes(of: .writes) / RecordLimits.decompressedBytesMax, 1)
         large = Queue(count: count)
-        small = count < Self.smallTurnsMax ? Queue(count: count) : nil
+        small = count < Self.smallSlotsMax ? Queue(count: count) : nil
     }
 
     /// Runs `body` in its turn.
