@@ -24,7 +24,7 @@ package struct EtcdNode: EtcdNodeSource {
         let group = services.statuses.status(of: .keyValue)
         let keys = services.keyValue.statistics.state
         (state.term, state.leader) = (group?.term ?? 0, group?.leader?.rawValue ?? 0)
-        (state.revision, state.floor) = (keys?.revision ?? 0, keys?.floor ?? 0)
+        (state.revision, state.oldestRevision) = (keys?.revision ?? 0, keys?.floor ?? 0)
         if keys?.hasHistory == true {
             state.history = .on
         } else if !(keepsHistory ?? (services.status.status().lag != nil)) {
@@ -39,7 +39,7 @@ package struct EtcdNode: EtcdNodeSource {
         var status = EtcdNodeStatus(
             members: gate.directory.cluster?.membership.members
                 ?? gate.directory.view.members.map { ClusterMember($0) })
-        (status.commitIndex, status.problem, status.lacksRoom) = (node.commitIndex, node.problem, node.disk != .enough)
+        (status.commitIndex, status.problem, status.isDiskLow) = (node.commitIndex, node.problem, node.disk != .enough)
         status.hasKeys = ["Follower", "Candidate", "Leader"].contains(node.state)
         status.hasLostKeys = node.outages.contains { $0.group == .keyValue }
         status.hasCaughtUp = node.lag == nil
@@ -51,7 +51,7 @@ package struct EtcdNode: EtcdNodeSource {
         return status
     }
 
-    package func membersLackingRoom(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {
+    package func membersWithLowDisk(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {
         guard let cluster = gate.current?.administration else { return completion(.failure(gate.notYet)) }
         cluster.overview { completion($0.map { $0.lackingRoom.map(\.rawValue).sorted() }) }
     }

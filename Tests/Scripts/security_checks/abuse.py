@@ -18,7 +18,7 @@ from .load import Load
 
 GROWTH_MIB_MAX = 256
 HALF_OPEN = 10_000
-STALLED = 1200  # More than ConnectionLimits.speakingStrangersMax.
+STALLED = 1200  # More than ConnectionLimits.speakingUnauthenticatedMax.
 PLAIN = Caller(is_plain=True)
 
 

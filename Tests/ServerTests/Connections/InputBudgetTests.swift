@@ -35,13 +35,13 @@ import Testing
                 if verdict == .read { held[id] += chunk } else { sleepers.ids.withLock { _ = $0.insert(id) } }
             }
             budget.hold(held[id], for: UInt64(id))
-            peak = max(peak, budget.turnsBytes)
+            peak = max(peak, budget.reservedBytes)
         }
         #expect(peak <= budget.bytesMax / 2 + sizes.count * chunk + sizeMax)
-        #expect(budget.turnsBytes == 0 && budget.waitingCount == 0)
+        #expect(budget.reservedBytes == 0 && budget.waitingCount == 0)
     }
 
-    @Test func aLongWaitForAnAnswerPassesTheTurnOn() {
+    @Test func aLongWaitForAnAnswerReleasesTheQuota() {
         let budget = InputBudget(memory: MemoryBudget(totalBytes: 800_000))
         var (first, second) = (InputShare(in: budget), InputShare(in: budget))
         first.hold(60_000, awaitsAnswer: false)

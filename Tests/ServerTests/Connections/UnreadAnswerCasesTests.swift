@@ -234,7 +234,7 @@ private final class ProblemRouter: ChannelInboundHandler {
         expectAllMemoryBack()
     }
 
-    @Test func thePipelineWithTheTurnDoesNotWaitForTheAnswersOfTheOthers() throws {
+    @Test func thePipelineWithTheSlotDoesNotWaitForTheAnswersOfTheOthers() throws {
         let writers = try (0..<5).map { _ in try connect(count: 0) }
         for writer in writers {
             for number in 0..<200 {
@@ -246,7 +246,7 @@ private final class ProblemRouter: ChannelInboundHandler {
         expectAllMemoryBack()
     }
 
-    @Test func aClientThatNeitherSendsNorReadsLosesItsTurn() throws {
+    @Test func aClientThatNeitherSendsNorReadsLosesItsSlot() throws {
         let idle = try connect(count: 240)
         run(milliseconds: 1000)
         let writer = try connect(count: 240)

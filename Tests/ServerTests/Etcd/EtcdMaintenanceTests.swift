@@ -97,7 +97,7 @@ import Testing
         #expect(try probe("/readyz/linearizable_read").hasPrefix("503 [-]"))
         #expect(try probe("/readyz/serializable_read") == "200 ok\n")
         #expect(try probe("/readyz", "exclude=other&exclude=linearizable_read") == "200 ok\n")
-        node.changeStatus { $0.lacksRoom = true }
+        node.changeStatus { $0.isDiskLow = true }
         #expect(try probe("/health", "serializable=true").contains("ALARM NOSPACE"))
         #expect(try probe("/health", "exclude=NOSPACE&serializable=true").hasPrefix("200"))
         node.changeStatus { ($0.hasKeys, $0.hasLostKeys) = (false, true) }

@@ -37,7 +37,7 @@ final class FakeEtcdNode: EtcdNodeSource {
         completion(.success(1))
     }
 
-    func membersLackingRoom(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {
+    func membersWithLowDisk(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {
         completion(.success([9]))
     }
 }

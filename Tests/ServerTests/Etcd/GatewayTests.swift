@@ -34,7 +34,7 @@ import Testing
             return status
         }
 
-        func membersLackingRoom(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {
+        func membersWithLowDisk(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {
             completion(.success([]))
         }
 

@@ -20,7 +20,7 @@ import Testing
             return state
         }
         func etcdStatus() -> EtcdNodeStatus { EtcdNodeStatus(members: []) }
-        func membersLackingRoom(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {}
+        func membersWithLowDisk(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {}
         func moveLeader(to name: String, completion: @escaping @Sendable (Result<Int, RequestError>) -> Void) {}
     }
 

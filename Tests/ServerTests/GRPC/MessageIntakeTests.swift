@@ -86,7 +86,7 @@ import Testing
         try wires[0].cancel(1)
         #expect(try events(wires[2]) == ["1 window"])
         try finish(wires[0], wires[1], wires[2])
-        #expect(gate.input.writeTurns.ask(for: 1 << 30) {}.hasBegun)
+        #expect(gate.input.writeSlots.ask(for: 1 << 30) {}.hasBegun)
     }
 
     @Test func aWaitEndsWithARefusal() throws {

@@ -47,13 +47,13 @@ import Testing
 
     @Test func consumersThatDoNotReadAreResetOnlyForAStreamThatWaitsForThem() throws {
         let wire = try connect()
-        var turns: [ReadTurn] = []
-        for id in [1, 3] { turns.append(try #require(open(id, on: wire).turn)) }
-        for turn in turns { turn.end() }
+        var slots: [ReadSlot] = []
+        for id in [1, 3] { slots.append(try #require(open(id, on: wire).slot)) }
+        for slot in slots { slot.end() }
         #expect(try wire.resets(in: 100) == [])
         let limits = StallLimits(isShortOfMemory: false, isRead: true, hasBlockedReader: true, hasBlockedKeyCall: false)
         let stream = try #require(wire.connection.session.streams[1])
-        #expect(limits.secondsMax(of: stream, in: wire.connection.session) == ReadTurns.blockSecondsMax)
+        #expect(limits.secondsMax(of: stream, in: wire.connection.session) == ReadSlots.blockSecondsMax)
         // The sent half of a message stays in memory.
         try wire.grant(1 << 19, to: 1)
         #expect(gate.output.usedBytes == 2 << 20)

@@ -371,7 +371,7 @@ extension FakeUsers {
         let streams = Streams(unsentBytesMax: 128 << 20)
         defer { streams.finish() }
         let sockets = try (0..<12).map { _ in try streams.open("a/", reads: true) }
-        streams.desk.store.change("a/1", at: 1, valueBytes: WatchTurn.bytesMax / 40)
+        streams.desk.store.change("a/1", at: 1, valueBytes: WatchQuota.bytesMax / 40)
         streams.desk.loop.run()
         #expect(sockets.filter { !$0.ids.isEmpty }.count == 7)
         streams.desk.store.change("a/1", at: 2)
@@ -386,7 +386,7 @@ extension FakeUsers {
         let sockets = try (0..<300).map { _ in try streams.open("a/", reads: true) }
         streams.desk.store.change("a/1", at: 1, valueBytes: valueBytes)
         streams.desk.loop.run()
-        #expect(sockets.count { !$0.ids.isEmpty } == WatchTurn.writesMax)
+        #expect(sockets.count { !$0.ids.isEmpty } == WatchQuota.writesMax)
         streams.desk.store.change("a/1", at: 2)
         streams.desk.loop.advanceTime(by: .seconds(1))
         #expect(sockets.count { $0.ids == ["1", "2"] } == sockets.count)

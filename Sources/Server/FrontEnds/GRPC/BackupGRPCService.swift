@@ -40,10 +40,10 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
         }.orStatus()
         // Releasing the last reference deletes the copy's files, so release it on the I/O queue.
         defer { reading.async { withExtendedLifetime(copy) {} } }
-        let turn = ReadTurn.current
-        defer { turn.end() }
+        let slot = ReadSlot.current
+        defer { slot.end() }
         while true {
-            let grant = try await reserveChunk(in: turn)
+            let grant = try await reserveChunk(in: slot)
             defer { withExtendedLifetime(grant) {} }
             guard let chunk = try await next(of: copy) else { break }
             try await response.write(
@@ -70,18 +70,18 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
     }
 
     /// Waits until the connection and the node have room for a chunk, and for the two copies that encoding makes.
-    private func reserveChunk(in turn: ReadTurn) async throws -> MemoryGrant {
+    private func reserveChunk(in slot: ReadSlot) async throws -> MemoryGrant {
         repeat {
-            guard await turn.begin(for: GroupBackup.chunkBytes) != nil else {
+            guard await slot.begin(for: GroupBackup.chunkBytes) != nil else {
                 throw BrokerGRPCService.shuttingDown(nil, "copy")
             }
-        } while !turn.keep(GroupBackup.chunkBytes)
+        } while !slot.keep(GroupBackup.chunkBytes)
         let bytes = 3 * GroupBackup.chunkBytes
-        if let grant = turn.memory.acquire(bytes, for: .answers) { return grant }
+        if let grant = slot.memory.acquire(bytes, for: .answers) { return grant }
         var ticket: MemoryBudget.Ticket?
-        defer { if let ticket { turn.memory.cancel(ticket) } }
+        defer { if let ticket { slot.memory.cancel(ticket) } }
         return try await PendingRequests.shared.run(.read, within: Self.beginMilliseconds) { answer in
-            ticket = turn.memory.wait(for: bytes, of: .answers) { answer(.success($0)) }
+            ticket = slot.memory.wait(for: bytes, of: .answers) { answer(.success($0)) }
         }.orStatus()
     }
 

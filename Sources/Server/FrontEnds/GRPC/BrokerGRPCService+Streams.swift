@@ -23,7 +23,7 @@ extension BrokerGRPCService {
     private func writeRecords(
         of request: Strata_V1_ConsumeRequest, to response: RPCWriter<Strata_V1_LogEntry>
     ) async throws {
-        try await pump(request) { fetched, offset, turn in
+        try await pump(request) { fetched, offset, slot in
             let run = RecordBatchView.split(fetched.bytes)
             for batch in run.batches {
                 var reader: RecordReader
@@ -35,7 +35,7 @@ extension BrokerGRPCService {
                 // The decoded entries, and then the messages, are further copies.
                 let (decompressed, stored) = (reader.decompressedBytes, fetched.bytes.count)
                 let entries = min(max(decompressed, batch.bytes.count), Self.bytesPerWrite)
-                guard turn.keep(stored + decompressed, copiedBytes: decompressed + entries) else {
+                guard slot.keep(stored + decompressed, copiedBytes: decompressed + entries) else {
                     return max(offset, UInt64(clamping: batch.baseOffset))
                 }
                 try await Self.write(&reader, from: offset, highWatermark: fetched.highWatermark, to: response)
@@ -84,9 +84,9 @@ extension BrokerGRPCService {
                     $0.logStartOffset = offsets.logStartOffset
                     $0.partitionID = offsets.partitionID
                 })
-        } deliver: { fetched, _, turn in
+        } deliver: { fetched, _, slot in
             // Encoding makes two copies. The turn has room for the batches already.
-            _ = turn.keep(fetched.bytes.count, copiedBytes: 2 * fetched.bytes.count)
+            _ = slot.keep(fetched.bytes.count, copiedBytes: 2 * fetched.bytes.count)
             // Clients that don't ask for holes take a message without batches for a fault.
             guard !fetched.bytes.isEmpty || request.reportHoles else { return fetched.nextOffset }
             try await response.write(
@@ -101,7 +101,7 @@ extension BrokerGRPCService {
     }
 
     /// Writes the batches from an offset on. Returns the offset that it has reached within its turn.
-    private typealias Delivery = (FetchedBatches, UInt64, ReadTurn) async throws -> UInt64
+    private typealias Delivery = (FetchedBatches, UInt64, ReadSlot) async throws -> UInt64
 
     /// The most decoded entries that one Consume holds before it writes them.
     private static let entriesPerWrite = 512
@@ -140,8 +140,8 @@ extension BrokerGRPCService {
         begin: (UInt64, PartitionOffsets) async throws -> Void,
         deliver: Delivery
     ) async throws {
-        let turn = ReadTurn.current
-        defer { turn.end() }
+        let slot = ReadSlot.current
+        defer { slot.end() }
         try await withRPCCancellationHandler {
             let offsets = try await currentOffsets(request, end)
             guard request.partitionID == 0 || request.partitionID == offsets.partitionID else {
@@ -152,25 +152,25 @@ extension BrokerGRPCService {
             let goal = request.end(of: offsets)
             if offset >= goal { observation.end(.ok) }
             let asked = request.maxBytes == 0 ? Self.fetchBytesDefault : request.maxBytes
-            let bytesMax = min(Int(asked), BrokerLimits.fetchBytesMax, turn.bytesMax)
+            let bytesMax = min(Int(asked), BrokerLimits.fetchBytesMax, slot.bytesMax)
             // A stream at its partition's end reserves nothing while it waits for records.
             var wanted = offset < goal ? bytesMax : 0
             while !end.isReached {
                 if !request.follow, offset >= goal { return }
-                guard let reserved = await turn.begin(for: wanted) else { break }
+                guard let reserved = await slot.begin(for: wanted) else { break }
                 // A revoked permission ends the stream even while no records arrive.
                 try Caller.ofCall.require(.read, .topic(request.topic))
                 let (from, begun, limit) = (
                     offset, ContinuousClock.now, reserved > 0 ? min(reserved, bytesMax) : bytesMax
                 )
-                guard var fetched = try await read(request, in: offsets, from: from, atMost: limit, turn, end) else {
+                guard var fetched = try await read(request, in: offsets, from: from, atMost: limit, slot, end) else {
                     wanted = bytesMax
                     continue
                 }
-                let isKept = turn.keep(fetched.bytes.count)
-                if isKept { await linger(request, behind: &fetched, atMost: limit, turn, end) }
+                let isKept = slot.keep(fetched.bytes.count)
+                if isKept { await linger(request, behind: &fetched, atMost: limit, slot, end) }
                 let hasNews = !fetched.bytes.isEmpty || fetched.nextOffset > from
-                if isKept, hasNews { offset = max(from, try await deliver(fetched, from, turn)) }
+                if isKept, hasNews { offset = max(from, try await deliver(fetched, from, slot)) }
                 let isWhole = isKept && offset >= fetched.nextOffset
                 wanted = fetched.nextOffset < fetched.highWatermark ? bytesMax : isWhole ? 0 : fetched.bytes.count
                 // What the connection has no room for is dropped, and read again in a turn of its size.
@@ -184,7 +184,7 @@ extension BrokerGRPCService {
                 }
                 // An empty answer at once: see ``Partition/waitersMax``.
                 if ContinuousClock.now - begun < .milliseconds(Int64(Self.followMilliseconds / 2)) {
-                    turn.end()
+                    slot.end()
                     try? await Task.sleep(for: Self.unwaitedPause)
                 }
             }
@@ -207,7 +207,7 @@ extension BrokerGRPCService {
     /// Reads the next batches of the partition that `offsets` belongs to. Nil if the node has no memory for them.
     private func read(
         _ request: Strata_V1_ConsumeRequest, in offsets: PartitionOffsets, from offset: UInt64, atMost bytesMax: Int,
-        _ turn: ReadTurn, _ end: StreamEnd
+        _ slot: ReadSlot, _ end: StreamEnd
     ) async throws -> FetchedBatches? {
         let wait = request.follow ? Self.followMilliseconds : 0
         do {
@@ -215,7 +215,7 @@ extension BrokerGRPCService {
                 let result = await fetch(request, from: offset, atMost: bytesMax, wait: wait, end)
                 guard case .failure(let error) = result else { return result.map { $0 } }
                 // A partition that is not ready must not hold up the other streams.
-                turn.end()
+                slot.end()
                 return error == .noMemoryForReads ? .success(nil) : .failure(error)
             }
             if let fetched, fetched.partitionID != offsets.partitionID { throw Self.replaced(request) }
@@ -250,14 +250,14 @@ extension BrokerGRPCService {
     /// Lingers at a partition's end until the records reach the client's `minBytes`, its wait time expires, or others
     /// wait for the memory. Ignores errors, because the next fetch reports them.
     private func linger(
-        _ request: Strata_V1_ConsumeRequest, behind found: inout FetchedBatches, atMost bytesMax: Int, _ turn: ReadTurn,
+        _ request: Strata_V1_ConsumeRequest, behind found: inout FetchedBatches, atMost bytesMax: Int, _ slot: ReadSlot,
         _ end: StreamEnd
     ) async {
         let wanted = min(Int(request.minBytes), bytesMax)
         guard request.follow, !found.bytes.isEmpty, found.bytes.count < wanted else { return }
         let timeout = request.maxWaitMs == 0 ? Self.followMilliseconds : request.maxWaitMs
         let deadline = ContinuousClock.now + .milliseconds(Int64(min(timeout, Self.lingerMillisecondsMax)))
-        while found.bytes.count < wanted, !end.isReached, !turn.isAwaited {
+        while found.bytes.count < wanted, !end.isReached, !slot.isAwaited {
             let begun = ContinuousClock.now
             let wait = min((deadline - begun) / .milliseconds(1), Double(Self.followMilliseconds))
             let capacity = bytesMax - found.bytes.count
@@ -270,9 +270,9 @@ extension BrokerGRPCService {
                 if ContinuousClock.now - begun < .milliseconds(wait / 2) { return }
                 continue
             }
-            guard turn.keep(found.bytes.count + more.bytes.count) else { return }
+            guard slot.keep(found.bytes.count + more.bytes.count) else { return }
             found.bytes += more.bytes
-            found.grant = MemoryGrant(found.bytes.capacity, for: .answers, in: turn.memory)
+            found.grant = MemoryGrant(found.bytes.capacity, for: .answers, in: slot.memory)
             found.nextOffset = more.nextOffset
             found.highWatermark = more.highWatermark
         }

@@ -74,7 +74,7 @@ final class GatewayRoutes {
     }
 
     /// Runs when no more input can be handled.
-    func endTurn() {
+    func finishPass() {
         guard let calls, let dispatcher else { return }
         if dispatcher.flow.isStopping { calls.drain() }
         if expectsContinue, calls.wantsBody {

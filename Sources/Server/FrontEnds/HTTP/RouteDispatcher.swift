@@ -214,7 +214,7 @@ extension RouteDispatcher: FlowOwner {
             break
         }
         if waiting.isEmpty, waiting.capacity > Self.idlePlacesMax { waiting = CircularBuffer(initialCapacity: 4) }
-        gateway?.endTurn()
+        gateway?.finishPass()
         // Hummingbird's task is woken at the end of a read.
         if exchange(&hasPassed, with: false) { context?.fireChannelReadComplete() }
     }

@@ -86,7 +86,7 @@ extension EtcdService {
         } else if let problem = status.problem {
             response.errors.append(problem)
         }
-        if status.lacksRoom { response.errors.append("memberID:\(state.memberID) alarm:NOSPACE ") }
+        if status.isDiskLow { response.errors.append("memberID:\(state.memberID) alarm:NOSPACE ") }
         return response
     }
 
@@ -111,7 +111,7 @@ extension EtcdService {
             case .failure(let error): completion(.failure(EtcdError.status(of: error)))
             }
         }
-        if let pending { node.membersLackingRoom { pending.resolve($0) } }
+        if let pending { node.membersWithLowDisk { pending.resolve($0) } }
     }
 
     /// A new etcd has revision 1, and its clients take 0 for a mistake.

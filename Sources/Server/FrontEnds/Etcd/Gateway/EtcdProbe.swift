@@ -64,7 +64,7 @@ struct EtcdProbe {
 
     private func problem(of node: any EtcdNodeSource) -> String? {
         let status = node.etcdStatus()
-        if status.lacksRoom, !query.contains("exclude=NOSPACE") { return "ALARM NOSPACE" }
+        if status.isDiskLow, !query.contains("exclude=NOSPACE") { return "ALARM NOSPACE" }
         if query.contains("serializable=true") { return status.hasKeys ? nil : Self.reason }
         guard status.problem != nil else { return nil }
         return node.etcdState().leader == 0 ? "RAFT NO LEADER" : Self.reason

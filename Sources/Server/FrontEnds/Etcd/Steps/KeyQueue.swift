@@ -22,17 +22,17 @@ struct KeyQueue {
     // MARK: Lock and Campaign
 
     /// Runs when a key is the first of its queue, with the store's revision.
-    typealias Turn = (_ own: KeyRecord, _ revision: UInt64) -> Void
+    typealias AtFront = (_ own: KeyRecord, _ revision: UInt64) -> Void
 
     /// Joins the queue and waits. A call that ends before its turn leaves the queue.
     /// - Parameter expired: the failure if the key is deleted before its turn, as it is when its lease ends.
-    func join(lease: Int64, value: [UInt8], expired: RPCError, then turn: @escaping Turn) {
+    func join(lease: Int64, value: [UInt8], expired: RPCError, then atFront: @escaping AtFront) {
         guard lease != 0 else {
             // If the lease is granted twice, the unused one runs out.
             return steps.perform(.grantLease(id: 0, seconds: EtcdLimits.ownLeaseSeconds), isIdempotent: true) {
                 answer in
                 guard case .lease(let granted) = answer.outcome else { return steps.fail(expired) }
-                join(lease: granted.id, value: value, expired: expired, then: turn)
+                join(lease: granted.id, value: value, expired: expired, then: atFront)
             }
         }
         let key = prefix + String(lease, radix: 16).utf8
@@ -43,8 +43,8 @@ struct KeyQueue {
         ])
         steps.perform(.transaction(entry), isIdempotent: true, undo: Self.departure) { answer in
             guard let own = answer.page(ofStep: 1).records.first else { return steps.fail(expired) }
-            if answer.page(ofStep: 2).records.first?.key == own.key { return turn(own, answer.revision) }
-            wait(as: own, expired: expired, then: turn)
+            if answer.page(ofStep: 2).records.first?.key == own.key { return atFront(own, answer.revision) }
+            wait(as: own, expired: expired, then: atFront)
         }
     }
 
@@ -57,7 +57,7 @@ struct KeyQueue {
     }
 
     /// Watches only the key just ahead, so that a release wakes one waiter.
-    private func wait(as own: KeyRecord, expired: RPCError, then turn: @escaping Turn) {
+    private func wait(as own: KeyRecord, expired: RPCError, then atFront: @escaping AtFront) {
         var ahead = query(.keys)
         ahead.isDescending = true
         ahead.createRevisions = 0...(max(own.createRevision, 1) - 1)
@@ -70,10 +70,10 @@ struct KeyQueue {
             } catch {
                 return steps.fail(EtcdError.status(of: error))
             }
-            guard let other = answer.page(ofStep: 0).records.first else { return turn(own, answer.revision) }
+            guard let other = answer.page(ofStep: 0).records.first else { return atFront(own, answer.revision) }
             steps.watch(
                 [.key(other.key), .key(own.key)], after: answer.revision, until: { $0.kind == .delete },
-                then: { wait(as: own, expired: expired, then: turn) })
+                then: { wait(as: own, expired: expired, then: atFront) })
         }
     }
 

@@ -33,10 +33,10 @@ struct KeysHash {
             for record in page.records { records.write(1, record: record) }
             let hash = fnv1a(records.bytes, seed: earlier)
             if let next = page.next { return add(from: next, at: revision, to: hash, newest: newest) }
-            let floor = node.etcdState().floor
+            let oldestRevision = node.etcdState().oldestRevision
             steps.answer(revision: newest) {
                 $0.write(2, number: (hash ^ (hash >> 32)) & 0xFFFF_FFFF)
-                $0.write(3, integer: floor > 1 ? Int64(clamping: floor) : -1)
+                $0.write(3, integer: oldestRevision > 1 ? Int64(clamping: oldestRevision) : -1)
             }
         }
     }

@@ -172,10 +172,10 @@ final class EtcdWatchStream: WatchEncoder {
             outbox.send(WatchResponse(id: id, revision: source.revision, isCreated: true))
         case .failure(let error):
             switch WatchFailure(error) {
-            case .compacted(let floor):
+            case .compacted(let oldestRevision):
                 let id = self.id(for: creation)
                 outbox.send(WatchResponse(id: id, revision: revision, isCreated: true))
-                sendCanceled(id, served: (creation.query.from ?? 1) - 1, floor: floor)
+                sendCanceled(id, served: (creation.query.from ?? 1) - 1, oldestRevision: oldestRevision)
             case .refused(let reason): refuse(reason)
             // A stream with watches was signed in once, and its client can renew that only on a new stream.
             case .signedOut(let reason): if feed.watches.isEmpty { refuse(reason) } else { end(Self.credentialsEnded) }
@@ -220,7 +220,8 @@ final class EtcdWatchStream: WatchEncoder {
 
     func watchDidEnd(_ watch: WatchCursor, with error: any Error) {
         switch WatchFailure(error) {
-        case .compacted(let floor): sendCanceled(watch.id, served: watch.served, floor: floor)
+        case .compacted(let oldestRevision):
+            sendCanceled(watch.id, served: watch.served, oldestRevision: oldestRevision)
         case .refused(let reason): sendCanceled(watch.id, served: watch.served, reason: reason)
         case .signedOut: end(Self.credentialsEnded)
         case .endsStream(let status): end(status)
@@ -228,11 +229,11 @@ final class EtcdWatchStream: WatchEncoder {
     }
 
     /// The header says how far the watch has come, so that a client which resumes from it skips nothing.
-    private func sendCanceled(_ id: Int64, served: UInt64, floor: UInt64 = 0, reason: String = "") {
-        if floor > 0, compactedIDs.count < EtcdWatchLimits.watchesMax { compactedIDs.insert(id) }
+    private func sendCanceled(_ id: Int64, served: UInt64, oldestRevision: UInt64 = 0, reason: String = "") {
+        if oldestRevision > 0, compactedIDs.count < EtcdWatchLimits.watchesMax { compactedIDs.insert(id) }
         outbox.send(
             WatchResponse(
-                id: id, revision: min(max(served, 1), revision), isCanceled: true, compactRevision: floor,
+                id: id, revision: min(max(served, 1), revision), isCanceled: true, compactRevision: oldestRevision,
                 cancelReason: reason))
     }
 }

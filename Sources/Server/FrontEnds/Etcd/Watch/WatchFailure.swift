@@ -7,7 +7,7 @@ import KeyValue
 
 /// A failure of a `KeyWatch` in etcd's terms.
 enum WatchFailure {
-    case compacted(floor: UInt64)
+    case compacted(oldestRevision: UInt64)
     case refused(reason: String)
     /// The caller's credentials are missing or no longer valid.
     case signedOut(reason: String)
@@ -25,7 +25,7 @@ enum WatchFailure {
             return
         }
         switch error as? WatchEnd ?? .closed {
-        case .refused(.compacted(let floor)): self = .compacted(floor: floor)
+        case .refused(.compacted(let oldest)): self = .compacted(oldestRevision: oldest)
         case .refused(.historyIsOff): self = .endsStream(EtcdError.historyIsOff)
         case .refused(let refusal): self = .refused(reason: refusal.description)
         case .failed(let failure):

@@ -47,7 +47,7 @@ struct CallState {
     /// What the stream holds of the limits of its connection and of the node.
     private(set) var isUnauthenticated: Bool = false
     private(set) var isStreaming: Bool = false
-    private(set) var takesTurns: Bool = false
+    private(set) var usesReadSlots: Bool = false
     private(set) var hasTask: Bool = false
     private var unfinishedBytes: Int = 0
     private(set) var sentBytes: Int = 0
@@ -70,7 +70,7 @@ struct CallState {
     mutating func begin(_ route: CallRoute, _ handler: consuming Handler?, messages: consuming MessageReader?) {
         assert(stage == .waiting && self.handler == nil, "a stream carries one call")
         (self.route, self.handler, self.messages) = (route, handler, messages)
-        if let service { (hasTask, takesTurns) = (true, service.turn != nil) }
+        if let service { (hasTask, usesReadSlots) = (true, service.slot != nil) }
     }
 
     /// The timer is cancelled when the call ends.

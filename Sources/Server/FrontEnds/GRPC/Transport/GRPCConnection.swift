@@ -42,7 +42,7 @@ final class GRPCConnection: ChannelInboundHandler, SocketReader {
     /// Each is made for its first call. They refer to this object until the channel is closed.
     private(set) var keys: KeyStreams?
     private(set) var etcd: EtcdStreams?
-    private var turns: ReadTurns?
+    private var slots: ReadSlots?
     /// Shared by the calls of `Produce`. Each `ProduceStream` has its own, so that it waits for no other.
     private var singleBatches: ProduceRequests?
     private var control = ConnectionControl()
@@ -163,7 +163,7 @@ extension GRPCConnection {
         let limits = StallLimits(
             isShortOfMemory: unsent.isOverBudget,
             isRead: context?.channel.isWritable == true && session.isSendWindowOpen,
-            hasBlockedReader: turns?.checkBlocked() == true, hasBlockedKeyCall: keys?.hasBlockedCall == true)
+            hasBlockedReader: slots?.checkBlocked() == true, hasBlockedKeyCall: keys?.hasBlockedCall == true)
         for stream in session.streams.values {
             if stream.isInputOpen { intake.tick(stream) }
             let isPaused = etcd?.isPaused(stream) == true || intake.isWaiting(stream)
@@ -253,12 +253,12 @@ extension GRPCConnection: HTTP2SessionDelegate {
             path == GRPCServerSettings.peerPath && !gate.limitsMessages(of: accepted)
             ? GRPCServerSettings.peerBytesMax : requestBytesMax(isBulk: false)
         let bound = NIOLoopBound(self, eventLoop: loop)
-        let turn = ReadTurn.Writes(path: path).flatMap { writes in
-            turns = turns ?? ReadTurns(in: gate.memory)
-            return turns?.add(id, window: ReadSchedule.Window(of: stream, in: session), writes: writes)
+        let slot = ReadSlot.Writes(path: path).flatMap { writes in
+            slots = slots ?? ReadSlots(in: gate.memory)
+            return slots?.add(id, window: ReadSchedule.Window(of: stream, in: session), writes: writes)
         }
         let service = ServiceCall(
-            path: path, metadata: Metadata(headers), bytesMax: bytesMax, on: accepted, turn: turn
+            path: path, metadata: Metadata(headers), bytesMax: bytesMax, on: accepted, slot: slot
         ) {
             bound.eventLoop.execute { bound.value.sendOutput(of: id) }
         }
@@ -328,14 +328,14 @@ extension GRPCConnection {
     func streamSent(bytes: Int, on stream: HTTP2Stream) {
         control.noteAnswer()
         stream.call.noteSent(bytes, left: stream.unsentBytes)
-        turns?.noteWindow(of: stream, in: session, sending: bytes)
+        slots?.noteWindow(of: stream, in: session, sending: bytes)
         // Both sides may wait for each other now.
         if stream.isInputOpen, stream.call.input.windowBytes <= 0 { later { self.intake.settle(stream) } }
         release(bytes, of: stream)
     }
 
     func windowChanged(of stream: HTTP2Stream?) {
-        if let stream { turns?.noteWindow(of: stream, in: session) } else { turns?.noteWindows(in: session) }
+        if let stream { slots?.noteWindow(of: stream, in: session) } else { slots?.noteWindows(in: session) }
     }
 
     /// Counts bytes that have left a stream's outbox, sent or dropped, and resumes what has waited for that.
@@ -432,7 +432,7 @@ extension GRPCConnection {
     /// Resets a stream whose client does not read. It closes only when the socket takes the reset, which may be never.
     func abandon(_ stream: HTTP2Stream, _ code: HTTP2Code) {
         reset(stream, code)
-        if stream.call.takesTurns { turns?.remove(stream.id) }
+        if stream.call.usesReadSlots { slots?.remove(stream.id) }
         release(session.dropOutbox(of: stream), of: stream)
     }
 
@@ -459,7 +459,7 @@ extension GRPCConnection {
         if case .key = stream.call.route, stream.call.stage != .ended { keys?.noteCancelled() }
         endCall(of: stream)
         release(session.dropOutbox(of: stream), of: stream)
-        if stream.call.takesTurns { turns?.remove(stream.id) }
+        if stream.call.usesReadSlots { slots?.remove(stream.id) }
         if stream.call.hasTask { footprint.tasks -= 1 }
         if stream.call.isStreaming { streamingCalls -= 1 }
         if stream.call.isUnauthenticated { gate.endStream(on: accepted) }

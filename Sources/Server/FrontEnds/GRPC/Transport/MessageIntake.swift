@@ -21,14 +21,14 @@ struct CallInput {
     fileprivate var otherBytes: Int = 0
     fileprivate var claim: MessageIntake.Claim?
     /// The turn of a whole message, until its call ends.
-    fileprivate var turn: WriteTurns.Turn?
+    fileprivate var slot: WriteSlots.Slot?
     fileprivate var hasDeadlockTimer: Bool = false
     /// For a message that is whole or granted: the bytes that have arrived, and the seconds, since the last progress.
     fileprivate var arrivedBytes: Int = 0
     fileprivate var stalledSeconds: Int = 0
 
     fileprivate var isNegligible: Bool {
-        requestBytes == 0 && otherBytes == 0 && claim == nil && turn == nil
+        requestBytes == 0 && otherBytes == 0 && claim == nil && slot == nil
             && arrivedBytes <= MemoryBudget.smallBytesMax
     }
 
@@ -42,10 +42,10 @@ struct CallInput {
 
     /// The turn of a granted claim stays with the call.
     fileprivate mutating func endClaim() {
-        if let ended = claim.take(), ended.grant != nil { turn = ended.turn }
+        if let ended = claim.take(), ended.grant != nil { slot = ended.slot }
     }
 
-    fileprivate mutating func endTurn() { turn = nil }
+    fileprivate mutating func releaseSlot() { slot = nil }
     fileprivate mutating func endDeadlockTimer() { hasDeadlockTimer = false }
     fileprivate mutating func noteProgress() { (arrivedBytes, stalledSeconds) = (0, 0) }
     fileprivate mutating func noteStall() { stalledSeconds += ConnectionControl.tickSeconds }
@@ -72,20 +72,20 @@ final class MessageIntake {
 
     /// The memory for one large message that is arriving.
     fileprivate final class Claim {
-        enum Stage { case needsTurn, needsMemory, asked }
+        enum Stage { case needsSlot, needsMemory, asked }
 
         let streamID: Int32
         let message: UInt64
         let bytes: Int
         var stage: Stage
-        var turn: WriteTurns.Turn?
+        var slot: WriteSlots.Slot?
         var grant: MemoryGrant?
         /// Nil also while the grant is on its way to the event loop.
         var ticket: MemoryBudget.Ticket?
 
         init(for buffer: MessageReader.Buffer, of stream: HTTP2Stream) {
             (streamID, message, bytes) = (stream.id, buffer.messageCount, buffer.announcedBytes)
-            stage = stream.call.route.writesKeys ? .needsTurn : .needsMemory
+            stage = stream.call.route.writesKeys ? .needsSlot : .needsMemory
         }
     }
 
@@ -123,7 +123,7 @@ final class MessageIntake {
             count(buffer, of: stream)
             drop(claim)
         }
-        if stream.call.stage == .ended { stream.call.input.endTurn() }
+        if stream.call.stage == .ended { stream.call.input.releaseSlot() }
         if isLarge, stream.call.input.claim == nil, buffer.wholeBytes == 0, stream.call.stage == .reading {
             let claim = Claim(for: buffer, of: stream)
             stream.call.input.begin(claim)
@@ -207,11 +207,11 @@ final class MessageIntake {
         while let claim = waiting.first, claim.stage != .asked {
             guard arrivingBytes == 0 || arrivingBytes + claim.bytes <= shareBytes / 4 else { return }
             let bound = NIOLoopBound((claim, connection), eventLoop: connection.loop)
-            if exchange(&claim.stage, with: .asked) == .needsTurn {
-                let (turn, hasBegun) = connection.gate.input.writeTurns.ask(for: claim.bytes) {
+            if exchange(&claim.stage, with: .asked) == .needsSlot {
+                let (slot, hasBegun) = connection.gate.input.writeSlots.ask(for: claim.bytes) {
                     Self.resume(bound) { claim, _ in claim.stage = .needsMemory }
                 }
-                (claim.turn, claim.stage) = (turn, hasBegun ? .needsMemory : .asked)
+                (claim.slot, claim.stage) = (slot, hasBegun ? .needsMemory : .asked)
             } else if let grant = memory.acquire(claim.bytes, for: .requests) {
                 accept(grant, for: claim)
             } else {
@@ -251,7 +251,7 @@ final class MessageIntake {
         } else if let place = waiting.firstIndex(where: { $0 === claim }) {
             waiting.remove(at: place)
         }
-        claim.turn = nil
+        claim.slot = nil
         if let ticket = claim.ticket.take() { memory.cancel(ticket) }
         serve()
     }
@@ -259,7 +259,7 @@ final class MessageIntake {
     // MARK: Deadlines
 
     private var isAwaited: Bool {
-        !waiting.isEmpty || memory.waitingCount(for: .requests) > 0 || connection.gate.input.writeTurns.hasWaiters
+        !waiting.isEmpty || memory.waitingCount(for: .requests) > 0 || connection.gate.input.writeSlots.hasWaiters
     }
 
     /// Whether the node holds the client up.

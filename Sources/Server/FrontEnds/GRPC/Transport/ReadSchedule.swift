@@ -40,7 +40,7 @@ struct ReadSchedule {
         var writtenBytes: Int = 0
         var lastMessageBytes: Int = 0
         /// Of the current turn: what is reserved, what the read has found, and the copies that nobody else counts.
-        var turnBytes: Int = 0
+        var slotBytes: Int = 0
         var foundBytes: Int = 0
         var copiedBytes: Int = 0
         /// A smaller turn is probably of no use, because a batch can't be divided.
@@ -53,9 +53,9 @@ struct ReadSchedule {
         var freeBytes: Int { window.sentBytes + window.openBytes - max(writtenBytes, window.sentBytes) }
         /// A message stays in memory until its last byte has left.
         var queuedBytes: Int { unsentBytes > 0 ? max(unsentBytes, lastMessageBytes) : 0 }
-        var heldBytes: Int { queuedBytes + turnBytes }
+        var heldBytes: Int { queuedBytes + slotBytes }
 
-        func kind(withTurn bytes: Int) -> Kind {
+        func kind(withSlot bytes: Int) -> Kind {
             if queuedBytes + bytes <= MemoryBudget.smallBytesMax { return .small }
             return window.openBytes > 0 && writtenBytes + bytes <= window.sentBytes + window.openBytes
                 ? .flowing : .stuck
@@ -63,7 +63,7 @@ struct ReadSchedule {
     }
 
     /// What the flowing streams may hold. The stuck ones may hold twice as much, and the small ones a half.
-    let roomBytes: Int
+    let capacityBytes: Int
     /// While the node is short of memory, the streams of one kind read one after another.
     var isShortOfMemory: Bool = false
     /// The bytes in memory that neither the broker nor the connection's outboxes count.
@@ -79,7 +79,7 @@ struct ReadSchedule {
     /// Whether the queue of stuck reads has moved since the last tick.
     private var hasStuckQueueMoved: Bool = false
 
-    init(roomBytes: Int) { self.roomBytes = roomBytes }
+    init(capacityBytes: Int) { self.capacityBytes = capacityBytes }
 
     /// Whether a stream waits for the bytes that others hold.
     var hasWaiters: Bool { queues.contains { !$0.isEmpty } }
@@ -91,7 +91,7 @@ struct ReadSchedule {
         !exchange(&hasStuckQueueMoved, with: false) && !queues[Queue.stuck.rawValue].isEmpty
     }
 
-    // MARK: Events. Call ``nextTurn()`` after each, until it returns nil.
+    // MARK: Events. Call ``nextSlot()`` after each, until it returns nil.
 
     mutating func add(_ id: Int32, window: Window) { readers[id] = Reader(window: window) }
 
@@ -99,7 +99,7 @@ struct ReadSchedule {
         if let reader = readers.removeValue(forKey: id) { count(reader, times: -1) }
         guard readers.isEmpty else { return }
         assert(uncountedBytes == 0 && held.allSatisfy { $0 == (0, 0) }, "only readers hold bytes")
-        self = ReadSchedule(roomBytes: roomBytes)
+        self = ReadSchedule(capacityBytes: capacityBytes)
     }
 
     mutating func setWindow(_ window: Window, of id: Int32) { change(id) { $0.window = window } }
@@ -111,25 +111,25 @@ struct ReadSchedule {
     /// - Returns: false if there is no room for that. The stream must drop what it has read, and ask again.
     mutating func keep(_ bytes: Int, copiedBytes: Int, by id: Int32) -> Bool {
         guard let reader = readers[id] else { return true }
-        let isKept = bytes <= reader.turnBytes || admits(bytes, for: reader, in: queue(for: bytes, of: reader))
+        let isKept = bytes <= reader.slotBytes || admits(bytes, for: reader, in: queue(for: bytes, of: reader))
         change(id) { reader in
             reader.foundBytes = max(reader.foundBytes, bytes)
             guard isKept else { return reader.neededBytes = bytes }
-            (reader.turnBytes, reader.copiedBytes) = (max(reader.turnBytes, bytes), copiedBytes)
+            (reader.slotBytes, reader.copiedBytes) = (max(reader.slotBytes, bytes), copiedBytes)
         }
         return isKept
     }
 
-    mutating func endTurn(of id: Int32, writtenBytes: Int, lastMessageBytes: Int) {
+    mutating func endSlot(of id: Int32, writtenBytes: Int, lastMessageBytes: Int) {
         change(id) { reader in
             if reader.foundBytes > 0 { reader.neededBytes = min(reader.neededBytes, reader.foundBytes) }
             (reader.writtenBytes, reader.lastMessageBytes) = (writtenBytes, lastMessageBytes)
-            (reader.turnBytes, reader.foundBytes, reader.copiedBytes, reader.wantedBytes) = (0, 0, 0, nil)
+            (reader.slotBytes, reader.foundBytes, reader.copiedBytes, reader.wantedBytes) = (0, 0, 0, nil)
         }
     }
 
     /// Begins the next turn that may begin.
-    mutating func nextTurn() -> (id: Int32, bytes: Int)? {
+    mutating func nextSlot() -> (id: Int32, bytes: Int)? {
         for index in queues.indices {
             while let (id, number) = queues[index].first {
                 guard let reader = readers[id], let place = reader.place, place.number == number else {
@@ -137,7 +137,7 @@ struct ReadSchedule {
                     continue
                 }
                 guard admits(place.bytes, for: reader, in: place.queue) else { break }
-                change(id) { ($0.turnBytes, $0.wantedBytes) = (place.bytes, nil) }
+                change(id) { ($0.slotBytes, $0.wantedBytes) = (place.bytes, nil) }
                 if place.queue == .stuck { hasStuckQueueMoved = true }
                 return (id, place.bytes)
             }
@@ -148,7 +148,7 @@ struct ReadSchedule {
     // MARK: Rules
 
     private func queue(for bytes: Int, of reader: Reader) -> Queue {
-        switch reader.kind(withTurn: bytes) {
+        switch reader.kind(withSlot: bytes) {
         case .small: .small
         case .flowing: .flowing
         case .stuck: reader.freeBytes < reader.window.initialBytes / 4 ? .paused : .stuck
@@ -158,17 +158,17 @@ struct ReadSchedule {
     /// One read of any size is always admitted. So is a second stuck one, or one large batch could block all others.
     private func admits(_ bytes: Int, for reader: Reader, in queue: Queue) -> Bool {
         guard bytes > 0 else { return true }
-        let kind = reader.kind(withTurn: bytes)
+        let kind = reader.kind(withSlot: bytes)
         var others = held[kind.rawValue]
-        if reader.heldBytes > 0, reader.kind(withTurn: reader.turnBytes) == kind {
+        if reader.heldBytes > 0, reader.kind(withSlot: reader.slotBytes) == kind {
             others = (others.bytes - reader.heldBytes, others.readers - 1)
         }
-        let (total, room) = (others.bytes + reader.queuedBytes + bytes, isShortOfMemory ? 0 : roomBytes)
+        let (total, capacity) = (others.bytes + reader.queuedBytes + bytes, isShortOfMemory ? 0 : capacityBytes)
         return switch queue {
-        case .small: others.readers == 0 || total <= roomBytes / 2
-        case .flowing: others.readers == 0 || total <= room
-        case .stuck: others.readers <= 1 || total <= 2 * room
-        case .paused: others.readers == 0 || total <= room / 2
+        case .small: others.readers == 0 || total <= capacityBytes / 2
+        case .flowing: others.readers == 0 || total <= capacity
+        case .stuck: others.readers <= 1 || total <= 2 * capacity
+        case .paused: others.readers == 0 || total <= capacity / 2
         }
     }
 
@@ -209,7 +209,7 @@ struct ReadSchedule {
     private mutating func count(_ reader: Reader, times sign: Int) {
         uncountedBytes += sign * (reader.copiedBytes + reader.queuedBytes - reader.unsentBytes)
         guard reader.heldBytes > 0 else { return }
-        let index = reader.kind(withTurn: reader.turnBytes).rawValue
+        let index = reader.kind(withSlot: reader.slotBytes).rawValue
         held[index] = (held[index].bytes + sign * reader.heldBytes, held[index].readers + sign)
     }
 }

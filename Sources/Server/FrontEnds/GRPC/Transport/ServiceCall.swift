@@ -41,17 +41,17 @@ final class ServiceCall: Sendable {
 
     let path: String
     /// Set for a method that reads records or files.
-    let turn: ReadTurn?
+    let slot: ReadSlot?
     private let connection: AcceptedConnection
     private let wake: @Sendable () -> Void
     private let state: Mutex<State>
 
     /// - Parameter wake: makes the connection call ``drainOutput()`` soon. Any thread calls it.
     init(
-        path: String, metadata: Metadata, bytesMax: Int, on connection: AcceptedConnection, turn: ReadTurn? = nil,
+        path: String, metadata: Metadata, bytesMax: Int, on connection: AcceptedConnection, slot: ReadSlot? = nil,
         wake: @escaping @Sendable () -> Void
     ) {
-        (self.path, self.turn) = (path, turn)
+        (self.path, self.slot) = (path, slot)
         self.connection = connection
         self.wake = wake
         state = Mutex(State(metadata: metadata, messages: MessageReader(bytesMax: bytesMax)))
@@ -72,8 +72,8 @@ final class ServiceCall: Sendable {
             let stream = RPCStream(
                 descriptor: method, inbound: GRPCTransport.Inbound(wrapping: Requests(call: self)),
                 outbound: GRPCTransport.Outbound(wrapping: Responses(call: self)))
-            guard let turn else { return await handler(stream, context) }
-            await ReadTurn.$ofCall.withValue(turn) { await handler(stream, context) }
+            guard let slot else { return await handler(stream, context) }
+            await ReadSlot.$ofCall.withValue(slot) { await handler(stream, context) }
         }
     }
 
@@ -153,7 +153,7 @@ extension ServiceCall {
             return state.cancellation
         }
         handle?.cancel()
-        turn?.cancel()
+        slot?.cancel()
     }
 
     /// Nothing arrives or leaves any more.
@@ -188,7 +188,7 @@ extension ServiceCall {
         let call: ServiceCall
 
         func write(_ part: RPCResponsePart<[UInt8]>) async throws {
-            if try call.enqueue(part), call.turn?.writes != .oneMessage { try await call.waitUntilSent() }
+            if try call.enqueue(part), call.slot?.writes != .oneMessage { try await call.waitUntilSent() }
         }
 
         func write(contentsOf parts: some Sequence<RPCResponsePart<[UInt8]>>) async throws {
@@ -236,7 +236,7 @@ extension ServiceCall {
         }
         guard let unsent else { throw Self.closed }
         guard bytes > 0 else { return false }
-        turn?.noteWritten(bytes: bytes)
+        slot?.noteWritten(bytes: bytes)
         return unsent >= Self.unsentBytesMax
     }
 

@@ -20,7 +20,7 @@ struct StallLimits {
         if case .etcd = stream.call.route { return EtcdStreams.stallSecondsMax }
         guard isRead, session.waitsForWindow(stream) else { return nil }
         if case .key(.pipeline) = stream.call.route, hasBlockedKeyCall { return OutputBudget.holdSecondsMax }
-        return stream.call.takesTurns && hasBlockedReader ? ReadTurns.blockSecondsMax : nil
+        return stream.call.usesReadSlots && hasBlockedReader ? ReadSlots.blockSecondsMax : nil
     }
 }
 

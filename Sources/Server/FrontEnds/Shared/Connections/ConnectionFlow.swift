@@ -163,7 +163,7 @@ package final class ConnectionFlow {
     /// Whether input may be left unread until the client has read its answers.
     var awaitsReader: Bool { hasBacklog || isReadWanted && openWrites > 0 }
     /// Whether the next large answer need not wait for memory. Those who hold it may wait for this connection's turn.
-    package var mayOverdraw: Bool { readAhead?.hasTurn == true && !hasBacklog && gate.output.isHalfSpent }
+    package var mayOverdraw: Bool { readAhead?.hasSlot == true && !hasBacklog && gate.output.isHalfSpent }
     /// Whether only the owner could make ``read()`` wait.
     var readsFreely: Bool { stage == .open && !input.isCounted }
     var refusesEachRequest: Bool { owner?.refusesEachRequest == true }
@@ -254,7 +254,7 @@ extension ConnectionFlow {
 
     /// Passes a read on to the channel, or keeps it pending until the owner and the node's budget take input again.
     package func read() {
-        isReadWanted = stage == .open && (owner?.takesInput == false || input.isCounted && !hasTurn())
+        isReadWanted = stage == .open && (owner?.takesInput == false || input.isCounted && !askToRead())
         if !isReadWanted { context?.read() } else if openWrites > 0 { watchStall() }
     }
 
@@ -276,9 +276,9 @@ extension ConnectionFlow {
         if isReadWanted { read() }
     }
 
-    private func hasTurn() -> Bool {
+    private func askToRead() -> Bool {
         // Its input is in memory already, and the connection whose turn it is here may be waiting for it.
-        if readAhead?.hasTurn == true { return true }
+        if readAhead?.hasSlot == true { return true }
         guard let loop = context?.eventLoop else { return false }
         let flow = NIOLoopBound(self, eventLoop: loop)
         let verdict = input.ask { flow.eventLoop.execute { flow.value.proceed() } }
@@ -298,7 +298,7 @@ extension ConnectionFlow {
         cut()
     }
 
-    func passTurn() { input.passTurn() }
+    func releaseQuota() { input.releaseQuota() }
 
     /// Returns false if the protocol has left the pipeline.
     func insertBeforeParser(_ handler: ReadAhead) -> Bool {

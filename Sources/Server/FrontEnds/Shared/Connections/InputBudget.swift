@@ -18,7 +18,7 @@ package final class InputBudget: Sendable {
     /// A connection or a call that holds no more is never delayed or refused, and takes no lock.
     package static let uncountedBytesMax: Int = MemoryBudget.smallBytesMax
     /// What a connection may read in one turn, or as much as it holds already if that is more.
-    static let turnBytes: Int = 1 << 20
+    static let quotaBytes: Int = 1 << 20
 
     enum Verdict {
         case read, wait
@@ -55,17 +55,17 @@ package final class InputBudget: Sendable {
             }
         }
 
-        mutating func endTurn(of id: UInt64) {
+        mutating func endQuota(of id: UInt64) {
             self[id].allowedBytes = 0
             if overdrawer == id { overdrawer = nil }
         }
 
         /// Returns the shares to wake.
-        mutating func beginTurns(within bytesMax: Int) -> [Share] {
+        mutating func grantQuotas(within bytesMax: Int) -> [Share] {
             var woken: [Share] = []
             while let id = queue.first {
                 let share = self[id]
-                let more = max(share.heldBytes, InputBudget.turnBytes)
+                let more = max(share.heldBytes, InputBudget.quotaBytes)
                 let fits = usedBytes + more <= bytesMax
                 guard fits || overdrawer == nil else { break }
                 if !fits { overdrawer = id }
@@ -80,9 +80,9 @@ package final class InputBudget: Sendable {
     }
 
     let memory: MemoryBudget
-    package let writeTurns: WriteTurns
+    package let writeSlots: WriteSlots
     /// One ``ReadAhead`` at a time may keep more than its part of the shared bytes.
-    let aheadTurns: WriteTurns = WriteTurns(bytesMax: 0)
+    let aheadSlots: WriteSlots = WriteSlots(bytesMax: 0)
     /// Grows while the connection with that turn is served.
     let aheadProgress: Atomic<UInt64> = Atomic(0)
     private let ledger: Mutex<Ledger> = Mutex(Ledger())
@@ -91,16 +91,16 @@ package final class InputBudget: Sendable {
     init(memory: MemoryBudget) {
         self.memory = memory
         // Record batches may take the other half.
-        writeTurns = WriteTurns(bytesMax: memory.shareBytes(of: .writes) / 2)
+        writeSlots = WriteSlots(bytesMax: memory.shareBytes(of: .writes) / 2)
     }
 
     /// What requests may hold while the node's other uses are within their shares.
     package var bytesMax: Int { min(memory.ceilingBytes(of: .requests), Self.defaultBytesMax) }
     package var usedBytes: Int { memory.usedBytes(of: .requests) }
     /// What the connections hold, or may read in their turns.
-    var turnsBytes: Int { ledger.withLock { $0.usedBytes } }
+    var reservedBytes: Int { ledger.withLock { $0.usedBytes } }
     /// What that may add up to now.
-    private var turnsBytesMax: Int { min(memory.limitBytes(of: .requests), Self.defaultBytesMax) / 2 }
+    private var reservedBytesMax: Int { min(memory.limitBytes(of: .requests), Self.defaultBytesMax) / 2 }
     package var waitingCount: Int { ledger.withLock { $0.queue.count } }
 
     // MARK: Connections
@@ -112,17 +112,17 @@ package final class InputBudget: Sendable {
     /// Sets what a connection holds. Once it has given up half of that, its turn is over.
     func hold(_ bytes: Int, for id: UInt64) {
         update { ledger in
-            if bytes <= ledger[id].heldBytes / 2 { ledger.endTurn(of: id) }
+            if bytes <= ledger[id].heldBytes / 2 { ledger.endQuota(of: id) }
             if bytes == 0, ledger[id].wake != nil { ledger.queue.removeAll { $0 == id } }
             ledger[id].heldBytes = bytes
         }
     }
 
-    func endTurn(of id: UInt64) { update { $0.endTurn(of: id) } }
+    func endQuota(of id: UInt64) { update { $0.endQuota(of: id) } }
 
     /// Whether the end of this connection would let a waiting one go on.
     func isInTheWay(_ id: UInt64) -> Bool {
-        ledger.withLock { !$0.queue.isEmpty && ($0.overdrawer == id || $0[id].countedBytes >= Self.turnBytes) }
+        ledger.withLock { !$0.queue.isEmpty && ($0.overdrawer == id || $0[id].countedBytes >= Self.quotaBytes) }
     }
 
     /// Decides whether a connection that holds some bytes may read more.
@@ -133,7 +133,7 @@ package final class InputBudget: Sendable {
         ledger.withLock { ledger in
             let share = ledger[id]
             assert(share.heldBytes > 0, "a connection without a share needs no permission")
-            if ledger.queue.isEmpty, ledger.usedBytes < turnsBytesMax { return .read }
+            if ledger.queue.isEmpty, ledger.usedBytes < reservedBytesMax { return .read }
             if awaitsAnswer || share.wake != nil { return .wait }
             if share.heldBytes < share.allowedBytes { return .read }
             ledger.overdrawer = ledger.overdrawer ?? id
@@ -148,7 +148,7 @@ package final class InputBudget: Sendable {
     private func update(_ change: (inout Ledger) -> Void) {
         let woken = ledger.withLock { ledger in
             change(&ledger)
-            return ledger.beginTurns(within: turnsBytesMax)
+            return ledger.grantQuotas(within: reservedBytesMax)
         }
         for share in woken { share.wake?() }
     }
@@ -178,7 +178,7 @@ package final class InputBudget: Sendable {
 struct InputShare {
     /// While others wait, a client in the middle of a large request or `MULTI` must send this much in each ``period``.
     /// Otherwise its connection is closed, if it is the one that may overdraw the budget or holds at least
-    /// ``InputBudget/turnBytes``.
+    /// ``InputBudget/quotaBytes``.
     static let progressBytesMin: Int = 64 << 10
     static let period: TimeAmount = .seconds(5)
 
@@ -221,8 +221,8 @@ struct InputShare {
     }
 
     /// Lets others read while this connection waits for an answer, or for its client to read one.
-    func passTurn() {
-        if isCounted, awaitsAnswer { budget.endTurn(of: id) }
+    func releaseQuota() {
+        if isCounted, awaitsAnswer { budget.endQuota(of: id) }
     }
 
     /// Call it once in each period. Returns whether the client keeps others waiting by its own fault.
@@ -230,7 +230,7 @@ struct InputShare {
         defer { (movedBytes, wasDelayed) = (0, isWaiting || awaitsAnswer) }
         guard isCounted, movedBytes < Self.progressBytesMin, budget.waitingCount > 0 else { return false }
         // An answer may take minutes, as that of a lock does.
-        passTurn()
+        releaseQuota()
         return !wasDelayed && budget.isInTheWay(id)
     }
 }

@@ -3,7 +3,7 @@
 // nothing, this handler goes on reading, and keeps the input until the protocol asks for it.
 //
 // Many such clients could fill the memory with halves of pipelines. So when their shared part is full they take turns,
-// oldest first. One client has the slot (``Turn``), until the protocol has taken all its input that was kept.
+// oldest first. One client has the slot (``Slot``), until the protocol has taken all its input that was kept.
 //
 // It must never refuse a client that reads while it sends, and never pass on input behind input that it has dropped.
 import NIOCore
@@ -54,11 +54,11 @@ final class ReadAhead: ChannelDuplexHandler {
         case refused
     }
 
-    private enum Turn {
+    private enum Slot {
         case none
         /// `progress` is the last value seen of ``InputBudget/aheadProgress``, and `since` is when it was new.
-        case awaited(WriteTurns.Turn, progress: UInt64, since: NIODeadline)
-        case held(WriteTurns.Turn)
+        case awaited(WriteSlots.Slot, progress: UInt64, since: NIODeadline)
+        case held(WriteSlots.Slot)
     }
 
     private let budget: InputBudget
@@ -71,7 +71,7 @@ final class ReadAhead: ChannelDuplexHandler {
     /// The end of the input waits behind the chunks.
     private var isEndKept: Bool = false
     private var client: Client = .unknown
-    private var turn: Turn = .none
+    private var slot: Slot = .none
     /// Tells the present wait from one that was given up.
     private var waitCount: Int = 0
     /// When the client last filled a chunk, or was kept from sending.
@@ -84,7 +84,7 @@ final class ReadAhead: ChannelDuplexHandler {
 
     init(of flow: ConnectionFlow, in budget: InputBudget) { (self.flow, self.budget) = (flow, budget) }
 
-    var hasTurn: Bool { if case .held = turn { true } else { false } }
+    var hasSlot: Bool { if case .held = slot { true } else { false } }
 
     /// Whether the client may still be in its write, so that it can't be blamed for not reading.
     var isWriting: Bool { context.map { $0.eventLoop.now < lastWrite + Self.stallTimeMax } ?? false }
@@ -102,7 +102,7 @@ final class ReadAhead: ChannelDuplexHandler {
 
     private func dropChunks() {
         budget.changeAheadBytes(by: -chunks.count * Self.chunkBytes)
-        (chunks, turn) = (CircularBuffer(initialCapacity: 1), .none)
+        (chunks, slot) = (CircularBuffer(initialCapacity: 1), .none)
     }
 
     // MARK: The client's reading
@@ -115,7 +115,7 @@ final class ReadAhead: ChannelDuplexHandler {
             check = nil
             let progress = flow.progress
             // A full socket may still take a few bytes although its client reads nothing.
-            if !hasTurn, progress.hasCompletedWrite(since: before) || !flow.awaitsReader { turn = .none }
+            if !hasSlot, progress.hasCompletedWrite(since: before) || !flow.awaitsReader { slot = .none }
             stall = flow.awaitsReader && !progress.isBeyond(before) ? stall + period : .zero
             if stall > .zero { noteStall(of: flow) }
             if flow.awaitsReader { watch() }
@@ -123,7 +123,7 @@ final class ReadAhead: ChannelDuplexHandler {
     }
 
     private func noteStall(of flow: ConnectionFlow) {
-        flow.passTurn()
+        flow.releaseQuota()
         if context == nil {
             guard flow.insertBeforeParser(self) else { return }
             // The protocol may have asked for input before this handler was there.
@@ -131,43 +131,43 @@ final class ReadAhead: ChannelDuplexHandler {
         }
         // Only a client whose input is unfinished can be blocked in its write.
         guard let context, !isEndKept, !flow.isInputClosed else { return }
-        if !hasRoom, case .none = turn { askForTurn(on: context.eventLoop) }
-        if hasTurn, !hasRoom, client == .unknown { client = .blocked }
+        if !hasCapacity, case .none = slot { askForSlot(on: context.eventLoop) }
+        if hasSlot, !hasCapacity, client == .unknown { client = .blocked }
         if isOverdue(now: context.eventLoop.now), client == .unknown || client == .blocked { refuse(context, of: flow) }
         readOn(context)
     }
 
     /// The first chunk always fits, so that a client which has stopped sending is not refused.
-    private var hasRoom: Bool {
-        chunks.count <= 1 || (hasTurn ? chunks.count * Self.chunkBytes < budget.aheadBytesMax : budget.admitsReadAhead)
+    private var hasCapacity: Bool {
+        chunks.count <= 1 || (hasSlot ? chunks.count * Self.chunkBytes < budget.aheadBytesMax : budget.admitsReadAhead)
     }
 
-    private func askForTurn(on loop: any EventLoop) {
+    private func askForSlot(on loop: any EventLoop) {
         waitCount += 1
         let handler = NIOLoopBound(self, eventLoop: loop)
-        let (place, hasBegun) = budget.aheadTurns.ask(for: 1) { [waitCount] in
-            handler.eventLoop.execute { handler.value.beginTurn(after: waitCount) }
+        let (place, hasBegun) = budget.aheadSlots.ask(for: 1) { [waitCount] in
+            handler.eventLoop.execute { handler.value.acquireSlot(after: waitCount) }
         }
-        turn = .awaited(place, progress: budget.aheadProgress.load(ordering: .relaxed), since: loop.now)
-        if hasBegun { beginTurn(after: waitCount) }
+        slot = .awaited(place, progress: budget.aheadProgress.load(ordering: .relaxed), since: loop.now)
+        if hasBegun { acquireSlot(after: waitCount) }
     }
 
-    private func beginTurn(after wait: Int) {
-        guard wait == waitCount, case .awaited(let place, _, _) = turn, let context else { return }
-        (turn, lastWrite) = (.held(place), context.eventLoop.now)
+    private func acquireSlot(after wait: Int) {
+        guard wait == waitCount, case .awaited(let place, _, _) = slot, let context else { return }
+        (slot, lastWrite) = (.held(place), context.eventLoop.now)
         budget.aheadProgress.wrappingAdd(1, ordering: .relaxed)
         readOn(context)
     }
 
     /// Whether a stalled client has waited long enough, or has kept others waiting long enough.
     private func isOverdue(now: NIODeadline) -> Bool {
-        switch turn {
+        switch slot {
         case .none: return false
-        case .held: return stall >= Self.stallTimeMax && (!hasRoom || !isWriting && budget.aheadTurns.hasWaiters)
+        case .held: return stall >= Self.stallTimeMax && (!hasCapacity || !isWriting && budget.aheadSlots.hasWaiters)
         case .awaited(let place, let seen, let since):
-            guard !hasRoom else { return false }
+            guard !hasCapacity else { return false }
             let progress = budget.aheadProgress.load(ordering: .relaxed)
-            if progress != seen { turn = .awaited(place, progress: progress, since: now) }
+            if progress != seen { slot = .awaited(place, progress: progress, since: now) }
             lastWrite = now
             return stall >= Self.waitTimeMax || progress == seen && now - since >= Self.standstillTimeMax
         }
@@ -182,7 +182,7 @@ final class ReadAhead: ChannelDuplexHandler {
 
     private func readOn(_ context: ChannelHandlerContext) {
         let allowedBytes = Int(stall.nanoseconds / 1_000_000) * Self.bytesPerMillisecond
-        if client == .refused || chunks.count * Self.chunkBytes < allowedBytes && hasRoom { context.read() }
+        if client == .refused || chunks.count * Self.chunkBytes < allowedBytes && hasCapacity { context.read() }
     }
 
     // MARK: Input
@@ -238,8 +238,8 @@ final class ReadAhead: ChannelDuplexHandler {
         guard let context, let chunk = chunks.popFirst() else { return }
         budget.changeAheadBytes(by: -Self.chunkBytes)
         if client == .blocked { client = .reading }
-        if hasTurn { budget.aheadProgress.wrappingAdd(1, ordering: .relaxed) }
-        if chunks.isEmpty { (client, chunks, turn) = (.unknown, CircularBuffer(initialCapacity: 1), .none) }
+        if hasSlot { budget.aheadProgress.wrappingAdd(1, ordering: .relaxed) }
+        if chunks.isEmpty { (client, chunks, slot) = (.unknown, CircularBuffer(initialCapacity: 1), .none) }
         context.fireChannelRead(wrapInboundOut(chunk))
         completeRead(context)
         if chunks.isEmpty, exchange(&isEndKept, with: false) {

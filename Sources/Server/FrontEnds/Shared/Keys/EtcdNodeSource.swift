@@ -19,7 +19,7 @@ package struct EtcdNodeState: Hashable, Sendable {
     /// The newest revision that this node has applied.
     package var revision: UInt64 = 0
     /// The oldest revision that can be read.
-    package var floor: UInt64 = 0
+    package var oldestRevision: UInt64 = 0
     package var history: History = .starting
 
     package init(clusterID: UInt64, memberID: UInt64) { (self.clusterID, self.memberID) = (clusterID, memberID) }
@@ -34,7 +34,7 @@ package struct EtcdNodeStatus: Hashable, Sendable {
     /// The store's files, and what it has yet to write to them.
     package var storeBytes: UInt64 = 0
     /// Whether the node's disk is nearly full.
-    package var lacksRoom: Bool = false
+    package var isDiskLow: Bool = false
     /// Why the node can't serve; nil if it can.
     package var problem: String?
     /// Whether the node's own replica of the keys is in service, with or without a leader.
@@ -54,7 +54,7 @@ package protocol EtcdNodeSource: Sendable {
     func etcdStatus() -> EtcdNodeStatus
 
     /// Finds the IDs of the members whose disks are nearly full. `completion` runs on any thread.
-    func membersLackingRoom(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void)
+    func membersWithLowDisk(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void)
 
     /// Asks the key-value group's leader to hand over to a member, and counts the transfers that have begun.
     /// `completion` runs on any thread.

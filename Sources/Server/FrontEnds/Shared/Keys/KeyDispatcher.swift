@@ -295,7 +295,7 @@ package final class KeyDispatcher {
             return true
         }
         addWriter(write)
-        if let sent = chains.add(placement, in: order, mayNeedTurn: pending.mayNeedTurn) { pass.keep(sent) }
+        if let sent = chains.add(placement, in: order, mayWaitForMemory: pending.mayWaitForMemory) { pass.keep(sent) }
         return true
     }
 
@@ -394,7 +394,7 @@ package final class KeyDispatcher {
         var runs = writes.drain()
         let arrival = UInt64(exchange(&arrivalSum, with: 0) / Double(max(1, ended.batch.count)))
         for place in runs.indices { runs[place].arrival = arrival }
-        ended.close(runs, turn: large.endPass(), for: self)
+        ended.close(runs, largeBatch: large.endPass(), for: self)
         store.propose(runs) { run, result in ended.post(result, ofRun: run) }
     }
 

@@ -51,11 +51,11 @@ final class LargeReads {
     /// - Parameter grant: what the read has got by waiting. Its value may have grown since.
     func admits(_ bytes: Int, with grant: MemoryGrant? = nil) -> Bool {
         if bytes <= max(Self.smallBytesMax, 2 * (grant?.bytes ?? 0)) { return true }
-        if bytes <= Self.mediumBytesMax { return medium.isEmpty && hasRoomForMedium }
+        if bytes <= Self.mediumBytesMax { return medium.isEmpty && hasCapacityForMedium }
         return asked == nil && large.isEmpty && memory.admits(bytes, for: .answers)
     }
 
-    private var hasRoomForMedium: Bool {
+    private var hasCapacityForMedium: Bool {
         let limit = memory.limitBytes(of: .answers)
         return memory.usedBytes(of: .answers) < limit + limit / 8
     }
@@ -108,7 +108,7 @@ final class LargeReads {
     }
 
     private func resume(for reads: ConfirmedReads) {
-        while let next = medium.first, next.batch.isDone || hasRoomForMedium {
+        while let next = medium.first, next.batch.isDone || hasCapacityForMedium {
             medium.removeFirst()
             serve(next.batch, with: MemoryGrant(next.bytes, for: .answers, in: memory), by: reads)
         }

@@ -1,5 +1,5 @@
 // Slows writes that return values, on a node that is short of memory. Their answers are made when their entry is
-// applied, and can't wait then. So they wait before they are proposed, and go to the log in batches (``Turn``):
+// applied, and can't wait then. So they wait before they are proposed, and go to the log in batches (``Batch``):
 //
 //   one of the node's places - memory for answers as large as the last ones - one pass - the engine's answers
 //
@@ -70,10 +70,10 @@ final class AnswerPlaces: Sendable {
 /// The writes of one event loop that wait for a turn, oldest first. They count as open requests.
 final class LargeWrites {
     /// What the writes of one pass hold until the engine has answered them.
-    final class Turn {
+    final class Batch {
         private var held: (place: AnswerPlaces.Place, grant: MemoryGrant)?
         fileprivate var writesLeft: Int
-        fileprivate var requestBytesLeft: Int = LargeWrites.turnRequestBytesMax
+        fileprivate var requestBytesLeft: Int = LargeWrites.batchRequestBytesMax
         private var answeredRuns: Int = 0
         private var largestBytes: Int = 0
 
@@ -81,7 +81,7 @@ final class LargeWrites {
             (held, writesLeft) = ((place, grant), writes)
         }
 
-        fileprivate var hasRoom: Bool { writesLeft > 0 && requestBytesLeft > 0 }
+        fileprivate var hasCapacity: Bool { writesLeft > 0 && requestBytesLeft > 0 }
 
         /// Notes the answer to one of the pass's runs. The last one ends the turn.
         func note(_ result: Result<RunAnswer, RequestError>, ofRuns count: Int) {
@@ -97,9 +97,9 @@ final class LargeWrites {
 
     /// A batch is full once it has this many writes, or this many bytes of requests, or expects this many bytes of
     /// answers. It always takes one write. The other writes wait for a later batch.
-    static let turnWritesMax: Int = 1024
-    static let turnRequestBytesMax: Int = 256 << 10
-    static let turnAnswerBytesMax: Int = 4 << 20
+    static let batchWritesMax: Int = 1024
+    static let batchRequestBytesMax: Int = 256 << 10
+    static let batchAnswerBytesMax: Int = 4 << 20
 
     private let open: OpenRequests
     private let memory: MemoryBudget
@@ -109,7 +109,7 @@ final class LargeWrites {
     private let resume: (Waiter) -> Void
     private var waiting: CircularBuffer<Waiter> = CircularBuffer()
     /// The turn of this pass.
-    private var turn: Turn?
+    private var batch: Batch?
     /// Whether the loop waits for a place, or for memory. In the second case it may have a ticket.
     private var isAsking: Bool = false
     private var ticket: MemoryBudget.Ticket?
@@ -122,11 +122,12 @@ final class LargeWrites {
 
     /// Whether a write may join this pass. One that needs a turn then counts in it.
     func admits(_ write: PendingWrite) -> Bool {
-        guard write.mayNeedTurn, isSmallNode || memory.availableBytes(for: .answers) < memory.usedBytes(of: .answers)
+        guard write.mayWaitForMemory,
+            isSmallNode || memory.availableBytes(for: .answers) < memory.usedBytes(of: .answers)
         else { return true }
-        guard let turn, turn.hasRoom else { return false }
-        turn.writesLeft -= 1
-        turn.requestBytesLeft -= write.byteCount
+        guard let batch, batch.hasCapacity else { return false }
+        batch.writesLeft -= 1
+        batch.requestBytesLeft -= write.byteCount
         return true
     }
 
@@ -137,14 +138,14 @@ final class LargeWrites {
     }
 
     /// Ends the pass, and returns its turn.
-    func endPass() -> Turn? {
-        guard let ended = turn.take() else { return nil }
+    func endPass() -> Batch? {
+        guard let ended = batch.take() else { return nil }
         ask()
         return ended
     }
 
     private func ask() {
-        guard !isAsking, turn == nil, !waiting.isEmpty else { return }
+        guard !isAsking, batch == nil, !waiting.isEmpty else { return }
         isAsking = true
         places.wait(open.mailbox.callback { [self] (place: AnswerPlaces.Place) in askForMemory(with: place) })
     }
@@ -153,18 +154,20 @@ final class LargeWrites {
         guard !waiting.isEmpty else { return isAsking = false }
         let expected = places.expectedBytes
         guard expected > MemoryBudget.smallBytesMax else {
-            return begin(Turn(place, MemoryGrant(for: .answers, in: memory), writes: Self.turnWritesMax))
+            return begin(Batch(place, MemoryGrant(for: .answers, in: memory), writes: Self.batchWritesMax))
         }
-        let writes = max(1, min(waiting.count, Self.turnAnswerBytesMax / expected))
-        let granted = open.mailbox.callback { [self] (grant: MemoryGrant) in begin(Turn(place, grant, writes: writes)) }
+        let writes = max(1, min(waiting.count, Self.batchAnswerBytesMax / expected))
+        let granted = open.mailbox.callback { [self] (grant: MemoryGrant) in
+            begin(Batch(place, grant, writes: writes))
+        }
         ticket = memory.wait(for: writes * expected, of: .answers, granted: granted)
     }
 
-    private func begin(_ new: Turn) {
-        (turn, isAsking, ticket) = (new, false, nil)
-        while new.hasRoom, let next = waiting.popFirst() { resume(next) }
+    private func begin(_ new: Batch) {
+        (batch, isAsking, ticket) = (new, false, nil)
+        while new.hasCapacity, let next = waiting.popFirst() { resume(next) }
         // The pass ends in a task that was queued before this one, unless no write has joined it.
-        open.loop.assumeIsolated().execute { [self, weak new] in if let new, turn === new { _ = endPass() } }
+        open.loop.assumeIsolated().execute { [self, weak new] in if let new, batch === new { _ = endPass() } }
     }
 
     private func scheduleSweep() {
@@ -195,13 +198,13 @@ extension Result<RunAnswer, RequestError> {
 
 extension PendingWrite {
     /// Whether it waits for a turn while the node is short of memory.
-    var mayNeedTurn: Bool {
+    var mayWaitForMemory: Bool {
         switch self {
         case .new(.keyspace(.transaction(let transaction), _, _)):
             // Other writes wait for the end of a reservation, and may hold all turns meanwhile.
             transaction.reservation == nil && transaction.returnsValues
         case .new: false
-        case .deferred(_, _, let mayNeedTurn): mayNeedTurn
+        case .deferred(_, _, let mayWaitForMemory): mayWaitForMemory
         }
     }
 }

@@ -64,13 +64,14 @@ struct WriteChains {
     }
 
     /// Notes that a write has joined the pass. Returns nil if no entry can defer it.
-    mutating func add(_ write: Placement, in order: WriteOrder?, mayNeedTurn: Bool = false) -> DeferrableWrite? {
+    mutating func add(_ write: Placement, in order: WriteOrder?, mayWaitForMemory: Bool = false) -> DeferrableWrite? {
         let isBehind = order?.isBusy == true
         guard isBehind || write.kind != .plain else { return nil }
         if order != nil, !isBehind { busyOrders += 1 }
         let number = order?.begin(in: write.chain, isPlain: write.kind == .plain) ?? 0
         return DeferrableWrite(
-            order: order, number: number, kind: write.kind, countsNet: write.countsNet, mayNeedTurn: mayNeedTurn)
+            order: order, number: number, kind: write.kind, countsNet: write.countsNet,
+            mayWaitForMemory: mayWaitForMemory)
     }
 
     /// Makes a connection's later writes wait behind one that is not proposed yet, until ``end(in:isApplied:)``.
@@ -92,7 +93,7 @@ struct WriteChains {
 /// A write that is admitted, but not in the log.
 enum PendingWrite {
     case new(KeyOperation)
-    case deferred(EncodedWrite, WriteChains.Kind, mayNeedTurn: Bool)
+    case deferred(EncodedWrite, WriteChains.Kind, mayWaitForMemory: Bool)
 
     var byteCount: Int {
         switch self {
@@ -110,10 +111,10 @@ struct DeferrableWrite {
     let number: UInt64
     fileprivate let kind: WriteChains.Kind
     fileprivate let countsNet: Bool
-    fileprivate let mayNeedTurn: Bool
+    fileprivate let mayWaitForMemory: Bool
 
     /// The write for its next proposal, given its bytes in the last one.
-    func again(_ encoded: EncodedWrite) -> PendingWrite { .deferred(encoded, kind, mayNeedTurn: mayNeedTurn) }
+    func again(_ encoded: EncodedWrite) -> PendingWrite { .deferred(encoded, kind, mayWaitForMemory: mayWaitForMemory) }
 
     /// Whether it is answered by a ``KeyspaceAnswer``.
     var isKeyspace: Bool { kind == .keyspace || kind == .keyspaceInSession }

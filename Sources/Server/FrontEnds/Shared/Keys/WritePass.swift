@@ -7,7 +7,7 @@ import KeyValue
 /// The requests of one pass's writes. Its dispatcher uses it again for a later pass.
 ///
 /// Unchecked: it lives on its event loop. Other threads only call ``post(_:ofRun:)``. What that reads is unchanged
-/// from ``close(_:turn:for:)`` until every run is answered.
+/// from ``close(_:largeBatch:for:)`` until every run is answered.
 final class WritePass: @unchecked Sendable {
     /// What the engine says of one run.
     struct Answer: Sendable {
@@ -36,7 +36,7 @@ final class WritePass: @unchecked Sendable {
     private var proposed: [WriteRun] = []
     private let mailbox: OpenRequests.Mailbox
     private let memory: MemoryBudget
-    private var turn: LargeWrites.Turn?
+    private var largeBatch: LargeWrites.Batch?
     private var unansweredRuns: Int = 0
     /// Nil unless runs are with the engine, which breaks the cycle.
     private var dispatcher: KeyDispatcher?
@@ -48,7 +48,7 @@ final class WritePass: @unchecked Sendable {
     func keep(_ write: DeferrableWrite) { deferrable.append(write) }
 
     /// Notes which runs the writes have become. Their answers go to `dispatcher`.
-    func close(_ proposed: [WriteRun], turn: LargeWrites.Turn?, for dispatcher: KeyDispatcher) {
+    func close(_ proposed: [WriteRun], largeBatch: LargeWrites.Batch?, for dispatcher: KeyDispatcher) {
         var (start, deferrableCount) = (0, 0)
         for place in proposed.indices {
             let (count, isAnsweredEach) = (proposed[place].count, proposed[place].isAnsweredEach)
@@ -58,7 +58,7 @@ final class WritePass: @unchecked Sendable {
         }
         assert((start, deferrableCount) == (batch.count, deferrable.count), "answers find requests by their places")
         if deferrableCount > 0 { self.proposed = proposed }
-        (self.turn, self.dispatcher, unansweredRuns) = (turn, dispatcher, runs.count)
+        (self.largeBatch, self.dispatcher, unansweredRuns) = (largeBatch, dispatcher, runs.count)
     }
 
     /// The writes of a run, to propose again those that an entry has deferred.
@@ -66,14 +66,14 @@ final class WritePass: @unchecked Sendable {
 
     /// Passes the answer to a run on to the event loop. Any thread may call it.
     func post(_ result: Result<RunAnswer, RequestError>, ofRun run: Int) {
-        let grant = turn == nil ? nil : MemoryGrant(result.memoryBytes, for: .answers, in: memory)
+        let grant = largeBatch == nil ? nil : MemoryGrant(result.memoryBytes, for: .answers, in: memory)
         mailbox.post(.run(self, Answer(run: run, result: result, applied: MonotonicClock.now(), grant: grant)))
     }
 
     func deliver(_ answer: Answer) {
         guard let dispatcher else { return assertionFailure("the engine answers each run once") }
         dispatcher.finish(runs[answer.run], of: self, with: answer)
-        turn?.note(answer.result, ofRuns: runs.count)
+        largeBatch?.note(answer.result, ofRuns: runs.count)
         unansweredRuns -= 1
         guard unansweredRuns == 0 else { return }
         batch.reset()
@@ -82,7 +82,7 @@ final class WritePass: @unchecked Sendable {
             deferrable.removeAllForReuse()
             proposed = []
         }
-        (turn, self.dispatcher) = (nil, nil)
+        (largeBatch, self.dispatcher) = (nil, nil)
         dispatcher.reuse(self)
     }
 }

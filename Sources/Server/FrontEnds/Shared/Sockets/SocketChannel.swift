@@ -199,9 +199,9 @@ package final class SocketChannel: PolledChannel, @unchecked Sendable {
     private func send() {
         guard !exchange(&isSending, with: true) else { return }
         defer { isSending = false }
-        var (hasRoom, sent): (Bool, [EventLoopPromise<Void>]) = (true, [])
-        while hasRoom, writes.hasFlushed {
-            do { hasRoom = try writes.send(to: descriptor, sent: &sent) } catch {
+        var (hasCapacity, sent): (Bool, [EventLoopPromise<Void>]) = (true, [])
+        while hasCapacity, writes.hasFlushed {
+            do { hasCapacity = try writes.send(to: descriptor, sent: &sent) } catch {
                 if outlivesReset() { return }
                 // The other side may have said why it has closed.
                 while isReadWanted, readAvailable() == .more {}

@@ -161,7 +161,7 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
 /// Loops that take turns in getting a listener's connections.
 package final class SocketLoopGroup: EventLoopGroup {
     private let loops: [SocketLoop]
-    private let turn: Atomic<UInt> = Atomic(0)
+    private let nextIndex: Atomic<UInt> = Atomic(0)
 
     /// - Parameters:
     ///   - name: of the threads, which add their numbers.
@@ -170,7 +170,9 @@ package final class SocketLoopGroup: EventLoopGroup {
         loops = (0..<count).map { SocketLoop(name: "\(name)-\($0)") }
     }
 
-    func nextLoop() -> SocketLoop { loops[Int(turn.wrappingAdd(1, ordering: .relaxed).oldValue % UInt(loops.count))] }
+    func nextLoop() -> SocketLoop {
+        loops[Int(nextIndex.wrappingAdd(1, ordering: .relaxed).oldValue % UInt(loops.count))]
+    }
 
     package func next() -> any EventLoop { nextLoop() }
 

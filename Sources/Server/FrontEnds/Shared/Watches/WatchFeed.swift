@@ -134,14 +134,14 @@ package final class WatchFeed {
             guard isRecalled || pump.canHold || encoder.hasCapacity() else {
                 return line.add(watch, givingBack: batch, wasRecalled: false)
             }
-        } else if let large = WatchTurn.firstLargeRevision(of: batch) {
+        } else if let large = WatchQuota.firstLargeRevision(of: batch) {
             if pump.admitsLargeWrite(isRecalled: isRecalled) {
                 isLarge = true
             } else if large > batch.events[0].record.modRevision {
                 last = large - 1
             } else {
                 line.add(watch, givingBack: batch, wasRecalled: isRecalled)
-                return pump.scheduleTurn()
+                return pump.scheduleRenewal()
             }
         }
         let kept = watch.keep(batch, through: last)

@@ -17,7 +17,7 @@ package final class WatchPump {
         /// A stream carries many watches, and its connection has flow control. Batches that arrive for full streams
         /// are held, up to this size for the whole pump, and until half of the node's budget is spent.
         case multiplexed(heldBytesMax: Int, OutputBudget)
-        /// Each watch has a socket, so each batch costs a system call, and the streams write in ``WatchTurn``s. Large
+        /// Each watch has a socket, so each batch costs a system call, and the streams write in ``WatchQuota``s. Large
         /// batches also wait while half of the node's budget is spent.
         case sockets(OutputBudget)
     }
@@ -42,11 +42,11 @@ package final class WatchPump {
     private var feeds: [ObjectIdentifier: WatchFeed] = [:]
     /// The feeds that wait for a pass, each at most once.
     private var due: CircularBuffer<WatchFeed> = CircularBuffer()
-    private var turn: WatchTurn = WatchTurn()
+    private var quota: WatchQuota = WatchQuota()
     private var recallDeadline: NIODeadline = .distantPast
     private var onIdle: () -> Void = {}
     private var isPassScheduled: Bool = false
-    private var isTurnScheduled: Bool = false
+    private var isRenewalScheduled: Bool = false
     private var isTickScheduled: Bool = false
 
     /// - Parameters:
@@ -99,55 +99,57 @@ package final class WatchPump {
         loop.assumeIsolated().execute { [self] in
             runPass()
             isPassScheduled = false
-            if !isTurnScheduled { onIdle() }
+            if !isRenewalScheduled { onIdle() }
         }
     }
 
     /// Batches that arrived together leave with one flush of each connection, and their watches ask for more together.
     /// So the watches of one range stay in step, and can share their encoded events.
     private func runPass() {
-        while !due.isEmpty, turn.allowsSmallWrite {
-            let count = isMultiplexed ? due.count : turn.grantSmallWrites(upTo: due.count)
+        while !due.isEmpty, quota.allowsSmallWrite {
+            let count = isMultiplexed ? due.count : quota.grantSmallWrites(upTo: due.count)
             let served = (0..<count).map { _ in due.removeFirst() }
             for feed in served { feed.write() }
             for feed in served { feed.flush() }
             for feed in served { feed.pull() }
         }
-        if !turn.allowsSmallWrite { scheduleTurn() }
+        if !quota.allowsSmallWrite { scheduleRenewal() }
     }
 
     // MARK: Turns
 
-    func noteBatch() { turn.noteBatch() }
+    func noteBatch() { quota.noteBatch() }
 
     /// Only a watch that was recalled may overtake the line.
-    func admitsLargeWrite(isRecalled: Bool) -> Bool { canHold && turn.allowsLargeWrite && (isRecalled || line.isEmpty) }
+    func admitsLargeWrite(isRecalled: Bool) -> Bool {
+        canHold && quota.allowsLargeWrite && (isRecalled || line.isEmpty)
+    }
 
     func countLargeWrite(bytes: Int, encodedEvents: Int) {
-        turn.countLargeWrite(bytes: bytes, encodedEvents: encodedEvents)
-        scheduleTurn()
+        quota.countLargeWrite(bytes: bytes, encodedEvents: encodedEvents)
+        scheduleRenewal()
     }
 
-    func scheduleTurn(in pause: TimeAmount = WatchTurn.pause) {
+    func scheduleRenewal(in pause: TimeAmount = WatchQuota.pause) {
         assert(!isMultiplexed, "only streams with sockets take turns")
-        guard !exchange(&isTurnScheduled, with: true) else { return }
-        loop.assumeIsolated().scheduleTask(in: pause) { self.runTurn() }
+        guard !exchange(&isRenewalScheduled, with: true) else { return }
+        loop.assumeIsolated().scheduleTask(in: pause) { self.renewQuota() }
     }
 
-    private func runTurn() {
-        isTurnScheduled = false
-        guard turn.beginAfterPause() else { return scheduleTurn() }
+    private func renewQuota() {
+        isRenewalScheduled = false
+        guard quota.beginAfterPause() else { return scheduleRenewal() }
         runPass()
         if line.recalledCount == 0 || loop.now >= recallDeadline {
             line.forgetRecalled()
             recallDeadline = loop.now + Self.recallTimeMax
-            var planned = WatchTurn()
+            var planned = WatchQuota()
             while canHold, planned.allowsLargeWrite, let bytes = line.recallFirst() {
                 planned.countLargeWrite(bytes: bytes, encodedEvents: 0)
             }
         }
         guard !line.isEmpty || line.recalledCount > 0 else { return onIdle() }
-        scheduleTurn(in: canHold ? WatchTurn.pause : Self.capacityPause)
+        scheduleRenewal(in: canHold ? WatchQuota.pause : Self.capacityPause)
     }
 
     // MARK: The clock

@@ -5,10 +5,10 @@ import StrataProtocol
 import Synchronization
 
 /// The turns of the streams that send records or files on one connection. Any thread may use it.
-final class ReadTurns: Sendable {
-    /// A connection's ``ReadSchedule/roomBytes`` is an eighth of the share for answers, and at most this. When its
+final class ReadSlots: Sendable {
+    /// A connection's ``ReadSchedule/capacityBytes`` is an eighth of the share for answers, and at most this. When its
     /// streams hold that much, they take turns to read.
-    static let roomBytesMax: Int = 64 * 1024 * 1024
+    static let capacityBytesMax: Int = 64 * 1024 * 1024
     /// How long a stream with a closed window may hold the bytes that another stream of its connection waits for. Then
     /// it is reset with INTERNAL_ERROR.
     static let blockSecondsMax: Int = 30
@@ -21,29 +21,29 @@ final class ReadTurns: Sendable {
     }
 
     fileprivate let memory: MemoryBudget
-    fileprivate let roomBytes: Int
+    fileprivate let capacityBytes: Int
     private let grant: MemoryGrant
     private let state: Mutex<State>
 
     init(in memory: MemoryBudget) {
         self.memory = memory
-        roomBytes = min(memory.shareBytes(of: .answers) / 8, Self.roomBytesMax)
+        capacityBytes = min(memory.shareBytes(of: .answers) / 8, Self.capacityBytesMax)
         grant = MemoryGrant(for: .answers, in: memory)
-        state = Mutex(State(schedule: ReadSchedule(roomBytes: roomBytes)))
+        state = Mutex(State(schedule: ReadSchedule(capacityBytes: capacityBytes)))
     }
 
     /// See ``ReadSchedule/checkBlocked()``.
     func checkBlocked() -> Bool { change { $0.schedule.checkBlocked() } }
 
-    func add(_ id: Int32, window: ReadSchedule.Window, writes: ReadTurn.Writes) -> ReadTurn {
+    func add(_ id: Int32, window: ReadSchedule.Window, writes: ReadSlot.Writes) -> ReadSlot {
         change { $0.schedule.add(id, window: window) }
-        return ReadTurn(id, writes: writes, in: self)
+        return ReadSlot(id, writes: writes, in: self)
     }
 
     /// Only the connection's event loop calls it.
     /// - Parameter bytes: are being sent, and the session has not taken them from the window yet.
     func noteWindow(of stream: HTTP2Stream, in session: HTTP2Session, sending bytes: Int = 0) {
-        guard stream.call.takesTurns else { return }
+        guard stream.call.usesReadSlots else { return }
         var window = ReadSchedule.Window(of: stream, in: session)
         window.openBytes -= bytes
         change { $0.schedule.setWindow(window, of: stream.id) }
@@ -53,7 +53,7 @@ final class ReadTurns: Sendable {
         for stream in session.streams.values { noteWindow(of: stream, in: session) }
     }
 
-    /// Call it when the stream is closed, after ``ReadTurn/cancel()``.
+    /// Call it when the stream is closed, after ``ReadSlot/cancel()``.
     func remove(_ id: Int32) {
         change { state in
             state.schedule.remove(id)
@@ -67,7 +67,7 @@ final class ReadTurns: Sendable {
         let value = state.withLock { state in
             state.schedule.isShortOfMemory = memory.availableBytes(for: .answers) < memory.shareBytes(of: .answers) / 2
             let value = body(&state)
-            while let (id, bytes) = state.schedule.nextTurn() {
+            while let (id, bytes) = state.schedule.nextSlot() {
                 if let waiter = state.waiters.removeValue(forKey: id) { woken.append((waiter, bytes)) }
             }
             let bytes = state.schedule.uncountedBytes
@@ -87,8 +87,8 @@ extension ReadSchedule.Window {
     }
 }
 
-/// One stream's part of ``ReadTurns``. Its task begins a turn, reads, says what it keeps, writes, and ends the turn.
-final class ReadTurn: Sendable {
+/// One stream's part of ``ReadSlots``. Its task begins a turn, reads, says what it keeps, writes, and ends the turn.
+final class ReadSlot: Sendable {
     /// What a stream writes in one turn.
     enum Writes {
         /// The write returns at once, so that the copies of the message are freed. The next turn waits instead.
@@ -109,36 +109,36 @@ final class ReadTurn: Sendable {
     }
 
     /// The turns of the call that this task serves.
-    static var current: ReadTurn {
+    static var current: ReadSlot {
         let window = ReadSchedule.Window(openBytes: .max / 2)
-        return ofCall ?? ReadTurns(in: .unlimited).add(0, window: window, writes: .manyMessages)
+        return ofCall ?? ReadSlots(in: .unlimited).add(0, window: window, writes: .manyMessages)
     }
 
-    @TaskLocal static var ofCall: ReadTurn?
+    @TaskLocal static var ofCall: ReadSlot?
 
     let writes: Writes
     private let id: Int32
-    private let turns: ReadTurns
+    private let slots: ReadSlots
     private let writtenBytes: Atomic<Int> = Atomic(0)
     private let lastMessageBytes: Atomic<Int> = Atomic(0)
     private let isCancelled: Atomic<Bool> = Atomic(false)
 
-    fileprivate init(_ id: Int32, writes: Writes, in turns: ReadTurns) {
-        (self.id, self.writes, self.turns) = (id, writes, turns)
+    fileprivate init(_ id: Int32, writes: Writes, in slots: ReadSlots) {
+        (self.id, self.writes, self.slots) = (id, writes, slots)
     }
 
-    var memory: MemoryBudget { turns.memory }
+    var memory: MemoryBudget { slots.memory }
     /// The most that one read should ask for.
-    var bytesMax: Int { max(turns.roomBytes, MemoryBudget.smallBytesMax) }
+    var bytesMax: Int { max(slots.capacityBytes, MemoryBudget.smallBytesMax) }
     /// Whether others wait for memory, so that the stream should not hold its records back.
-    var isAwaited: Bool { memory.waitingCount(for: .answers) > 0 || turns.change { $0.schedule.hasWaiters } }
+    var isAwaited: Bool { memory.waitingCount(for: .answers) > 0 || slots.change { $0.schedule.hasWaiters } }
 
     /// Ends the previous turn, and waits for the next. The wait ends with the call, or with its client's reading.
     /// - Returns: the reserved bytes, which may be fewer or more than `bytes`; nil if the call is cancelled.
     func begin(for bytes: Int) async -> Int? {
         await withTaskCancellationHandler {
             await withCheckedContinuation { waiter in
-                let isWaiting = turns.change { state in
+                let isWaiting = slots.change { state in
                     end(in: &state)
                     // Asked under the lock: `cancel` either comes later, or has found no waiter.
                     guard !isCancelled.load(ordering: .sequentiallyConsistent) else { return false }
@@ -156,10 +156,10 @@ final class ReadTurn: Sendable {
     /// See ``ReadSchedule/keep(_:copiedBytes:by:)``.
     /// - Parameter copiedBytes: what the turn allocates besides the bytes that the broker counts.
     func keep(_ bytes: Int, copiedBytes: Int = 0) -> Bool {
-        turns.change { $0.schedule.keep(bytes, copiedBytes: copiedBytes, by: id) }
+        slots.change { $0.schedule.keep(bytes, copiedBytes: copiedBytes, by: id) }
     }
 
-    func end() { turns.change { end(in: &$0) } }
+    func end() { slots.change { end(in: &$0) } }
 
     func noteWritten(bytes: Int) {
         writtenBytes.add(bytes, ordering: .relaxed)
@@ -169,7 +169,7 @@ final class ReadTurn: Sendable {
     /// No turn begins any more.
     func cancel() {
         isCancelled.store(true, ordering: .sequentiallyConsistent)
-        let waiter: ReadTurns.Waiter? = turns.change { state in
+        let waiter: ReadSlots.Waiter? = slots.change { state in
             guard let waiter = state.waiters.removeValue(forKey: id) else { return nil }
             end(in: &state)
             return waiter
@@ -177,8 +177,8 @@ final class ReadTurn: Sendable {
         waiter?.resume(returning: nil)
     }
 
-    private func end(in state: inout ReadTurns.State) {
-        state.schedule.endTurn(
+    private func end(in state: inout ReadSlots.State) {
+        state.schedule.endSlot(
             of: id, writtenBytes: writtenBytes.load(ordering: .relaxed),
             lastMessageBytes: lastMessageBytes.load(ordering: .relaxed))
     }

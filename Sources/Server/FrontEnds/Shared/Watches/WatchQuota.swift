@@ -5,7 +5,7 @@ import KeyValue
 import NIOCore
 
 /// Counts what the watches of an event loop have written since the last pause.
-struct WatchTurn {
+struct WatchQuota {
     /// A batch of at most this size is small: it needs no share of the node's budget.
     static let smallBytesMax: Int = 4096
     /// The bytes of large writes between two pauses; the last write may exceed it. Further writes wait until the event
@@ -47,7 +47,7 @@ struct WatchTurn {
     mutating func beginAfterPause() -> Bool {
         let isExtended = exchange(&hasReceivedInPause, with: false) && extraPauses < Self.extraPausesMax
         guard !exchange(&hasWrittenInPause, with: false) else { return false }
-        if isExtended { extraPauses += 1 } else { self = WatchTurn() }
+        if isExtended { extraPauses += 1 } else { self = WatchQuota() }
         return !isExtended
     }
 

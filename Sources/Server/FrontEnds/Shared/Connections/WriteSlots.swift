@@ -5,18 +5,18 @@ import Synchronization
 
 /// Admits writes up to a total size, and always one. The others wait in the order of asking. All connections share it,
 /// and any thread may use it.
-package final class WriteTurns: Sendable {
+package final class WriteSlots: Sendable {
     /// A turn or a place in the queue, for as long as this object lives.
-    package final class Turn: Sendable {
-        private let turns: WriteTurns
+    package final class Slot: Sendable {
+        private let slots: WriteSlots
         private let number: UInt64
         private let bytes: Int
 
-        fileprivate init(_ number: UInt64, bytes: Int, in turns: WriteTurns) {
-            (self.number, self.bytes, self.turns) = (number, bytes, turns)
+        fileprivate init(_ number: UInt64, bytes: Int, in slots: WriteSlots) {
+            (self.number, self.bytes, self.slots) = (number, bytes, slots)
         }
 
-        deinit { turns.end(number, bytes: bytes) }
+        deinit { slots.end(number, bytes: bytes) }
     }
 
     private struct Waiter {
@@ -41,7 +41,7 @@ package final class WriteTurns: Sendable {
     package var hasWaiters: Bool { state.withLock { !$0.waiters.isEmpty } }
 
     /// - Parameter wake: called on any thread when the turn begins, unless it begins at once.
-    package func ask(for bytes: Int, wake: @escaping @Sendable () -> Void) -> (turn: Turn, hasBegun: Bool) {
+    package func ask(for bytes: Int, wake: @escaping @Sendable () -> Void) -> (slot: Slot, hasBegun: Bool) {
         state.withLock { state in
             state.newestNumber += 1
             let hasBegun = state.waiters.isEmpty && fits(bytes, in: state)
@@ -50,7 +50,7 @@ package final class WriteTurns: Sendable {
             } else {
                 state.waiters.append(Waiter(number: state.newestNumber, bytes: bytes, wake: wake))
             }
-            return (Turn(state.newestNumber, bytes: bytes, in: self), hasBegun)
+            return (Slot(state.newestNumber, bytes: bytes, in: self), hasBegun)
         }
     }
 
