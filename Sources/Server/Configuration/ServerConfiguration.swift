@@ -218,7 +218,7 @@ extension ServerConfiguration {
     }
 
     /// Adopts the limits that can change while the node runs.
-    package func takeLimits(of newer: ServerConfiguration) {
+    package func adoptLimits(of newer: ServerConfiguration) {
         storageStallLimit.value = newer.storageStallLimit.value
         snapshots.bytesPerSecond.value = newer.snapshots.bytesPerSecond.value
         snapshots.scrubBytesPerSecond.value = newer.snapshots.scrubBytesPerSecond.value
@@ -250,7 +250,7 @@ extension ServerConfiguration {
     }
 
     /// The advertised addresses of the open listeners, for `/status`. Omits addresses that can't be dialed.
-    package var toldAddresses: [(listener: String, address: String)] {
+    package var advertisedAddresses: [(listener: String, address: String)] {
         [(Advertised.Listener.grpc, address), (.http, http), (.resp, resp)].compactMap { listener, bound in
             guard let told = bound.map({ advertised.address(of: listener, bound: $0) }), told.isDialable else {
                 return nil

@@ -144,7 +144,7 @@ struct NodeStack {
             address: address, layer: layer, node: gate, hashes: gate.handle { $0.stateHash }, cluster: gate,
             group: loops, diagnostics: inbox.diagnostics, logger: logger,
             authenticator: authenticator, routes: [console.addRoutes, users.add], requests: metrics.requests,
-            addresses: configuration.toldAddresses, connections: authenticator.connections,
+            addresses: configuration.advertisedAddresses, connections: authenticator.connections,
             exposure: configuration.exposure, etcd: etcd,
             metrics: exposition(gate, inbox, metrics, authenticator),
             onListening: { logger.info("HTTP is listening", metadata: ["port": "\($0)"]) })

@@ -165,7 +165,7 @@ extension ServiceGate: ClusterReports {
     /// Describes this node, including its listeners and options.
     package func details(of configuration: ServerConfiguration) -> NodeDetails {
         var details = NodeDetails(groups)
-        details.listeners = Dictionary(configuration.toldAddresses.map { ($0.listener, $0.address) }) { $1 }
+        details.listeners = Dictionary(configuration.advertisedAddresses.map { ($0.listener, $0.address) }) { $1 }
         details.runtimeOptions = Dictionary(configuration.runtimeOptions.labels.map { ($0.name, $0.value) }) { $1 }
         return details
     }

@@ -10,14 +10,14 @@ struct ProcessorWait {
     /// Processors are short if the thread waits for one of so many parts of the time.
     static let parts: UInt64 = 8
 
-    private var looked: UInt64 = 0
+    private var lastCheck: UInt64 = 0
     private var waited: UInt64?
 
     /// Looks again if it is time, and says whether the thread has waited much since the last look.
     /// - Parameter statistics: returns the thread's nanoseconds on a processor and waiting for one, as text.
     mutating func showsShortage(now: UInt64, statistics: () -> String?) -> Bool {
-        guard now >= looked + Self.interval else { return false }
-        let elapsed = now - exchange(&looked, with: now)
+        guard now >= lastCheck + Self.interval else { return false }
+        let elapsed = now - exchange(&lastCheck, with: now)
         let total = statistics()?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }
         guard let before = exchange(&waited, with: total), let total, total >= before else { return false }
         return total - before >= elapsed / Self.parts

@@ -47,7 +47,7 @@ package struct ReloadService: Service {
             let late = Setting.all.filter { !$0.isReloadable && changed($0, since: started) }
             let names = Setting.all.filter { $0.isReloadable && changed($0, since: running) }.map(\.name)
             level.level = configuration.logLevel
-            node.takeLimits(of: configuration)
+            node.adoptLimits(of: configuration)
             logger.notice(
                 "the configuration was read again",
                 metadata: ["changed": "\(names.isEmpty ? "nothing" : names.joined(separator: ","))"])

@@ -26,12 +26,12 @@ package struct RemovedPeers: Service {
         try? await cancelWhenGracefulShutdown {
             while true {
                 try await Task.sleep(for: Self.interval)
-                await look()
+                await check()
             }
         }
     }
 
-    private func look() async {
+    private func check() async {
         let connections = gate.directory.connections
         let connected = connections.peers
         let removed = gate.directory.cluster?.membership.removed.filter { connected.contains($0.id) } ?? []

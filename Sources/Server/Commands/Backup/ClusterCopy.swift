@@ -30,7 +30,7 @@ final class ClusterCopy {
     /// By address: whether the node gave the last copy that it was asked for.
     private var hasServed: [String: Bool] = [:]
     /// The members as an endpoint knows them, if it can't give the controller.
-    private var toldMembers: [String] = []
+    private var reportedMembers: [String] = []
 
     init(
         client: StrataClient, folder: BackupFolder, progress: BackupProgress? = nil,
@@ -95,7 +95,7 @@ final class ClusterCopy {
                 try await copy(.controller)
             } else if plan.members.isEmpty {
                 // A node that is cut off still knows its peers. If it does not answer, the next round reports that.
-                toldMembers = (try? await client.members()) ?? toldMembers
+                reportedMembers = (try? await client.members()) ?? reportedMembers
             }
         }
     }
@@ -125,7 +125,7 @@ final class ClusterCopy {
     private func sources(of part: BackupPlan.Part) -> [String] {
         // The address of a single node may mean something else here. An endpoint may also be the only way to a member.
         let holders = plan.holders(of: part.group).filter { plan.members != [$0] }.map(\.address)
-        let all = part == .controller ? client.endpoints + holders + toldMembers : holders + client.endpoints
+        let all = part == .controller ? client.endpoints + holders + reportedMembers : holders + client.endpoints
         var seen: Set<String> = []
         let sources = all.filter { seen.insert($0).inserted }
         return sources.filter { hasServed[$0] != false } + sources.filter { hasServed[$0] == false }

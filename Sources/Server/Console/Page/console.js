@@ -57,8 +57,8 @@ const moment = time => time >= 0 && time < 253402300800000
 
 const badge = (text, tone = '') => box(`span.badge.${tone}`, text);
 const banner = (tone, title, text) => box(`p.alert.${tone}`, box('strong', title, ': '), text);
-const button = (text, action, value = '', look = '') =>
-  element(`button.${look}`, {'data-action': action, value}, text);
+const button = (text, action, value = '', variant = '') =>
+  element(`button.${variant}`, {'data-action': action, value}, text);
 const facts = pairs => box('dl.facts', pairs.map(([name, value]) => box('div', box('dt', name), box('dd', value))));
 const card = (title, note, ...body) =>
   box('section.card', box('div.title', box('h2', title), box('p.note', note)), ...body);
@@ -66,10 +66,10 @@ const card = (title, note, ...body) =>
 // A column whose name begins with # holds numbers.
 function table(title, note, columns, rows, whenEmpty) {
   if (!rows?.length) return card(title, note, box('p.empty', rows ? whenEmpty : 'Waiting for the node…'));
-  const look = place => columns[place][0] === '#' ? '.number' : '';
-  const head = columns.map((name, place) => element('th' + look(place), {scope: 'col'}, name.replace('#', '')));
+  const classOf = place => columns[place][0] === '#' ? '.number' : '';
+  const head = columns.map((name, place) => element('th' + classOf(place), {scope: 'col'}, name.replace('#', '')));
   const body = rows.slice(0, ROWS_MAX).map(row => box('tr', row.map((cell, place) =>
-    place ? box('td' + look(place), cell) : element('th', {scope: 'row'}, cell))));
+    place ? box('td' + classOf(place), cell) : element('th', {scope: 'row'}, cell))));
   return card(title, note,
     element('div.scroll', {tabindex: 0, role: 'region', 'aria-label': title},
       box('table', box('thead', box('tr', head)), box('tbody', body))),
@@ -362,14 +362,14 @@ function addSample(live) {
 }
 
 function noteChanges(before, now, time) {
-  const sentences = cluster => [
+  const messages = cluster => [
     ...cluster.members.flatMap(member => [`${member.name} is a ${member.role}`, `${member.name} is ${member.state}`]),
     ...cluster.groups.map(({group, leader, term}) =>
       leader ? `${leader} leads ${group} in term ${term}` : `${group} has no leader`)];
-  const known = new Set(sentences(before));
+  const known = new Set(messages(before));
   const gone = before.members.filter(old => !now.members.some(member => member.name === old.name));
   const news = [...gone.map(member => `${member.name} was removed`),
-    ...sentences(now).filter(text => !known.has(text))];
+    ...messages(now).filter(text => !known.has(text))];
   state.changes = [...news.map(text => [clock(time), text]), ...state.changes].slice(0, CHANGES_MAX);
 }
 
@@ -474,13 +474,13 @@ function watchKeys(list) {
 // Reads the open view's list, and plans the next reading. A later call replaces an earlier one.
 async function refresh() {
   if (!state.caller) return;
-  const name = viewName(), turn = state.turn = {}, isWatched = name === 'keys' && $('#search').watch.checked;
+  const name = viewName(), reading = state.reading = {}, isWatched = name === 'keys' && $('#search').watch.checked;
   if (!isWatched) watchKeys(null);
   draw();
-  while (VIEWS[name].list && state.turn === turn) {
+  while (VIEWS[name].list && state.reading === reading) {
     if (state.watch) state.watch.hasNews = false;
     const [list, problem] = await VIEWS[name].list().then(found => [found], error => [null, reason(error)]);
-    if (state.turn !== turn) return;
+    if (state.reading !== reading) return;
     if (list?.range && isWatched) watchKeys(list);
     if (list) state.lists[name] = list;
     state.problems[name] = problem;
@@ -488,7 +488,7 @@ async function refresh() {
     if (name === 'node' ? list : name === 'keys' && !isWatched) return;
     const isCurrent = () => list?.range && !state.watch?.hasNews;
     do await sleep(list?.range ? 500 : 2000);
-    while (state.turn === turn && (state.isPaused || document.hidden || isCurrent()));
+    while (state.reading === reading && (state.isPaused || document.hidden || isCurrent()));
   }
 }
 
