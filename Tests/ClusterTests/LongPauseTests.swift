@@ -27,7 +27,7 @@ import Testing
     }
 
     private func answerEcho(of time: UInt64) {
-        let echo = Echo(time: time, isAnswer: true, lacksRoom: false)
+        let echo = Echo(time: time, isAnswer: true, isDiskLow: false)
         receive { PeerCodec.encode(echo, from: leader, to: lone.members[0].id, into: &$0) }
     }
 

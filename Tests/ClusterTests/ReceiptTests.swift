@@ -71,7 +71,7 @@ import Testing
         #expect(!HostEvent.received(from: peer, messages: heartbeat.bytes).rousesHost)
         // An echo wakes the host, because it measures the round-trip time.
         var echo = heartbeat
-        PeerCodec.encode(Echo(time: 1, isAnswer: false, lacksRoom: false), from: peer, to: own, into: &echo)
+        PeerCodec.encode(Echo(time: 1, isAnswer: false, isDiskLow: false), from: peer, to: own, into: &echo)
         #expect(HostEvent.received(from: peer, messages: echo.bytes).rousesHost)
         #expect(HostEvent.received(from: peer, messages: [1, 2, 3]).rousesHost)
     }

@@ -15,7 +15,8 @@ extension KeyspaceReplica {
     }
 
     fileprivate func run(net steps: [TransactionStep]) throws -> KeyspaceAnswer.Outcome {
-        _ = try deferrals(KeyValueCommand(.transaction(KeyTransaction(then: steps)), session: nil, countsNet: true))
+        _ = try deferrals(
+            KeyValueCommand(.transaction(KeyTransaction(then: steps)), session: nil, countsValuesOnce: true))
         return try answer().outcome
     }
 }
@@ -24,7 +25,7 @@ extension KeyspaceReplica {
     private func append(_ byte: UInt8, slot: UInt8 = 1, known: UInt64 = 0) -> KeyValueCommand {
         KeyValueCommand(
             action: .request(.transaction(KeyTransaction(then: [.append(key: [slot], suffix: [byte])]))),
-            chain: ChainID(slot: slot, knownBreak: known), countsNet: true)
+            chain: ChainID(slot: slot, knownBreak: known), countsValuesOnce: true)
     }
 
     @Test(arguments: [StorageEngineKind.lsm, .hashlog])
@@ -61,10 +62,10 @@ extension KeyspaceReplica {
         }
         var (first, again, fresh) = (KeyValueWrites(), KeyValueWrites(), KeyValueWrites())
         for operation in operations {
-            try first.append(operation, in: old, countsNet: old != nil)
-            try fresh.append(operation, in: new, countsNet: true)
+            try first.append(operation, in: old, countsValuesOnce: old != nil)
+            try fresh.append(operation, in: new, countsValuesOnce: true)
         }
-        for write in first.drain().flatMap(\.writes) { again.append(write, in: new, countsNet: true) }
+        for write in first.drain().flatMap(\.writes) { again.append(write, in: new, countsValuesOnce: true) }
         let (found, expected) = (again.drain(), fresh.drain())
         #expect(found.map(\.payload) == expected.map(\.payload))
         #expect(found.allSatisfy { $0.requiredLevel == FeatureLevel.writeChains && $0.isAnsweredEach })
@@ -75,12 +76,14 @@ extension KeyspaceReplica {
         query.part = .bytes(start: 1, end: -1)
         let request = KeyspaceRequest.transaction(KeyTransaction(then: [.range(query)]))
         let chain = ChainID(slot: 5, knownBreak: 2)
-        let bytes = CommandList.encode([KeyValueCommand(action: .request(request), chain: chain, countsNet: true)])
+        let bytes = CommandList.encode([
+            KeyValueCommand(action: .request(request), chain: chain, countsValuesOnce: true)
+        ])
         let step: [UInt8] = [12, 0, 1, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 1]
         #expect(Array(bytes[40..<53]) == [0x66, 5, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1])
         #expect(Array(bytes[53...].dropLast(2)) == step)
         #expect(CommandList.encode(try #require(CommandList.decode(bytes[...])).commands) == bytes)
-        let older = CommandList.encode([KeyValueCommand(request, session: nil, countsNet: false)])
+        let older = CommandList.encode([KeyValueCommand(request, session: nil, countsValuesOnce: false)])
         #expect(Array(older[40..<45]) == [6, 0, 0, 1, 0])
     }
 

@@ -55,7 +55,7 @@ import Testing
         let events = try keys.events(in: .all, from: 101, withPrevious: true, bytesMax: .max).events
         #expect(events.map(\.previous) == [Self.records[1], Self.records[2]])
         // The events of revision 100 are not known.
-        #expect(keys.floor == 101)
+        #expect(keys.oldestRevision == 101)
         #expect(throws: KeyspaceError.self) { try keys.events(in: .all, from: 100, withPrevious: false, bytesMax: 99) }
     }
 

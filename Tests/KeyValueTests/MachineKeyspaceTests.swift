@@ -244,7 +244,7 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
         let size = ClientSession.answerBytesMax / 2
         let dropped = (1...3).map { session.keep(KeptAnswer(sequence: $0, .inRow, value: size), atMost: 64) }
         #expect(dropped == [[], [], [1]])
-        #expect(session.floor == 1)
+        #expect(session.forgottenThrough == 1)
     }
 
     // MARK: leases
@@ -317,7 +317,7 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
         for size in 2...6 { try replica.run([put(1, bytes: size)]) }
         #expect(try replica.perform(.compact(revision: 7)) == .refused(.futureRevision))
         #expect(try replica.perform(.compact(revision: 5)) == .done)
-        #expect(try replica.perform(.compact(revision: 5)) == .refused(.compacted(floor: 5)))
+        #expect(try replica.perform(.compact(revision: 5)) == .refused(.compacted(oldestRevision: 5)))
         try replica.keepUp()
         #expect(try ["old/", "changes/"].map(replica.rowCount) == [2, 2])
         #expect(try replica.records(at: 5).map(\.value.count) == [5])
@@ -331,7 +331,7 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
         for _ in 0..<40 { try replica.run([put(1, bytes: 1000)]) }
         try replica.keepUp()
         #expect(try (8...11).contains(replica.rowCount("old/")))
-        #expect(try replica.records(at: replica.keys().floor).count == 1)
+        #expect(try replica.records(at: replica.keys().oldestRevision).count == 1)
     }
 
     @Test func aStateThatWasTheNewestAMomentAgoSurvivesTheAgeLimit() throws {
@@ -341,7 +341,7 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
         replica.time = 10 * ApplyLimits().historyMilliseconds
         try replica.run([put(1, bytes: 4)])
         try replica.keepUp()
-        #expect(try replica.keys().floor == 3)
+        #expect(try replica.keys().oldestRevision == 3)
         #expect(try replica.records(at: 3).map(\.value.count) == [3])
     }
 
@@ -372,7 +372,7 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
         try replica.perform(.setHistory(isOn: true))
         for key: UInt8 in 1...5 { try replica.run([put(key, bytes: 1000)]) }
         #expect(try replica.apply(.deleteCounting(keys: (1...5).map { [$0] })) == [.success(5)])
-        #expect(try replica.keys().floor == 8)
+        #expect(try replica.keys().oldestRevision == 8)
         #expect(try replica.records().isEmpty)
     }
 
@@ -384,7 +384,7 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
         for key: UInt8 in 1...5 { try replica.run([put(key, bytes: 1000)]) }
         let answers = try replica.apply(.write(WriteBatch(writing: (1...5).map { ([$0], [0]) })))
         #expect(answers == (7...11).map { .success($0) })
-        #expect(try replica.keys().floor == 12)
+        #expect(try replica.keys().oldestRevision == 12)
         #expect(replica.events(from: 11) == nil)
         try replica.keepUp()
         #expect(try ["old/", "changes/"].map(replica.rowCount) == [0, 0])
@@ -406,7 +406,7 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
         }
         #expect(page.records.map(\.key) == [[3], [4]])
         #expect(try replica.records() == page.records)
-        #expect(try replica.keys().floor == 5)
+        #expect(try replica.keys().oldestRevision == 5)
         #expect(try replica.keys().lastDeletion(of: [12]) == 4)
         #expect(replica.events(from: 4) == nil)
         #expect(replica.events(from: 5)?.map(\.record.key) == [[4]])

@@ -315,7 +315,7 @@ private func ordered(_ events: [KeyEvent]) -> [KeyEvent] {
             replica.events(from: before + 1).map(ordered)
                 == ordered(model.events.filter { $0.record.modRevision > before }))
         guard keys.hasHistory else { return }
-        let past = keys.floor + UInt64(random.below(Int(keys.revision - keys.floor) + 1))
+        let past = keys.oldestRevision + UInt64(random.below(Int(keys.revision - keys.oldestRevision) + 1))
         #expect(try replica.records(at: past) == model.past[past])
         let replayed = try keys.events(in: .all, from: past, withPrevious: true, bytesMax: .max, changesMax: .max)
             .events

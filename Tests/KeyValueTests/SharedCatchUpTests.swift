@@ -32,7 +32,7 @@ private final class CountedHistory: WatchHistory {
         (store, self.index, revision) = (replica.store, index, try replica.keys().revision)
     }
 
-    func bounds() -> (revision: UInt64, floor: UInt64?) { (revision, 0) }
+    func bounds() -> (revision: UInt64, oldestRevision: UInt64?) { (revision, 0) }
 
     func replay(_ query: WatchQuery, from revision: UInt64) throws(KeyspaceError) -> WatchBatch {
         let rows = CountedRows(store)

@@ -172,7 +172,7 @@ private func page(
         #expect(try page(keys, at: nil) == bench.past[keys.revision])
         #expect(try keys.count(from: [], to: nil, at: nil, limit: .max) == bench.newest.count)
         #expect(try keys.record(of: KeyspaceRows.state, at: nil) == nil)
-        for revision in stride(from: keys.floor, through: keys.revision, by: 7) {
+        for revision in stride(from: keys.oldestRevision, through: keys.revision, by: 7) {
             let all = try #require(bench.past[revision])
             #expect(try page(keys, at: revision) == all)
             let ends = Self.keys.shuffled(using: &random).prefix(2).sorted { $0.lexicographicallyPrecedes($1) }
@@ -184,7 +184,7 @@ private func page(
         }
         for range in [KeyRange.all, .prefix([0]), .key([0x61])] {
             var events: [KeyEvent] = []
-            var next = keys.floor
+            var next = keys.oldestRevision
             while next <= keys.revision {
                 let batch = try keys.events(in: range, from: next, withPrevious: true, bytesMax: 20, changesMax: 30)
                 try #require(batch.revision >= next)

@@ -24,7 +24,7 @@ private final class AllChanges: WatchHistory {
         var events: [KeyEvent] = []
         var records: [[UInt8]: KeyRecord] = [:]
         var revision: UInt64 = 0
-        var floor: UInt64?
+        var oldestRevision: UInt64?
     }
 
     let state = Mutex(State())
@@ -39,11 +39,11 @@ private final class AllChanges: WatchHistory {
             .map { query.returnsPrevious ? $0 : KeyEvent($0.kind, $0.record) }
     }
 
-    func bounds() -> (revision: UInt64, floor: UInt64?) { state.withLock { ($0.revision, $0.floor) } }
+    func bounds() -> (revision: UInt64, oldestRevision: UInt64?) { state.withLock { ($0.revision, $0.oldestRevision) } }
 
     func replay(_ query: WatchQuery, from revision: UInt64) throws(KeyspaceError) -> WatchBatch {
-        guard let floor = bounds().floor else { throw .refused(.historyIsOff) }
-        guard revision >= floor else { throw .refused(.compacted(floor: floor)) }
+        guard let oldestRevision = bounds().oldestRevision else { throw .refused(.historyIsOff) }
+        guard revision >= oldestRevision else { throw .refused(.compacted(oldestRevision: oldestRevision)) }
         let last = min(revision + 6, bounds().revision)
         var chunk = ChangeChunk.Builder()
         for event in events(WatchQuery(.all), from: revision, through: last) {
@@ -106,7 +106,7 @@ private struct Replica {
         let ring = ChangeRing(bytesMax: ringBytes)
         all = AllChanges(index: ring.index)
         hub = WatchHub(ring: ring, history: all, blocking: tasks)
-        all.state.withLock { $0.floor = hasHistory ? 0 : nil }
+        all.state.withLock { $0.oldestRevision = hasHistory ? 0 : nil }
     }
 
     var revision: UInt64 { all.bounds().revision }
@@ -118,7 +118,7 @@ private struct Replica {
             for keys in revisions {
                 state.revision += 1
                 for key in keys {
-                    let previous = state.floor == nil ? nil : state.records[key]
+                    let previous = state.oldestRevision == nil ? nil : state.records[key]
                     var record = KeyRecord(key: key, modRevision: state.revision)
                     if toggles, state.records.removeValue(forKey: key) != nil {
                         list.delete(key: key, revision: state.revision, previous: previous)
@@ -126,7 +126,7 @@ private struct Replica {
                         continue
                     }
                     record.value = value
-                    if state.floor != nil {
+                    if state.oldestRevision != nil {
                         record.createRevision = previous?.createRevision ?? state.revision
                         record.version = (previous?.version ?? 0) + 1
                     }
@@ -189,7 +189,7 @@ private func anyRange(_ random: inout SeededRandom) -> KeyRange {
                     returnsPrevious: hasHistory && Bool.random(using: &random))
                 listeners.append(Listener(query, at: replica.hub))
             case 24: someone?.seen.watcher?.close()
-            case 25 where hasHistory && losesChanges: replica.all.state.withLock { $0.floor = $0.revision / 2 }
+            case 25 where hasHistory && losesChanges: replica.all.state.withLock { $0.oldestRevision = $0.revision / 2 }
             case 26..<30: someone?.seen.watcher?.requestProgress()
             case 30..<70: someone?.ask()
             default: replica.tasks.runOne(Int.random(in: 0..<9, using: &random))
@@ -228,12 +228,14 @@ private func anyRange(_ random: inout SeededRandom) -> KeyRange {
         replica.apply([[[1, 1]]])
         for listener in [idle, deaf] { replica.drain(listener) }
         #expect(idle.revisions == [1_001] && idle.seen.end == nil)
-        let floor = replica.hub.ring.bounds.start + 1
-        #expect(deaf.revisions.isEmpty && deaf.seen.end == .refused(.compacted(floor: floor)))
-        #expect(replica.open(.all, from: floor - 1).seen.end == .refused(.compacted(floor: floor)))
-        let resumed = replica.open(.all, from: floor)
+        let oldestRevision = replica.hub.ring.bounds.start + 1
+        #expect(deaf.revisions.isEmpty && deaf.seen.end == .refused(.compacted(oldestRevision: oldestRevision)))
+        #expect(
+            replica.open(.all, from: oldestRevision - 1).seen.end
+                == .refused(.compacted(oldestRevision: oldestRevision)))
+        let resumed = replica.open(.all, from: oldestRevision)
         replica.drain(resumed)
-        #expect(resumed.revisions == Array(floor...1_001))
+        #expect(resumed.revisions == Array(oldestRevision...1_001))
     }
 
     @Test func theRingWaitsForTheMatchingButNotWithoutBound() {
@@ -244,9 +246,11 @@ private func anyRange(_ random: inout SeededRandom) -> KeyRange {
         #expect(idle.seen.end == nil && replica.revision < 1_000)
         for _ in 0..<1_000 { replica.apply([[[2]]]) }
         #expect(replica.hub.ring.byteCount < 4_100 * WatchLimits.ringGrowthMax)
-        let floor = replica.hub.ring.bounds.start + 1
+        let oldestRevision = replica.hub.ring.bounds.start + 1
         replica.drain(idle)
-        #expect(idle.seen.end == .refused(.compacted(floor: floor)) && replica.hub.ring.byteCount <= 4_000)
+        #expect(
+            idle.seen.end == .refused(.compacted(oldestRevision: oldestRevision)) && replica.hub.ring.byteCount <= 4_000
+        )
     }
 
     @Test func writesStartOneTaskAtMostAndNoneWithoutWatchers() {
@@ -288,8 +292,8 @@ private func anyRange(_ random: inout SeededRandom) -> KeyRange {
     @Test func theFloorHoldsAlsoForChangesThatTheRingHas() {
         let replica = Replica(hasHistory: true)
         replica.apply([[[1]], [[1]], [[1]]])
-        replica.all.state.withLock { $0.floor = 2 }
-        #expect(replica.open(.all, from: 1).seen.end == .refused(.compacted(floor: 2)))
+        replica.all.state.withLock { $0.oldestRevision = 2 }
+        #expect(replica.open(.all, from: 1).seen.end == .refused(.compacted(oldestRevision: 2)))
         let listener = replica.open(.all, from: 2)
         replica.drain(listener)
         #expect(listener.revisions == [2, 3])
@@ -298,7 +302,7 @@ private func anyRange(_ random: inout SeededRandom) -> KeyRange {
     @Test func previousRecordsNeedHistoryAsLongAsTheWatchRuns() {
         let replica = Replica(hasHistory: true)
         let listener = replica.open(.all, returnsPrevious: true)
-        replica.all.state.withLock { $0.floor = nil }
+        replica.all.state.withLock { $0.oldestRevision = nil }
         replica.apply([[[1]]])
         replica.drain(listener)
         #expect(listener.seen.end == .refused(.historyIsOff))
@@ -318,7 +322,7 @@ private func anyRange(_ random: inout SeededRandom) -> KeyRange {
         replica.drain(listener)
         let put = KeyEvent(.put, KeyRecord(key: [1], value: [1], modRevision: 1, deadline: 9))
         #expect(listener.seen.batches == [WatchBatch(events: [put], revision: 1)])
-        #expect(listener.seen.end == .refused(.compacted(floor: 3)))
+        #expect(listener.seen.end == .refused(.compacted(oldestRevision: 3)))
     }
 
     @Test func watchesBeyondTheLimitAreRefusedAtOnceAndAStopEndsTheRest() {

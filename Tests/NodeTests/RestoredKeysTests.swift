@@ -74,7 +74,7 @@ import Testing
 
         let store = try openStore(kind: engine, directory: folder, fileSystem: disk)
         let keys = try #require(try StoredKeyspace(rows: StoreRows(store)))
-        #expect(keys.revision == next && keys.floor == next && store.lastSequence > next)
+        #expect(keys.revision == next && keys.oldestRevision == next && store.lastSequence > next)
         #expect(try keys.lastDeletion(of: [9]) == next)
         #expect(try keys.record(of: key, at: next) == header.record(key: key, value: [2]))
         #expect(try keys.leases() == [lease] && keys.state.clusterTime == 1000)

@@ -86,7 +86,7 @@ struct ClientSession: Hashable {
     /// That entry's time, in milliseconds of the cluster's clock.
     var lastTime: UInt64
     /// Answers up to this sequence are forgotten.
-    var floor: UInt64 = 0
+    var forgottenThrough: UInt64 = 0
     /// Ascending by sequence.
     var answers: [KeptAnswer] = []
 
@@ -105,8 +105,8 @@ struct ClientSession: Hashable {
     /// - Returns: the sequences whose rows are no longer needed.
     @discardableResult
     mutating func forget(through sequence: UInt64) -> [UInt64] {
-        guard sequence > floor else { return [] }
-        floor = sequence
+        guard sequence > forgottenThrough else { return [] }
+        forgottenThrough = sequence
         var rows: [UInt64] = []
         for answer in answers where answer.sequence <= sequence && answer.outcome == .inRow {
             rows.append(answer.sequence)
@@ -127,7 +127,7 @@ struct ClientSession: Hashable {
         var rows: [UInt64] = []
         while answers.count > max || answer.outcome == .inRow && rowBytes > Self.answerBytesMax {
             let oldest = answers.removeFirst()
-            floor = oldest.sequence
+            forgottenThrough = oldest.sequence
             if oldest.outcome == .inRow { rows.append(oldest.sequence) }
         }
         return rows
@@ -140,7 +140,7 @@ struct ClientSession: Hashable {
     var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(32 + answers.count * 17)
-        for word in [client, lastIndex, lastTime, floor] { bytes.append(littleEndian: word) }
+        for word in [client, lastIndex, lastTime, forgottenThrough] { bytes.append(littleEndian: word) }
         for answer in answers {
             bytes.append(littleEndian: answer.sequence)
             bytes.append(answer.outcome.rawValue)
@@ -152,10 +152,10 @@ struct ClientSession: Hashable {
     init?(_ bytes: [UInt8]) {
         var reader = ByteReader(bytes[...])
         guard let client = reader.read(UInt64.self), let index = reader.read(UInt64.self),
-            let time = reader.read(UInt64.self), let floor = reader.read(UInt64.self)
+            let time = reader.read(UInt64.self), let forgottenThrough = reader.read(UInt64.self)
         else { return nil }
         self.init(client: client, index: index, time: time)
-        self.floor = floor
+        self.forgottenThrough = forgottenThrough
         while !reader.isAtEnd {
             guard let sequence = reader.read(UInt64.self),
                 let outcome = reader.read(UInt8.self).flatMap(KeptAnswer.Outcome.init(rawValue:)),

@@ -28,14 +28,14 @@ struct KeyValueCommand {
     var session: WriteSequence?
     var chain: ChainID?
     /// Whether a request's limits count a value once, however many steps read or edit it. See ``LiveKeys``.
-    var countsNet: Bool = false
+    var countsValuesOnce: Bool = false
 
     /// The longest time to live of an `expiringWrite`, in milliseconds.
     static let timeToLiveMax: Int64 = 1 << 53
 
     /// The feature level that this command needs.
     var requiredLevel: UInt32 {
-        guard chain == nil, !countsNet else { return FeatureLevel.writeChains }
+        guard chain == nil, !countsValuesOnce else { return FeatureLevel.writeChains }
         return switch action {
         case .write, .increment, .openSession, .closeSession: 0
         case .deleteCounting: FeatureLevel.countingDelete
@@ -120,7 +120,7 @@ enum CommandList {
     /// Set in the kind byte if the command belongs to a session.
     private static let sessionFlag: UInt8 = 0x80
     private static let chainFlag: UInt8 = 0x40
-    private static let netFlag: UInt8 = 0x20
+    private static let valuesOnceFlag: UInt8 = 0x20
     private static let kindMask: UInt8 = 0x1F
 
     static func isList(_ payload: some Collection<UInt8>) -> Bool {
@@ -164,11 +164,11 @@ enum CommandList {
 
     /// Appends what every command begins with, and returns where it begins. Its length is left open.
     private static func begin(
-        _ kind: Kind, session: WriteSequence?, chain: ChainID?, countsNet: Bool, in bytes: inout [UInt8]
+        _ kind: Kind, session: WriteSequence?, chain: ChainID?, countsValuesOnce: Bool, in bytes: inout [UInt8]
     ) -> Int {
         let start = bytes.count
         bytes.append(littleEndian: UInt32(0))
-        let flags = (chain == nil ? 0 : chainFlag) | (countsNet ? netFlag : 0)
+        let flags = (chain == nil ? 0 : chainFlag) | (countsValuesOnce ? valuesOnceFlag : 0)
         bytes.append(kind.rawValue | flags | (session == nil ? 0 : sessionFlag))
         if let session {
             bytes.append(littleEndian: session.client)
@@ -209,7 +209,8 @@ enum CommandList {
             case .expiringWrite: .expiringWrite
             }
         let start = begin(
-            kind, session: command.session, chain: command.chain, countsNet: command.countsNet, in: &bytes)
+            kind, session: command.session, chain: command.chain, countsValuesOnce: command.countsValuesOnce, in: &bytes
+        )
         switch command.action {
         case .write(let batch): bytes.append(contentsOf: batch.bytes)
         case .increment(let key, let by):
@@ -335,7 +336,8 @@ enum CommandList {
     /// The reservation in the first command of a list, which has neither a session nor a chain.
     static func reservation(in payload: [UInt8]) -> Reservation? {
         let kind = Tag.second.headerBytes + 4
-        guard payload.count > kind, payload[0] == Tag.second.rawValue, payload[kind] & ~netFlag == Kind.request.rawValue
+        guard payload.count > kind, payload[0] == Tag.second.rawValue,
+            payload[kind] & ~valuesOnceFlag == Kind.request.rawValue
         else { return nil }
         return KeyspaceRequest.reservation(encoded: payload[(kind + 1)...])
     }
@@ -364,7 +366,8 @@ enum CommandList {
         }
         let put = kind == .request && session == nil ? EncodedPut(reader.rest) : nil
         guard let action = put.map({ .conditionalPut($0) }) ?? decodeAction(kind, from: &reader) else { return nil }
-        return KeyValueCommand(action: action, session: session, chain: chain, countsNet: first & netFlag != 0)
+        return KeyValueCommand(
+            action: action, session: session, chain: chain, countsValuesOnce: first & valuesOnceFlag != 0)
     }
 
     private static func decodeAction(_ kind: Kind, from reader: inout ByteReader) -> KeyValueCommand.Action? {
@@ -422,21 +425,21 @@ extension CommandList {
         }
 
         /// Appends a put with a condition as a transaction of one step.
-        mutating func append(_ put: BorrowedPut, in chain: ChainID?, countsNet: Bool) {
-            countCommand(ofLevel: chain != nil || countsNet ? FeatureLevel.writeChains : FeatureLevel.keyspace)
-            let start = begin(.request, session: nil, chain: chain, countsNet: countsNet, in: &payload)
+        mutating func append(_ put: BorrowedPut, in chain: ChainID?, countsValuesOnce: Bool) {
+            countCommand(ofLevel: chain != nil || countsValuesOnce ? FeatureLevel.writeChains : FeatureLevel.keyspace)
+            let start = begin(.request, session: nil, chain: chain, countsValuesOnce: countsValuesOnce, in: &payload)
             put.encode(into: &payload)
             endCommand(at: start, in: &payload)
         }
 
         /// Appends a command of an earlier list, in another chain. Its session and its action stay as they are.
-        mutating func append(_ write: EncodedWrite, in chain: ChainID?, countsNet: Bool) {
+        mutating func append(_ write: EncodedWrite, in chain: ChainID?, countsValuesOnce: Bool) {
             let first = write.bytes[0]
-            let isNet = countsNet && first & kindMask == Kind.request.rawValue
-            countCommand(ofLevel: max(write.requiredLevel, chain != nil || isNet ? FeatureLevel.writeChains : 0))
+            let countsOnce = countsValuesOnce && first & kindMask == Kind.request.rawValue
+            countCommand(ofLevel: max(write.requiredLevel, chain != nil || countsOnce ? FeatureLevel.writeChains : 0))
             let start = payload.count
             payload.append(littleEndian: UInt32(0))
-            payload.append(first & ~chainFlag | (chain == nil ? 0 : chainFlag) | (isNet ? netFlag : 0))
+            payload.append(first & ~chainFlag | (chain == nil ? 0 : chainFlag) | (countsOnce ? valuesOnceFlag : 0))
             payload.append(contentsOf: write.bytes[1..<offsets(after: first).chain])
             if let chain { CommandList.append(chain, to: &payload) }
             payload.append(contentsOf: write.bytes[offsets(after: first).action...])

@@ -113,7 +113,7 @@ struct CommandRun {
                     + "before you write again if an earlier attempt was not answered")
         }
         if !touched.contains(slot) { touched.append(slot) }
-        if session.sequence <= max(known.floor, session.acknowledged) {
+        if session.sequence <= max(known.forgottenThrough, session.acknowledged) {
             touch(slot, session)
             return refuse(
                 .sequenceForgotten,
@@ -141,7 +141,8 @@ struct CommandRun {
         }
         kept.sequence = session.sequence
         assert(
-            machine.sessions[slot].map { kept.sequence > $0.floor && $0.answer(to: kept.sequence) == nil } ?? true,
+            machine.sessions[slot].map { kept.sequence > $0.forgottenThrough && $0.answer(to: kept.sequence) == nil }
+                ?? true,
             "a session's write is executed once")
         let limit = machine.sessions.limits.answersMax
         machine.sessions.update(slot, into: &rows.batch) { $0.keep(kept, atMost: limit) }
@@ -188,13 +189,13 @@ struct CommandRun {
         case .increment(let key, let by): return .number(try increment(key, by: by))
         case .deleteCounting(let names): number = try delete(names)
         case .maintenance(let maintenance): number = try keys?.perform(maintenance)
-        case .request(let request): return try execute(request, countsNet: command.countsNet)
+        case .request(let request): return try execute(request, countsValuesOnce: command.countsValuesOnce)
         case .conditionalPut(let put):
             if let done = put.withPut({ keys?.performInPlace($0) }) {
                 return .answer(revision: done.revision, bytes: done.bytes)
             }
             guard let request = put.request else { throw KeyspaceEntry.forbidden }
-            return try execute(request, countsNet: command.countsNet)
+            return try execute(request, countsValuesOnce: command.countsValuesOnce)
         case .openSession: number = open(client: rows.nextSequence)
         case .openOwnedSession(let owner): number = open(client: owner.client(at: rows.nextSequence))
         case .closeSession(let client):
@@ -206,9 +207,11 @@ struct CommandRun {
         return .number(KeptAnswer(.success, value: number))
     }
 
-    private mutating func execute(_ request: KeyspaceRequest, countsNet: Bool) throws(KeyspaceError) -> Executed {
+    private mutating func execute(_ request: KeyspaceRequest, countsValuesOnce: Bool) throws(KeyspaceError) -> Executed
+    {
         let capacity = answerCapacity
-        guard let answer = try keys?.perform(request, countsNet: countsNet, answerCapacity: capacity) else {
+        guard let answer = try keys?.perform(request, countsValuesOnce: countsValuesOnce, answerCapacity: capacity)
+        else {
             return .crowdedOut
         }
         return .answer(revision: answer.revision, bytes: answer.bytes)
@@ -246,7 +249,7 @@ struct CommandRun {
     ) throws(KeyspaceError) {
         let writer = machine.writer
         func run(now: Int64) throws(KeyspaceError) {
-            var live = LiveKeys(writer, writer: writer, now: now, countsNet: false)
+            var live = LiveKeys(writer, writer: writer, now: now, countsValuesOnce: false)
             live.liftLimits()
             try body(&live)
         }

@@ -116,7 +116,7 @@ package struct KeyValueWrites {
 
     /// Adds a put, and copies its bytes. The next method explains the other parameters.
     package mutating func append(
-        _ put: BorrowedPut, in chain: ChainID? = nil, countsNet: Bool = false
+        _ put: BorrowedPut, in chain: ChainID? = nil, countsValuesOnce: Bool = false
     ) throws(RequestError) {
         if let milliseconds = put.milliseconds, !(1...BorrowedPut.timeToLiveMax).contains(milliseconds) {
             throw .invalid(
@@ -128,7 +128,7 @@ package struct KeyValueWrites {
         }
         if let problem = KeyValueLimits.check(key: put.key, valueBytes: put.value.count) { throw problem }
         beginCommand(CommandTraits(addsData: true), bytes: put.byteCount)
-        if put.isConditional { return list.append(put, in: chain, countsNet: countsNet) }
+        if put.isConditional { return list.append(put, in: chain, countsValuesOnce: countsValuesOnce) }
         var batch = WriteBatch()
         batch.putRow(key: put.key, value: put.value)
         let action: KeyValueCommand.Action =
@@ -142,9 +142,9 @@ package struct KeyValueWrites {
     /// deferred, and any write in a chain, is answered by ``RunAnswer/each(_:)``.
     /// - Parameters:
     ///   - chain: keeps a connection's writes in order: once one is deferred, the later ones are too (decision 21).
-    ///   - countsNet: see ``KeyValueCommand/countsNet``. Like `chain`, it needs ``KeyValueBatchService/allowsChains``.
+    ///   - countsValuesOnce: see ``KeyValueCommand/countsValuesOnce``. Like `chain`, it needs ``KeyValueBatchService/allowsChains``.
     package mutating func append(
-        _ operation: KeyOperation, in chain: ChainID? = nil, countsNet: Bool = false
+        _ operation: KeyOperation, in chain: ChainID? = nil, countsValuesOnce: Bool = false
     ) throws(RequestError) {
         // The buffers are copied before each call returns.
         switch operation {
@@ -160,7 +160,7 @@ package struct KeyValueWrites {
             }
         default: break
         }
-        var command = try KeyValueCommand(operation, countsNet: countsNet)
+        var command = try KeyValueCommand(operation, countsValuesOnce: countsValuesOnce)
         command.chain = chain
         let level = command.requiredLevel
         guard level >= FeatureLevel.keyspace else {
@@ -168,16 +168,16 @@ package struct KeyValueWrites {
             return runs.append(WriteRun(command))
         }
         let traits = CommandTraits(addsData: command.grows, isReserving: command.isReserving)
-        addCommand(traits, ofLevel: level, bytes: operation.byteCount, hasChains: countsNet || chain != nil) {
+        addCommand(traits, ofLevel: level, bytes: operation.byteCount, hasChains: countsValuesOnce || chain != nil) {
             $0.append(command)
         }
     }
 
     /// Adds a write of an earlier run again. It is answered by ``RunAnswer/each(_:)``, with or without a chain.
-    package mutating func append(_ write: EncodedWrite, in chain: ChainID?, countsNet: Bool) {
-        let hasChains = countsNet || chain != nil
+    package mutating func append(_ write: EncodedWrite, in chain: ChainID?, countsValuesOnce: Bool) {
+        let hasChains = countsValuesOnce || chain != nil
         addCommand(write.traits, ofLevel: write.requiredLevel, bytes: write.byteCount, hasChains: hasChains) {
-            $0.append(write, in: chain, countsNet: countsNet)
+            $0.append(write, in: chain, countsValuesOnce: countsValuesOnce)
         }
     }
 
@@ -233,8 +233,8 @@ package struct KeyValueWrites {
 
 extension KeyValueCommand {
     /// Validates a write.
-    /// - Parameter countsNet: whether the cluster has ``FeatureLevel/writeChains``.
-    init(_ operation: KeyOperation, countsNet: Bool) throws(RequestError) {
+    /// - Parameter countsValuesOnce: whether the cluster has ``FeatureLevel/writeChains``.
+    init(_ operation: KeyOperation, countsValuesOnce: Bool) throws(RequestError) {
         switch operation {
         case .get: throw .invalid(.unsupported, "a read of one key does not go through the log")
         case .openSession(let owner): self.init(action: owner.map { .openOwnedSession($0) } ?? .openSession)
@@ -244,15 +244,15 @@ extension KeyValueCommand {
             self.init(action: Action(write), session: session)
         case .keyspace(let request, let session, _):
             if let problem = session?.problem { throw problem }
-            self.init(request, session: session, countsNet: countsNet)
+            self.init(request, session: session, countsValuesOnce: countsValuesOnce)
         }
     }
 
-    init(_ request: KeyspaceRequest, session: WriteSequence?, countsNet: Bool) {
-        if !countsNet, case .transaction(let transaction) = request {
+    init(_ request: KeyspaceRequest, session: WriteSequence?, countsValuesOnce: Bool) {
+        if !countsValuesOnce, case .transaction(let transaction) = request {
             self.init(action: .request(.transaction(transaction.withWholeValues)), session: session)
         } else {
-            self.init(action: .request(request), session: session, countsNet: countsNet)
+            self.init(action: .request(request), session: session, countsValuesOnce: countsValuesOnce)
         }
     }
 }

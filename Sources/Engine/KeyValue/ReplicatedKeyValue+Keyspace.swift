@@ -104,9 +104,11 @@ extension ReplicatedKeyValue {
         requests: [KeyspaceRequest], session: WriteSequence? = nil, deferrals: Int = 0,
         completion: @escaping @Sendable ([Result<KeyspaceAnswer, RequestError>]) -> Void
     ) {
-        let countsNet = allowsChains
+        let countsValuesOnce = allowsChains
         var list = CommandList.Builder()
-        for request in requests { list.append(KeyValueCommand(request, session: session, countsNet: countsNet)) }
+        for request in requests {
+            list.append(KeyValueCommand(request, session: session, countsValuesOnce: countsValuesOnce))
+        }
         let proposal = WriteRun(list).proposal(each: { [self] result in
             switch result {
             case .success(let answers):

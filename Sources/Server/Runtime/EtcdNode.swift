@@ -24,7 +24,7 @@ package struct EtcdNode: EtcdNodeSource {
         let group = services.statuses.status(of: .keyValue)
         let keys = services.keyValue.statistics.state
         (state.term, state.leader) = (group?.term ?? 0, group?.leader?.rawValue ?? 0)
-        (state.revision, state.oldestRevision) = (keys?.revision ?? 0, keys?.floor ?? 0)
+        (state.revision, state.oldestRevision) = (keys?.revision ?? 0, keys?.oldestRevision ?? 0)
         if keys?.hasHistory == true {
             state.history = .on
         } else if !(keepsHistory ?? (services.status.status().lag != nil)) {

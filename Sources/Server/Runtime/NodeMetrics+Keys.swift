@@ -13,7 +13,7 @@ extension NodeMetrics {
             "strata_keys_revision", Double(keys.state?.revision ?? 0),
             "The newest revision that this node has applied; 0 until the store keeps revisions.")
         gauge(
-            "strata_keys_history_floor", Double(history?.floor ?? 0),
+            "strata_keys_history_floor", Double(history?.oldestRevision ?? 0),
             "The oldest revision that can be read; 0 while history is off.")
         gauge(
             "strata_keys_history_bytes", Double(keys.state?.historyBytes ?? 0),

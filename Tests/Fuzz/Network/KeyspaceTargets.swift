@@ -71,6 +71,6 @@ enum KeyspaceCorpus {
                 .transaction(succeeded: false, results: [.failed(.noSuchKey)]),
             ]),
         .lease(LeaseDescription(id: 7, grantedSeconds: 10, remainingMilliseconds: 900, keys: [[1]])), .leases([7, 8]),
-        .refused(.compacted(floor: 3)), .refused(.tooLarge("too large")), .done,
+        .refused(.compacted(oldestRevision: 3)), .refused(.tooLarge("too large")), .done,
     ]
 }

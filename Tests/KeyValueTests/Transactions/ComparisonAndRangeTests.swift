@@ -122,9 +122,9 @@ import Testing
 
     @Test func anOldRevisionIsReadBetweenTheFloorAndTheNewest() throws {
         let keys = try MemoryKeyspace(["a": "1", "b": "2", "c": "3"])
-        keys.floor = 2
+        keys.oldestRevision = 2
         #expect(try keys.page { $0.revision = 2 }.joinedKeys == "ab")
-        for (revision, refusal) in [(UInt64(1), KeyspaceRefusal.compacted(floor: 2)), (4, .futureRevision)] {
+        for (revision, refusal) in [(UInt64(1), KeyspaceRefusal.compacted(oldestRevision: 2)), (4, .futureRevision)] {
             var query = RangeQuery(.all)
             query.revision = revision
             #expect(try keys.apply(KeyTransaction(then: [.range(query)])) == .refused(refusal))

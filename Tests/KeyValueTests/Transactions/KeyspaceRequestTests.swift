@@ -62,7 +62,7 @@ private func nested(depth: Int) -> KeyspaceRequest {
             .transaction(succeeded: false, results: [.failed(.notFinite)]),
         ]
         let refusals: [KeyspaceRefusal] = [
-            .compacted(floor: 3), .futureRevision, .historyIsOff, .needsOrder, .leaseNotFound, .leaseExists,
+            .compacted(oldestRevision: 3), .futureRevision, .historyIsOff, .needsOrder, .leaseNotFound, .leaseExists,
             .leaseNotPermitted, .keyNotFound, .invalid("é"), .tooLarge("b"), .exhausted("c"),
         ]
         let outcomes: [KeyspaceAnswer.Outcome] = [

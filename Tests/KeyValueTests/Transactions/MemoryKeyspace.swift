@@ -5,7 +5,7 @@ import Testing
 
 final class MemoryKeyspace: KeyspaceWriter {
     var hasHistory = true
-    var floor: UInt64 = 0
+    var oldestRevision: UInt64 = 0
     var now: Int64 = 1000
     private(set) var reads = 0
     private(set) var records: [[UInt8]: KeyRecord] = [:]
@@ -141,7 +141,7 @@ final class MemoryKeyspace: KeyspaceWriter {
         return bytes - key.count
     }
 
-    func deleteAll(in database: KeyDatabase, countsNet: Bool) throws(KeyspaceError) {
+    func deleteAll(in database: KeyDatabase, countsValuesOnce: Bool) throws(KeyspaceError) {
         for record in Array(records.values) where KeyDatabase(ofRow: record.key) == database { try delete(record) }
     }
 

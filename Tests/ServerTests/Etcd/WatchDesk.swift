@@ -32,16 +32,16 @@ final class ListedHistory: WatchHistory {
         var events: [KeyEvent] = []
         var records: [[UInt8]: KeyRecord] = [:]
         var revision: UInt64 = 1
-        var floor: UInt64 = 1
+        var oldestRevision: UInt64 = 1
     }
 
     let state = Mutex(State())
 
-    func bounds() -> (revision: UInt64, floor: UInt64?) { state.withLock { ($0.revision, $0.floor) } }
+    func bounds() -> (revision: UInt64, oldestRevision: UInt64?) { state.withLock { ($0.revision, $0.oldestRevision) } }
 
     func replay(_ query: WatchQuery, from revision: UInt64) throws(KeyspaceError) -> WatchBatch {
         let now = state.withLock { $0 }
-        guard revision >= now.floor else { throw .refused(.compacted(floor: now.floor)) }
+        guard revision >= now.oldestRevision else { throw .refused(.compacted(oldestRevision: now.oldestRevision)) }
         let last = min(now.revision, revision + 3)
         let events = now.events.filter {
             $0.record.modRevision >= revision && $0.record.modRevision <= last && query.range.contains($0.record.key)
@@ -93,7 +93,9 @@ final class WatchedStore: PlainKeysOnly {
     }
 
     func has(_ key: String) -> Bool { history.state.withLock { $0.records[Array(key.utf8)] != nil } }
-    func compact(to revision: UInt64) { history.state.withLock { $0.floor = max($0.floor, revision) } }
+    func compact(to revision: UInt64) {
+        history.state.withLock { $0.oldestRevision = max($0.oldestRevision, revision) }
+    }
 
     func prepareWatch(
         _ consistency: ReadConsistency, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void

@@ -22,7 +22,7 @@ private let done = KeyspaceAnswer(revision: 1, now: 1, outcome: .done)
 
 private final class AtOnce: BlockingExecutor, WatchHistory {
     func run(_ work: @escaping @Sendable () -> Void) { work() }
-    func bounds() -> (revision: UInt64, floor: UInt64?) { (0, nil) }
+    func bounds() -> (revision: UInt64, oldestRevision: UInt64?) { (0, nil) }
     func replay(_ query: WatchQuery, from revision: UInt64) throws(KeyspaceError) -> WatchBatch {
         throw .refused(.historyIsOff)
     }

@@ -58,7 +58,7 @@ extension ClusterHost {
             repairs.noteDivergence(of: group)
             return false
         }
-        if disks.lacksRoom(for: append, frames, of: group) { return false }
+        if disks.lacksSpace(for: append, frames, of: group) { return false }
         guard let frames, let problem = group.contradiction(in: frames, of: append) else { return true }
         diagnostics.report(.undecodableBatch, "an append of \(append.from) to group \(group.id) is dropped: \(problem)")
         return false

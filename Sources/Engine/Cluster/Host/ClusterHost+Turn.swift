@@ -25,7 +25,7 @@ extension ClusterHost {
         schedule.withTurn { run($0) }
         guard failure == nil else { return now + settings.tickInterval }
         if needsNoTicks { ticks.skipToHeartbeat(now: now) }
-        return schedule.hasDirty || !events.isAll || windows.hasTurns ? now : min(ticks.next, schedule.nextRelease)
+        return schedule.hasDirty || !events.isAll || windows.canServe ? now : min(ticks.next, schedule.nextRelease)
     }
 
     /// Takes the groups through the passes of a turn. A group that fails in one pass is left out of the later ones.

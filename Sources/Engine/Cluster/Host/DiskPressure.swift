@@ -27,12 +27,12 @@ final class DiskPressure: HostPart {
 
     /// Members whose disks are nearly full, as far as this node knows.
     var membersLackingRoom: Set<NodeID> {
-        context.isDiskLow ? liveness.peers.lackingRoom.union([member.id]) : liveness.peers.lackingRoom
+        context.isDiskLow ? liveness.peers.lowOnSpace.union([member.id]) : liveness.peers.lowOnSpace
     }
 
     /// Returns whether the live members with nearly full disks have changed. Peers learn at once of a change here.
     func watchDisks() -> Bool {
-        guard context.isDiskLow || context.diskBudget.isAnyMemberLow || !liveness.peers.lackingRoom.isEmpty else {
+        guard context.isDiskLow || context.diskBudget.isAnyMemberLow || !liveness.peers.lowOnSpace.isEmpty else {
             return false
         }
         let low = membersLackingRoom.filter(liveness.isAlive)
@@ -48,7 +48,7 @@ final class DiskPressure: HostPart {
 
     /// Whether to drop an append because the disk is full. Later appends are dropped too, because each answer would
     /// make the leader resend a whole window. Without answers it sends one small append per heartbeat.
-    func lacksRoom(for append: Message, _ frames: FrameBatch?, of group: Group) -> Bool {
+    func lacksSpace(for append: Message, _ frames: FrameBatch?, of group: Group) -> Bool {
         let isLarge = frames?.byteCount ?? 0 > context.diskBudget.commandBytesMax
         let entryBytes = isLarge ? frames?.payload(0).count ?? 0 : 0
         guard isFull(for: group) || entryBytes > context.diskBudget.commandBytesMax else {
@@ -76,7 +76,7 @@ final class DiskPressure: HostPart {
         }
         refusedAppends[group.id] = RefusedAppend(term: append.term, byteCount: byteCount, entryBytes: entryBytes)
         group.reads.noteRefusedEntries()
-        if group.core.isRecovering { context.request(.makeRoom(bytes: nil), for: group.id) }
+        if group.core.isRecovering { context.request(.freeSpace(bytes: nil), for: group.id) }
         return true
     }
 
@@ -109,7 +109,7 @@ final class DiskPressure: HostPart {
         let configuration = group.core.configuration
         return [configuration.voters, configuration.outgoing].contains { voters in
             let others = voters.count {
-                $0 != member.id && liveness.peers.lastContact(of: $0) != nil && !liveness.peers.lackingRoom.contains($0)
+                $0 != member.id && liveness.peers.lastContact(of: $0) != nil && !liveness.peers.lowOnSpace.contains($0)
             }
             return voters.contains(member.id) && others <= voters.count / 2
         }
@@ -141,7 +141,7 @@ final class DiskPressure: HostPart {
     /// Refuses queued commands that store data if no majority of live voters is left without the peers whose disks are
     /// nearly full. Called right before proposing, when the leader is certain.
     func refuseForPeers(in group: Group) {
-        guard !liveness.peers.lackingRoom.isEmpty, group.core.role == .leader, !group.proposer.queue.isEmpty else {
+        guard !liveness.peers.lowOnSpace.isEmpty, group.core.role == .leader, !group.proposer.queue.isEmpty else {
             return
         }
         let full = [group.core.configuration.voters, group.core.configuration.outgoing].lazy.compactMap {
@@ -157,7 +157,7 @@ final class DiskPressure: HostPart {
 
     /// Returns the voters with a nearly full disk, or nil if the other live voters are a majority.
     private func neededWithoutSpace(of voters: [NodeID]) -> [NodeID]? {
-        let full = voters.filter(liveness.peers.lackingRoom.contains)
+        let full = voters.filter(liveness.peers.lowOnSpace.contains)
         guard !full.isEmpty else { return nil }
         let able = voters.count { voter in
             voter == member.id || liveness.peers.lastContact(of: voter) != nil && !full.contains(voter)

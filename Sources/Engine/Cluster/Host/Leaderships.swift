@@ -12,7 +12,7 @@ final class Leaderships: HostPart {
     /// The most groups that hold quick elections after one node's loss. More groups' votes would queue for the disk.
     static let quickGroupsMax: Int = 32
     /// Ticks between two candidates: enough for an election, including the writes of its votes.
-    private static let turnTicks: Int = 2
+    private static let staggerTicks: Int = 2
     /// Nanoseconds between two announcements of all of a node's leaderships, unless a peer connects meanwhile.
     static let announcementInterval: UInt64 = 5_000_000_000
     /// How long a node leads a partition before it yields to the preferred leader.
@@ -51,7 +51,7 @@ final class Leaderships: HostPart {
             if orphans.count > Self.quickGroupsMax {
                 leaveElection(of: group, to: order.first, for: settings.raft.retryTicks.upperBound)
             } else {
-                group.seekElection(after: 1 + rank * Self.turnTicks)
+                group.seekElection(after: 1 + rank * Self.staggerTicks)
             }
         }
     }

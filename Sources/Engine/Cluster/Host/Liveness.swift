@@ -43,13 +43,13 @@ final class Liveness: HostPart {
 
     /// Whether a peer is alive, keeps up, has disk space for new data, and can confirm users and topics.
     func canLead(_ peer: NodeID) -> Bool {
-        peers.lastContact(of: peer) != nil && !peers.lackingRoom.contains(peer) && !peers.lacksController(peer)
+        peers.lastContact(of: peer) != nil && !peers.lowOnSpace.contains(peer) && !peers.lacksController(peer)
             && !peers.lags(peer)
     }
 
     /// Whether a node is this one, or a peer that is alive, keeps up and has disk space.
     func takesEntries(_ node: NodeID) -> Bool {
-        node == member.id || isAlive(node) && !peers.lackingRoom.contains(node) && !peers.lags(node)
+        node == member.id || isAlive(node) && !peers.lowOnSpace.contains(node) && !peers.lags(node)
     }
 
     /// The last contact with a peer; 0 if there was none since this process last paused, which resets all contacts.
@@ -116,14 +116,14 @@ final class Liveness: HostPart {
     /// Sends an echo, or the answer to the one that a peer sent at `time`. Both also report this node's troubles.
     func sendEcho(to peer: NodeID, answering time: UInt64? = nil, isFarewell: Bool = false) {
         let echo = Echo(
-            time: time ?? now, isAnswer: time != nil, lacksRoom: context.isDiskLow, isFarewell: isFarewell,
+            time: time ?? now, isAnswer: time != nil, isDiskLow: context.isDiskLow, isFarewell: isFarewell,
             lacksController: lacksController, lags: lags, wallTime: UInt64(clamping: settings.wallClock()))
         outbox.add(echo, from: member.id, to: peer)
     }
 
     /// Records a peer's echo or answer. Returns true if it proves that the peer has outlived this node's last pause.
     func note(_ echo: Echo, from peer: NodeID) -> Bool {
-        peers.note(lacksRoom: echo.lacksRoom, peer)
+        peers.note(isDiskLow: echo.isDiskLow, peer)
         peers.note(echo, from: peer, now: now)
         guard echo.isAnswer else { return false }
         roundTrips.note(answerTo: echo.time, from: peer, now: now)

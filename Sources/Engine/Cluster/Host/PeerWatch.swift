@@ -18,7 +18,7 @@ struct PeerWatch {
     }
     private var peers: [Peer] = []
     /// The peers whose last echo has reported a nearly full disk.
-    private(set) var lackingRoom: Set<NodeID> = []
+    private(set) var lowOnSpace: Set<NodeID> = []
     private var quorum = Quorum.awaited(checks: 0)
     /// The peers that have answered no echo since the last long pause of this process, and how long that matters.
     private var doubted: [NodeID] = []
@@ -71,11 +71,11 @@ struct PeerWatch {
     /// Forgets a peer whose connection has ended, so that its silence is not reported as a second loss.
     mutating func forget(_ id: NodeID) {
         peers.removeAll { $0.id == id }
-        lackingRoom.remove(id)
+        lowOnSpace.remove(id)
     }
 
-    mutating func note(lacksRoom: Bool, _ id: NodeID) {
-        if lacksRoom { lackingRoom.insert(id) } else if !lackingRoom.isEmpty { lackingRoom.remove(id) }
+    mutating func note(isDiskLow: Bool, _ id: NodeID) {
+        if isDiskLow { lowOnSpace.insert(id) } else if !lowOnSpace.isEmpty { lowOnSpace.remove(id) }
     }
 
     /// Resets all last contacts after a pause of this process, during which peers only seemed silent.

@@ -15,7 +15,7 @@ final class FollowerLinks {
         /// What the window has set aside for a read that runs.
         var readBytes: Int = 0
         /// What the core may send in the step that is this group's turn.
-        var turnBytes: Int = 0
+        var quotaBytes: Int = 0
         var isQueued: Bool = false
         /// The follower's position at the last sweep, if entries were in flight then.
         var sweptMatch: LogIndex?
@@ -25,7 +25,7 @@ final class FollowerLinks {
         /// The time until which reads pause after a failure.
         var pausedUntil: UInt64?
 
-        var mayTakeTurn: Bool { !isStalled && readBytes == 0 && pausedUntil == nil }
+        var mayUseQuota: Bool { !isStalled && readBytes == 0 && pausedUntil == nil }
     }
 
     private let context: HostContext
@@ -40,9 +40,9 @@ final class FollowerLinks {
     /// Sets how much the core may send in its next step.
     func limit(_ core: inout RaftCore) {
         for place in links.indices {
-            let turn = exchange(&links[place].turnBytes, with: 0)
+            let quota = exchange(&links[place].quotaBytes, with: 0)
             let open = links[place].isStalled ? 0 : links[place].window.openBytes
-            core.allow(turn > 0 ? turn : open, toFollower: place)
+            core.allow(quota > 0 ? quota : open, toFollower: place)
         }
     }
 
@@ -59,7 +59,7 @@ final class FollowerLinks {
             let sent = links[place].isStalled ? 0 : flow.bytes
             let more = sent - exchange(&links[place].sentBytes, with: sent)
             if more != 0 { links[place].window.change(by: more) }
-            if flow.awaitsEntries, !links[place].isQueued, links[place].mayTakeTurn {
+            if flow.awaitsEntries, !links[place].isQueued, links[place].mayUseQuota {
                 links[place].isQueued = true
                 context.windows.enqueue(group, in: links[place].window)
             }
@@ -100,16 +100,16 @@ final class FollowerLinks {
     // MARK: turns and reads
 
     /// Sends up to `bytes` to a follower that waits, or begins to read its entries.
-    func takeTurn(for peer: NodeID, bytes: Int, in group: Group) {
+    func useQuota(for peer: NodeID, bytes: Int, in group: Group) {
         guard let place = links.firstIndex(where: { $0.peer == peer }) else { return }
         links[place].isQueued = false
         let flow = group.ask { $0.flow(toFollower: place) }
-        guard flow.awaitsEntries, links[place].mayTakeTurn else { return }
+        guard flow.awaitsEntries, links[place].mayUseQuota else { return }
         guard group.log.isOnlyOnDisk(flow.next) else {
-            links[place].turnBytes = bytes
+            links[place].quotaBytes = bytes
             return group.step(.entriesAvailable)
         }
-        let bytesMax = links[place].window.turnBytes
+        let bytesMax = links[place].window.quotaBytes
         links[place].readBytes = bytesMax
         links[place].window.change(by: bytesMax)
         context.environment.fetch(
@@ -125,7 +125,7 @@ final class FollowerLinks {
         let isCurrent = result.frames.headers.last.map { group.core.term(at: $0.index) == $0.term } ?? false
         if let place = links.firstIndex(where: { $0.peer == result.fetch.follower }) {
             links[place].window.change(by: -exchange(&links[place].readBytes, with: 0))
-            if isCurrent, !links[place].isStalled { links[place].turnBytes = result.frames.byteCount }
+            if isCurrent, !links[place].isStalled { links[place].quotaBytes = result.frames.byteCount }
             if result.failure != nil { links[place].pausedUntil = context.now + Self.readRetryInterval }
         }
         group.log.offer(isCurrent ? result.frames : FrameBatch()) { group.step(.entriesAvailable) }

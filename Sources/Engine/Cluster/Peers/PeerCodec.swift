@@ -26,7 +26,7 @@ struct Echo: Hashable {
     var time: UInt64
     var isAnswer: Bool
     /// The sender's disk is nearly full.
-    var lacksRoom: Bool
+    var isDiskLow: Bool
     /// In a request: the sender is about to stop. In a response: the sender no longer needs the node that asked.
     var isFarewell = false
     /// The sender has been without the controller's leader for a while.
@@ -199,7 +199,7 @@ enum PeerCodec {
     static func encode(_ echo: Echo, from: NodeID, to: NodeID, into writer: inout ByteWriter) {
         var message = Message(echo.isAnswer ? .heartbeatResponse : .heartbeat, from: from, to: to, term: 0)
         message.context = echo.time
-        message.reject = echo.lacksRoom
+        message.reject = echo.isDiskLow
         message.force = echo.isFarewell
         message.commit = echo.lacksController ? 1 : 0
         message.index = echo.lags ? 1 : 0
@@ -362,7 +362,7 @@ enum PeerCodec {
         if group == .echo {
             return .echo(
                 Echo(
-                    time: message.context, isAnswer: kind == .heartbeatResponse, lacksRoom: message.reject,
+                    time: message.context, isAnswer: kind == .heartbeatResponse, isDiskLow: message.reject,
                     isFarewell: message.force, lacksController: message.commit == 1, lags: message.index == 1,
                     wallTime: message.rejectHint))
         }

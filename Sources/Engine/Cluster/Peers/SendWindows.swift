@@ -27,9 +27,9 @@ final class SendWindow {
     var openBytes: Int { waiting.isEmpty ? freeBytes : 0 }
 
     /// The most that a group sends or reads in a turn, apart from a single larger entry.
-    var turnBytes: Int { min(bytesMax, SendWindows.turnBytesMax) }
+    var quotaBytes: Int { min(bytesMax, SendWindows.quotaBytesMax) }
 
-    fileprivate var hasTurn: Bool { !waiting.isEmpty && freeBytes > 0 }
+    fileprivate var canServe: Bool { !waiting.isEmpty && freeBytes > 0 }
 
     func change(by more: Int) {
         bytes += more
@@ -43,9 +43,9 @@ final class SendWindow {
     func remove(_ group: Group) { waiting.removeAll { $0 === group } }
 
     fileprivate func serve() {
-        while hasTurn {
+        while canServe {
             let group = waiting.removeFirst()
-            group.followers.takeTurn(for: peer, bytes: waiting.isEmpty ? freeBytes : turnBytes, in: group)
+            group.followers.useQuota(for: peer, bytes: waiting.isEmpty ? freeBytes : quotaBytes, in: group)
         }
     }
 
@@ -60,7 +60,7 @@ final class SendWindows {
     static let bytesMin: Int = 16 * 1024
     /// The quota of entries that a waiting group sends or reads before the next group follows. It is the size of one
     /// append. A single larger entry goes whole.
-    static let turnBytesMax: Int = 1024 * 1024
+    static let quotaBytesMax: Int = 1024 * 1024
 
     private let outbox: Outbox
     private let shareBytes: Int
@@ -96,12 +96,12 @@ final class SendWindows {
     }
 
     /// Whether ``serve()`` has something to do.
-    var hasTurns: Bool { mayHaveWaiting && windows.contains { $0.hasTurn } }
+    var canServe: Bool { mayHaveWaiting && windows.contains { $0.canServe } }
 
     /// Gives the waiting groups their turns, as far as the windows have space.
     func serve() {
         guard mayHaveWaiting else { return }
-        for window in windows where window.hasTurn { window.serve() }
+        for window in windows where window.canServe { window.serve() }
         mayHaveWaiting = windows.contains { $0.hasWaiting }
     }
 

@@ -31,7 +31,7 @@ enum RepairRequest: Equatable {
     case unreadableEntries
     /// The disk lacks this many bytes for a snapshot; nil if it is full, and drops the entries that rebuild the
     /// replica.
-    case makeRoom(bytes: UInt64?)
+    case freeSpace(bytes: UInt64?)
 }
 
 final class Repairs: HostPart {
@@ -71,7 +71,7 @@ final class Repairs: HostPart {
     private let liveness: Liveness
     private let scrubber: Scrubber
     private var cases: [GroupID: Case] = [:]
-    private var nextLook: UInt64 = 0
+    private var nextCheck: UInt64 = 0
 
     init(context: HostContext, groups: GroupTable, leaderships: Leaderships, liveness: Liveness, scrubber: Scrubber) {
         self.liveness = liveness
@@ -115,7 +115,7 @@ final class Repairs: HostPart {
     private func mark(_ group: Group, because reason: String) {
         guard group.damage == nil else { return }
         group.noteDamage(reason)
-        (self[group].damagedSince, nextLook) = (now, now)
+        (self[group].damagedSince, nextCheck) = (now, now)
     }
 
     /// Whether the store of a single node can be made anew from its own log.
@@ -129,8 +129,8 @@ final class Repairs: HostPart {
         for (id, request) in context.drainRepairRequests() {
             if let group = groups[id] { handle(request, of: group) }
         }
-        guard !cases.isEmpty, now >= nextLook else { return [] }
-        nextLook = now + Self.interval
+        guard !cases.isEmpty, now >= nextCheck else { return [] }
+        nextCheck = now + Self.interval
         cases = cases.filter { $0.value.group.map(groups.isRunning) == true }
         return cases.keys.sorted().compactMap { id in
             guard let group = groups[id] else { return nil }
@@ -233,7 +233,7 @@ final class Repairs: HostPart {
             self[group].refusedSnapshots += 1
             // Whatever is wrong with these files, another member has others.
             if self[group].refusedSnapshots.isMultiple(of: 3), group.core.role == .leader { resign(from: group) }
-        case .makeRoom(let bytes):
+        case .freeSpace(let bytes):
             guard self[group].lackingBytes == nil, now >= self[group].nextRemoval, let snapshots = group.snapshots
             else {
                 return

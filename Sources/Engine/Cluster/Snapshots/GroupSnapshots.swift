@@ -128,7 +128,7 @@ final class GroupSnapshots {
         case .prepared(let files, let result):
             receiver.prepared(files, result, now: now, into: &effects)
             if case .failure(let failure) = result, let bytes = failure.lackingBytes {
-                context.request(.makeRoom(bytes: bytes), for: source.group)
+                context.request(.freeSpace(bytes: bytes), for: source.group)
             }
         case .written(let files, let result):
             receiver.written(files, result, now: now, into: &effects)

@@ -88,7 +88,7 @@ final class CommandWriter: KeyspaceWriter {
     // MARK: reading
 
     var revision: UInt64 { base.revision }
-    var floor: UInt64 { base.floor }
+    var oldestRevision: UInt64 { base.oldestRevision }
     var hasHistory: Bool { base.hasHistory }
 
     func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord? {
@@ -198,8 +198,9 @@ final class CommandWriter: KeyspaceWriter {
         return count
     }
 
-    func deleteAll(in database: KeyDatabase, countsNet: Bool) throws(KeyspaceError) {
-        guard let records = countsNet ? try fewRecordsOrFixedCost(in: database) : try fewRecords(in: database) else {
+    func deleteAll(in database: KeyDatabase, countsValuesOnce: Bool) throws(KeyspaceError) {
+        guard let records = countsValuesOnce ? try fewRecordsOrFixedCost(in: database) : try fewRecords(in: database)
+        else {
             return try clear(database)
         }
         for record in records { try delete(record) }

@@ -69,22 +69,24 @@ struct HistoryWriter {
         pending.time = state.clusterTime
         rows.batch.putRow(key: KeyspaceRows.changes(through: pending.revision), value: pending.encoded)
         state.historyBytes = state.historyBytes.addingClamped(pending.bytes)
-        let isDue = state.historyBytes > limits.historyBytes || pending.revision < state.floor
+        let isDue = state.historyBytes > limits.historyBytes || pending.revision < state.oldestRevision
         news.add(isDue ? 0 : sweepTime(of: pending))
         (pending, pendingKeyBytes) = (ChangesRow(time: 0), 0)
     }
 
-    mutating func raiseFloor(to revision: UInt64, state: inout KeyspaceState) {
-        assert(state.floor < revision && revision <= state.revision, "the floor rises, at most to the store's revision")
-        state.floor = revision
+    mutating func raiseOldestRevision(to revision: UInt64, state: inout KeyspaceState) {
+        assert(
+            state.oldestRevision < revision && revision <= state.revision,
+            "the floor rises, at most to the store's revision")
+        state.oldestRevision = revision
         if state.historyBytes > 0 { news.add(0) }
     }
 
     mutating func compact(to revision: UInt64, state: inout KeyspaceState) throws(KeyspaceError) {
         guard state.hasHistory else { throw .refused(.historyIsOff) }
         guard revision <= state.revision else { throw .refused(.futureRevision) }
-        guard revision > state.floor else { throw .refused(.compacted(floor: state.floor)) }
-        raiseFloor(to: revision, state: &state)
+        guard revision > state.oldestRevision else { throw .refused(.compacted(oldestRevision: state.oldestRevision)) }
+        raiseOldestRevision(to: revision, state: &state)
     }
 
     /// Deletes the whole history.
@@ -92,7 +94,7 @@ struct HistoryWriter {
         for span in [KeyspaceRows.oldRows, KeyspaceRows.changesRows] {
             rows.batch.deleteRows(from: span.from, to: span.to)
         }
-        (state.floor, state.sweptThrough, state.historyBytes) = (state.revision, state.revision, 0)
+        (state.oldestRevision, state.sweptThrough, state.historyBytes) = (state.revision, state.revision, 0)
         (pending, pendingKeyBytes, news) = (ChangesRow(time: 0), 0, SweepNews(isComplete: true))
     }
 
@@ -106,19 +108,19 @@ struct HistoryWriter {
         guard state.hasHistory else { return }
         // Going a little below the limit lets several entries pass before the next sweep.
         let target = limits.historyBytes - limits.historyBytes / 64
-        var (floor, bytes): (UInt64, UInt64) = (state.floor, state.historyBytes)
+        var (oldestRevision, bytes): (UInt64, UInt64) = (state.oldestRevision, state.historyBytes)
         var passed: [ChangesRow] = []
         var changeCount = 0
         var next: UInt64?
         let start = rows.work.bytesRead
         try StoredKeyspace(rows: rows, state: state).forEachChangesRow { (row) throws(KeyspaceError) in
-            if row.revision > floor {
+            if row.revision > oldestRevision {
                 let isOld = state.clusterTime > row.time.addingClamped(limits.historyMilliseconds)
                 guard isOld || bytes > target else {
                     next = sweepTime(of: row)
                     return false
                 }
-                floor = row.revision
+                oldestRevision = row.revision
             }
             passed.append(row)
             bytes -= min(bytes, row.bytes)
@@ -130,8 +132,8 @@ struct HistoryWriter {
             return next == nil
         }
         news.time = next
-        state.floor = min(floor, state.revision)
-        for row in passed where row.revision < state.floor {
+        state.oldestRevision = min(oldestRevision, state.revision)
+        for row in passed where row.revision < state.oldestRevision {
             for change in row.changes {
                 rows.batch.deleteRow(key: KeyspaceRows.old(change.key, endedBy: change.revision))
             }

@@ -49,7 +49,7 @@ struct KeyspaceEntry {
         history.flush(state: &state)
         if hasLostHistory { startHistoryAgain() }
         assert(
-            max(state.base, state.floor, state.deletedAllAt, state.sweptThrough) <= state.revision,
+            max(state.base, state.oldestRevision, state.deletedAllAt, state.sweptThrough) <= state.revision,
             "the state names no revision above the store's")
     }
 
@@ -113,7 +113,7 @@ struct KeyspaceEntry {
     /// Performs a request, and returns its encoded answer.
     /// - Returns: nil if the entry has no room left for the request or its answer. No live key has changed then.
     mutating func perform(
-        _ request: KeyspaceRequest, countsNet: Bool, answerCapacity: Int
+        _ request: KeyspaceRequest, countsValuesOnce: Bool, answerCapacity: Int
     ) throws(KeyspaceError) -> (revision: UInt64, bytes: [UInt8])? {
         let work = rows.work
         let isCrowded = work.exceeds(limits.entry)
@@ -124,7 +124,7 @@ struct KeyspaceEntry {
         var outcome: KeyspaceAnswer.Outcome
         do throws(KeyspaceError) {
             if let problem = request.problem { throw .refused(problem) }
-            outcome = try evaluate(request, countsNet: countsNet)
+            outcome = try evaluate(request, countsValuesOnce: countsValuesOnce)
         } catch {
             guard case .refused(let refusal) = error else { throw error }
             if isCrowded, case .tooLarge = refusal { return nil }
@@ -140,7 +140,7 @@ struct KeyspaceEntry {
         return (revision, bytes)
     }
 
-    /// Performs a conditional put as ``perform(_:countsNet:answerCapacity:)`` would, but copies nothing.
+    /// Performs a conditional put as ``perform(_:countsValuesOnce:answerCapacity:)`` would, but copies nothing.
     /// - Returns: nil if it meets history, a lease, an expired key, a limit or a failure. Nothing has changed then.
     mutating func performInPlace(_ put: BorrowedPut) -> (revision: UInt64, bytes: [UInt8])? {
         let (end, overflow) = now.addingReportingOverflow(put.milliseconds ?? 0)
@@ -175,10 +175,11 @@ struct KeyspaceEntry {
 
     /// A refusal is thrown before anything but the writer has changed.
     private mutating func evaluate(
-        _ request: KeyspaceRequest, countsNet: Bool
+        _ request: KeyspaceRequest, countsValuesOnce: Bool
     ) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
         switch request {
-        case .transaction(let transaction): return try transaction.apply(to: writer, now: now, countsNet: countsNet)
+        case .transaction(let transaction):
+            return try transaction.apply(to: writer, now: now, countsValuesOnce: countsValuesOnce)
         case .grantLease(let id, let seconds):
             return describe(try leases.grant(id: id, seconds: seconds), isNew: true)
         case .renewLease(let id): return describe(try leases.renew(id), isNew: false)
@@ -320,7 +321,7 @@ struct KeyspaceEntry {
         guard change.previous != nil || change.record != nil, KeyDatabase(ofRow: change.key) == .zero else { return }
         if state.hasHistory, !history.add(change, state: state) {
             hasLostHistory = true
-            state.floor = state.revision
+            state.oldestRevision = state.revision
             return events.interrupt(at: state.revision)
         }
         let previous = state.hasHistory ? change.previous : nil
@@ -347,7 +348,7 @@ struct KeyspaceEntry {
     /// Takes an empty revision for the floor, whose events must all be known.
     private mutating func startHistoryAgain() {
         state.revision += 1
-        history.raiseFloor(to: state.revision, state: &state)
+        history.raiseOldestRevision(to: state.revision, state: &state)
     }
 }
 

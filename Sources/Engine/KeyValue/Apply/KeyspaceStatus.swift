@@ -158,7 +158,7 @@ package final class KeyspaceStatus: Sendable {
 
     func update(to state: KeyspaceState, leases: [LeaseChange], sweep: SweepNews, deadlines: UInt64) {
         shared.withLock { shared in
-            assert(state.floor >= shared.state?.floor ?? 0, "an entry never lowers the floor")
+            assert(state.oldestRevision >= shared.state?.oldestRevision ?? 0, "an entry never lowers the floor")
             assert(state.clusterTime >= shared.state?.clusterTime ?? 0, "the time of leases never goes back")
             shared.state = state
             shared.deadlinesWritten &+= deadlines

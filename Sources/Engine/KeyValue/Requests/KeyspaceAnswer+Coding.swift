@@ -134,9 +134,9 @@ extension KeyspaceFieldWriter {
 
     private mutating func refusal(_ refusal: KeyspaceRefusal) {
         switch refusal {
-        case .compacted(let floor):
+        case .compacted(let oldestRevision):
             choice(RefusalKind.compacted)
-            number(floor)
+            number(oldestRevision)
         case .futureRevision: choice(RefusalKind.futureRevision)
         case .historyIsOff: choice(RefusalKind.historyIsOff)
         case .needsOrder: choice(RefusalKind.needsOrder)
@@ -201,7 +201,7 @@ extension KeyspaceFieldReader {
 
     private mutating func refusal() throws -> KeyspaceRefusal {
         switch try choice() as RefusalKind {
-        case .compacted: try .compacted(floor: number())
+        case .compacted: try .compacted(oldestRevision: number())
         case .futureRevision: .futureRevision
         case .historyIsOff: .historyIsOff
         case .needsOrder: .needsOrder

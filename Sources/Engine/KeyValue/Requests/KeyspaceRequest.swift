@@ -65,8 +65,8 @@ package struct KeyspaceAnswer: Hashable, Sendable {
 
 /// Why a request or a watch was refused. Its description says what to do.
 package enum KeyspaceRefusal: Hashable, Sendable {
-    /// The oldest revision that can still be read is `floor`.
-    case compacted(floor: UInt64)
+    /// The oldest revision that can still be read is `oldestRevision`.
+    case compacted(oldestRevision: UInt64)
     case futureRevision
     case historyIsOff
     /// The hash log keeps no order of keys.

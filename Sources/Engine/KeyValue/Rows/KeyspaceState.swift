@@ -11,7 +11,7 @@ package struct KeyspaceState: Hashable, Sendable {
     /// The newest revision.
     package var revision: UInt64
     /// With history, the oldest revision that can be read, and whose events are all known.
-    package var floor: UInt64
+    package var oldestRevision: UInt64
     package var hasHistory: Bool = false
     /// The newest cluster time that an entry had, in milliseconds.
     package var clusterTime: UInt64 = 0
@@ -36,7 +36,7 @@ package struct KeyspaceState: Hashable, Sendable {
         self.marker = marker
         self.base = base
         revision = base
-        floor = base
+        oldestRevision = base
     }
 
     /// Reads a store's state; nil if it keeps no revisions yet.
@@ -54,15 +54,15 @@ package struct KeyspaceState: Hashable, Sendable {
         var reader = BufferReader(row)
         guard let marker = reader.read(UInt64.self), marker != 0, let flags = reader.read(UInt8.self),
             flags <= historyFlag | dueFlag, let base = reader.readVarint(), let revision = reader.readVarint(),
-            let floor = reader.readVarint(), let clusterTime = reader.readVarint(),
+            let oldestRevision = reader.readVarint(), let clusterTime = reader.readVarint(),
             let deletedAllAt = reader.readVarint(), let leaseCount = reader.readVarint(),
             let historyBytes = reader.readVarint(), let sweptThrough = reader.readVarint(),
             revision < 1 << 62,
-            max(base, floor, deletedAllAt, sweptThrough) <= revision
+            max(base, oldestRevision, deletedAllAt, sweptThrough) <= revision
         else { return nil }
         var state = KeyspaceState(marker: marker, base: base)
         state.revision = revision
-        state.floor = floor
+        state.oldestRevision = oldestRevision
         state.hasHistory = flags & historyFlag != 0
         state.clusterTime = clusterTime
         state.deletedAllAt = deletedAllAt
@@ -83,7 +83,7 @@ package struct KeyspaceState: Hashable, Sendable {
             writer.write(byte: (hasHistory ? Self.historyFlag : 0) | (firstDue != nil ? Self.dueFlag : 0))
             writer.write(varint: base)
             writer.write(varint: revision)
-            writer.write(varint: floor)
+            writer.write(varint: oldestRevision)
             writer.write(varint: clusterTime)
             writer.write(varint: deletedAllAt)
             writer.write(varint: leaseCount)
@@ -101,7 +101,7 @@ package struct KeyspaceState: Hashable, Sendable {
     /// Leaves out revisions, for a copy that must not repeat those of its original. History begins behind the gap.
     package mutating func skipRevisions(through last: UInt64) {
         revision = max(revision, last)
-        floor = revision
+        oldestRevision = revision
         deletedAllAt = revision
     }
 

@@ -30,12 +30,12 @@ final class RangeCounts: Sendable {
     init(following ring: ChangeRing? = nil) { self.ring = ring }
 
     /// A count at `revision` with the same end, which begins as near before `from` as is known, or there.
-    /// - Parameter floor: history has been on since this revision.
-    func nearest(to from: [UInt8], end to: [UInt8]?, at revision: UInt64, floor: UInt64) -> Count? {
+    /// - Parameter oldestRevision: history has been on since this revision.
+    func nearest(to from: [UInt8], end to: [UInt8]?, at revision: UInt64, oldestRevision: UInt64) -> Count? {
         let known = counts.withLock { counts in
             counts.lazy
                 .filter {
-                    $0.revision >= floor && $0.revision <= revision && $0.to == to
+                    $0.revision >= oldestRevision && $0.revision <= revision && $0.to == to
                         && !from.lexicographicallyPrecedes($0.from)
                 }
                 .max {

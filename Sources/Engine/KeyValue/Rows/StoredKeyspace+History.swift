@@ -122,7 +122,7 @@ extension StoredKeyspace {
         sharing index: ChangeIndex? = nil
     ) throws(KeyspaceError) -> WatchBatch {
         guard hasHistory else { throw .refused(.historyIsOff) }
-        guard first >= floor else { throw .refused(.compacted(floor: floor)) }
+        guard first >= oldestRevision else { throw .refused(.compacted(oldestRevision: oldestRevision)) }
         var batch = WatchBatch(events: [], revision: min(last, revision))
         guard first <= batch.revision else { return batch }
         let chunk: ChangeChunk

@@ -31,7 +31,7 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
     }
 
     var revision: UInt64 { state.revision }
-    var floor: UInt64 { state.hasHistory ? state.floor : state.revision }
+    var oldestRevision: UInt64 { state.hasHistory ? state.oldestRevision : state.revision }
     var hasHistory: Bool { state.hasHistory }
 
     // MARK: records
@@ -59,7 +59,9 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
             return try walkedCount(from: from, to: to, at: revision, limit: limit)
         }
         var keys = limit
-        if let earlier = counts.nearest(to: from, end: to, at: revision ?? state.revision, floor: floor) {
+        if let earlier = counts.nearest(
+            to: from, end: to, at: revision ?? state.revision, oldestRevision: oldestRevision)
+        {
             let end = to.flatMap { $0.lexicographicallyPrecedes(from) ? $0 : nil } ?? from
             // If more keys lie behind than ahead, a walk of the rest is shorter.
             let half = min(earlier.keys / 2, limit)

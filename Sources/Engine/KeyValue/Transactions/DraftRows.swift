@@ -74,7 +74,7 @@ final class DraftRows: KeyspaceWriter {
 
     /// Above every stored revision, so that the draft's own records look newer than anything a client has seen.
     var revision: UInt64 { 1 << 62 }
-    var floor: UInt64 { revision }
+    var oldestRevision: UInt64 { revision }
     var hasHistory: Bool { false }
 
     var comparisons: [KeyComparison] { revisions.map { $1.comparison(of: $0) } }
@@ -236,7 +236,7 @@ final class DraftRows: KeyspaceWriter {
         try change(record.key, to: nil)
     }
 
-    func deleteAll(in database: KeyDatabase, countsNet: Bool) throws(KeyspaceError) {
+    func deleteAll(in database: KeyDatabase, countsValuesOnce: Bool) throws(KeyspaceError) {
         changes = changes.filter { KeyDatabase(ofRow: $0.key) != database }
         (written, counted) = (nil, nil)
         if !cleared.contains(database) { cleared.append(database) }

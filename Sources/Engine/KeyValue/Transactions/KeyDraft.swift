@@ -62,9 +62,9 @@ package final class KeyDraft {
     /// Any key could have been chosen, so it only has to exist. Without one, the database has to be empty.
     private func noteChoice(_ result: StepResult, of step: TransactionStep) throws(KeyspaceError) {
         guard case .bytes(let key) = result else { return }
-        let look = TransactionStep.range(RangeQuery(key.map(KeyRange.key) ?? .all, content: .count))
+        let counting = TransactionStep.range(RangeQuery(key.map(KeyRange.key) ?? .all, content: .count))
         let database = if case .inDatabase(let named, _) = step { named } else { KeyDatabase.zero }
-        _ = try run(KeyTransaction(then: [look.inside(database)]))
+        _ = try run(KeyTransaction(then: [counting.inside(database)]))
     }
 
     package var hasWrites: Bool { !rows.changes.isEmpty || !rows.cleared.isEmpty }

@@ -6,10 +6,10 @@ protocol KeyspaceReader {
     /// The newest revision. It does not count the writes of the running command.
     var revision: UInt64 { get }
     /// The oldest revision that can be read; `revision` while history is off.
-    var floor: UInt64 { get }
+    var oldestRevision: UInt64 { get }
     var hasHistory: Bool { get }
 
-    /// The record of a key. `revision` is nil for the newest state, else within `floor...revision`.
+    /// The record of a key. `revision` is nil for the newest state, else within `oldestRevision...revision`.
     func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord?
 
     /// Visits the records from `from` to `to` (excluded; nil for no end), ascending, until `body` returns false.
@@ -35,8 +35,9 @@ protocol KeyspaceWriter: KeyspaceReader, AnyObject {
     func delete(_ record: KeyRecord) throws(KeyspaceError)
 
     /// See ``TransactionStep/deleteAll``.
-    /// - Parameter countsNet: whether keys that are too many for events have a fixed cost, so that none must be read.
-    func deleteAll(in database: KeyDatabase, countsNet: Bool) throws(KeyspaceError)
+    /// - Parameter countsValuesOnce: whether keys that are too many for events have a fixed cost, so that none must be
+    /// read.
+    func deleteAll(in database: KeyDatabase, countsValuesOnce: Bool) throws(KeyspaceError)
 
     /// The size of the key and of the value that this command has put there; nil if it has put none, or deleted it.
     func pendingBytes(of key: [UInt8]) -> Int?

@@ -81,7 +81,9 @@ extension LiveKeys {
         guard stored.hasHistory || !query.needsHistory else { throw .refused(.historyIsOff) }
         guard query.revision != 0 else { return nil }
         guard query.revision <= stored.revision else { throw .refused(.futureRevision) }
-        guard query.revision >= stored.floor else { throw .refused(.compacted(floor: stored.floor)) }
+        guard query.revision >= stored.oldestRevision else {
+            throw .refused(.compacted(oldestRevision: stored.oldestRevision))
+        }
         return query.revision
     }
 

@@ -19,14 +19,14 @@ struct LiveKeys<Keys: KeyspaceReader> {
     private var readBytesLeft: Int = KeyspaceLimits.readBytesMax
     private var deletedKeysLeft: Int = KeyspaceLimits.keysDeletedMax
     private var writtenBytesLeft: Int = KeyspaceLimits.writtenBytesMax
-    private let countsNet: Bool
+    private let countsValuesOnce: Bool
     private let place: Place
     private var cache: RecordCache = RecordCache()
     /// Where the keys lie that this type takes and gives. Only it turns them into rows.
     private(set) var database: KeyDatabase = .zero
 
-    init(_ stored: Keys, writer: (any KeyspaceWriter)?, now: Int64, countsNet: Bool, place: Place = .usual) {
-        (self.countsNet, self.place) = (countsNet, place)
+    init(_ stored: Keys, writer: (any KeyspaceWriter)?, now: Int64, countsValuesOnce: Bool, place: Place = .usual) {
+        (self.countsValuesOnce, self.place) = (countsValuesOnce, place)
         self.stored = stored
         self.writer = writer
         self.now = now
@@ -69,9 +69,9 @@ struct LiveKeys<Keys: KeyspaceReader> {
         if revision == nil, let record = cache.record(of: key) { return record }
         guard let record = try stored.record(of: key, at: revision) else { return nil }
         let isExpired = revision == nil && record.isExpired(at: now)
-        if !countsNet || record.modRevision <= stored.revision {
+        if !countsValuesOnce || record.modRevision <= stored.revision {
             readBytesLeft -= key.count + record.value.count
-            if countsNet, revision == nil, !isExpired { cache.note(record) }
+            if countsValuesOnce, revision == nil, !isExpired { cache.note(record) }
         }
         guard isExpired else { return record }
         try dispose(ofExpired: record)
@@ -80,7 +80,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
 
     /// Counts bytes that a step copies or fills, which the net size of its write may not show.
     mutating func chargeCopy(bytes: Int) throws(KeyspaceError) {
-        guard countsNet else { return }
+        guard countsValuesOnce else { return }
         readBytesLeft -= bytes
         try writer?.charge(rows: 0, bytes: bytes)
     }
@@ -88,7 +88,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
     /// Edits a record that was just read, and stores it. Many edits of one key copy its value once.
     mutating func edit(_ record: inout KeyRecord, _ body: (inout [UInt8]) -> Void) throws(KeyspaceError) {
         let released = try requireWriter().releaseValue(of: database.row(of: record.key))
-        if countsNet { writtenBytesLeft += released }
+        if countsValuesOnce { writtenBytesLeft += released }
         body(&record.value)
         try put(key: record.key, value: record.value, lease: record.lease, deadline: record.deadline)
     }
@@ -190,11 +190,11 @@ struct LiveKeys<Keys: KeyspaceReader> {
 
     mutating func deleteAll() throws(KeyspaceError) {
         cache = RecordCache()
-        try requireWriter().deleteAll(in: database, countsNet: countsNet)
+        try requireWriter().deleteAll(in: database, countsValuesOnce: countsValuesOnce)
     }
 
     private mutating func willChange(_ key: [UInt8]) {
-        guard countsNet else { return }
+        guard countsValuesOnce else { return }
         cache.remove(key)
         if writtenBytesLeft < KeyspaceLimits.writtenBytesMax { writtenBytesLeft += writer?.pendingBytes(of: key) ?? 0 }
     }

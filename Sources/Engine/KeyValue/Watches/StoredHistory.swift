@@ -7,9 +7,9 @@ private struct StoredHistory: WatchHistory {
     let store: any KeyValueStore
     let ring: ChangeRing
 
-    func bounds() throws(KeyspaceError) -> (revision: UInt64, floor: UInt64?) {
+    func bounds() throws(KeyspaceError) -> (revision: UInt64, oldestRevision: UInt64?) {
         let keyspace = try view()
-        return (keyspace.revision, keyspace.hasHistory ? keyspace.floor : nil)
+        return (keyspace.revision, keyspace.hasHistory ? keyspace.oldestRevision : nil)
     }
 
     func replay(_ query: WatchQuery, from revision: UInt64) throws(KeyspaceError) -> WatchBatch {

@@ -7,7 +7,7 @@ import Synchronization
 /// The changes that the store keeps. Its calls may block.
 protocol WatchHistory: Sendable {
     /// The store's revision, and the first one that can be replayed; nil while history is off.
-    func bounds() throws(KeyspaceError) -> (revision: UInt64, floor: UInt64?)
+    func bounds() throws(KeyspaceError) -> (revision: UInt64, oldestRevision: UInt64?)
 
     /// The events of a revision, and of a few after it. Refused with `historyIsOff` or `compacted`.
     func replay(_ query: WatchQuery, from revision: UInt64) throws(KeyspaceError) -> WatchBatch
@@ -40,7 +40,7 @@ package final class WatchHub: Sendable {
     private struct Mailbox {
         var messages: [Message] = []
         var progress: Set<UInt64> = []
-        var isTurnDue: Bool = false
+        var isPassDue: Bool = false
         /// Something happened since the last turn began.
         var hasNews: Bool = false
         var isStopped: Bool = false
@@ -132,24 +132,24 @@ package final class WatchHub: Sendable {
 
     /// The store's revision, and the first one that the watch reports.
     private func start(of query: WatchQuery) throws(WatchEnd) -> (UInt64, UInt64) {
-        let bounds: (revision: UInt64, floor: UInt64?)
+        let bounds: (revision: UInt64, oldestRevision: UInt64?)
         do throws(KeyspaceError) {
             bounds = try history.bounds()
         } catch {
             throw end(after: error)
         }
-        if query.returnsPrevious, bounds.floor == nil { throw .refused(.historyIsOff) }
+        if query.returnsPrevious, bounds.oldestRevision == nil { throw .refused(.historyIsOff) }
         guard let from = query.from else { return (bounds.revision, bounds.revision + 1) }
-        let floor = bounds.floor ?? ring.bounds.start + 1
+        let oldestRevision = bounds.oldestRevision ?? ring.bounds.start + 1
         // No change has the revision 0.
-        guard max(from, 1) >= floor else { throw .refused(.compacted(floor: floor)) }
+        guard max(from, 1) >= oldestRevision else { throw .refused(.compacted(oldestRevision: oldestRevision)) }
         return (bounds.revision, max(from, 1))
     }
 
     private func end(after error: KeyspaceError) -> WatchEnd {
         switch error {
         // Without history, the ring is all there is.
-        case .refused(.historyIsOff): .refused(.compacted(floor: ring.bounds.start + 1))
+        case .refused(.historyIsOff): .refused(.compacted(oldestRevision: ring.bounds.start + 1))
         case .refused(.futureRevision): Self.outOfService
         case .refused(let refusal): .refused(refusal)
         case .storage(let error): .failed(.storage("\(error)"))
@@ -182,12 +182,12 @@ package final class WatchHub: Sendable {
         let wasDue = mailbox.withLock { mailbox in
             change(&mailbox)
             mailbox.hasNews = true
-            return exchange(&mailbox.isTurnDue, with: true)
+            return exchange(&mailbox.isPassDue, with: true)
         }
-        if !wasDue { matching.executor.run { [self] in turn() } }
+        if !wasDue { matching.executor.run { [self] in runPass() } }
     }
 
-    private struct Turn: Sendable {
+    private struct Pass: Sendable {
         var replies: [(WatchCursors.Completion, Result<WatchBatch, WatchEnd>)] = []
         var replays: [ReplayQueue.Replay] = []
         /// Nil without watchers.
@@ -196,23 +196,23 @@ package final class WatchHub: Sendable {
         var wasInVain: Bool = false
     }
 
-    private func turn() {
-        let turn = step()
-        for (completion, result) in turn.replies { completion(result) }
-        for replay in turn.replays { blocking.run { [self] in read(replay) } }
-        var goesOn = turn.hasBacklog
-        if !goesOn, let matched = turn.matched {
-            if turn.wasInVain, let linger = matching.linger, ring.bounds.newest <= matched { linger() }
+    private func runPass() {
+        let pass = step()
+        for (completion, result) in pass.replies { completion(result) }
+        for replay in pass.replays { blocking.run { [self] in read(replay) } }
+        var goesOn = pass.hasBacklog
+        if !goesOn, let matched = pass.matched {
+            if pass.wasInVain, let linger = matching.linger, ring.bounds.newest <= matched { linger() }
             goesOn = !ring.wait(beyond: matched) { [weak self] in self?.post { _ in } }
         }
         let isDue = mailbox.withLock { mailbox in
-            mailbox.isTurnDue = goesOn || mailbox.hasNews
-            return mailbox.isTurnDue
+            mailbox.isPassDue = goesOn || mailbox.hasNews
+            return mailbox.isPassDue
         }
-        if isDue { matching.executor.run { [self] in self.turn() } }
+        if isDue { matching.executor.run { [self] in self.runPass() } }
     }
 
-    private func step() -> Turn {
+    private func step() -> Pass {
         let (messages, progress, isStopped) = mailbox.withLock { mailbox in
             mailbox.hasNews = false
             return (exchange(&mailbox.messages, with: []), exchange(&mailbox.progress, with: []), mailbox.isStopped)
@@ -229,13 +229,13 @@ package final class WatchHub: Sendable {
             }
             if isStopped { cursors.endAll(Self.outOfService) }
             for id in progress.sorted() { cursors.requestProgress(id) }
-            var turn = Turn(wasInVain: cursors.match())
+            var pass = Pass(wasInVain: cursors.match())
             cursors.catchUp()
-            while let replay = cursors.beginReplay() { turn.replays.append(replay) }
-            turn.replies = cursors.drainReplies()
-            turn.matched = cursors.isEmpty ? nil : cursors.matched
-            turn.hasBacklog = cursors.hasBacklog
-            return turn
+            while let replay = cursors.beginReplay() { pass.replays.append(replay) }
+            pass.replies = cursors.drainReplies()
+            pass.matched = cursors.isEmpty ? nil : cursors.matched
+            pass.hasBacklog = cursors.hasBacklog
+            return pass
         }
     }
 

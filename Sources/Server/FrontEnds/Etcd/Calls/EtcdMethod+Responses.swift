@@ -40,7 +40,7 @@ extension EtcdMethod {
             writer.write(2, integer: id)
             writer.write(3, integer: -1)
         // A new etcd can be compacted to its first revision, where a new history begins.
-        case (.refused(.compacted(floor: 1)), .compact): break
+        case (.refused(.compacted(oldestRevision: 1)), .compact): break
         case (.refused(let refusal), _): throw EtcdError.status(of: refusal)
         case (.done, _), (.transaction, _): break
         }

@@ -69,7 +69,7 @@ final class WatchOpening {
             }
             result = opened
             if creation.startsBeforeHistory, case .success = opened {
-                result = .failure(WatchEnd.refused(.compacted(floor: 1)))
+                result = .failure(WatchEnd.refused(.compacted(oldestRevision: 1)))
             }
             done()
         }

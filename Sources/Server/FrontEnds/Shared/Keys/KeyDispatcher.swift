@@ -129,7 +129,7 @@ package final class KeyDispatcher {
         }
         let placement = chains.place(put.isConditional ? .keyspace : .plain, in: order, reads.store)
         do throws(RequestError) {
-            try writes.append(put, in: placement.chain, countsNet: placement.countsNet)
+            try writes.append(put, in: placement.chain, countsValuesOnce: placement.countsValuesOnce)
         } catch {
             return open.answer(write, with: .failed(error))
         }
@@ -286,9 +286,10 @@ package final class KeyDispatcher {
         let placement = chains.place(WriteChains.Kind(pending, in: order, store), in: order, store)
         do throws(RequestError) {
             switch pending {
-            case .new(let operation): try writes.append(operation, in: placement.chain, countsNet: placement.countsNet)
+            case .new(let operation):
+                try writes.append(operation, in: placement.chain, countsValuesOnce: placement.countsValuesOnce)
             case .deferred(let encoded, _, _):
-                writes.append(encoded, in: placement.chain, countsNet: placement.countsNet)
+                writes.append(encoded, in: placement.chain, countsValuesOnce: placement.countsValuesOnce)
             }
         } catch {
             open.answer(write, with: .failed(error))

@@ -41,7 +41,7 @@ struct WriteChains {
         let kind: Kind
         let chain: ChainID?
         /// Whether the entry counts the write by its net size, which needs the same feature level as chains do.
-        let countsNet: Bool
+        let countsValuesOnce: Bool
     }
 
     /// The number of connections that have such writes in flight.
@@ -56,11 +56,15 @@ struct WriteChains {
 
     /// Places a write behind those that its connection has in flight, or begins a chain if it may be deferred.
     mutating func place(_ kind: Kind, in order: WriteOrder?, _ store: any KeyValueBatchService) -> Placement {
-        if let order, order.isBusy { return Placement(kind: kind, chain: order.chain, countsNet: store.allowsChains) }
-        let countsNet = kind != .plain && store.allowsChains
-        guard countsNet, order != nil else { return Placement(kind: kind, chain: nil, countsNet: countsNet) }
+        if let order, order.isBusy {
+            return Placement(kind: kind, chain: order.chain, countsValuesOnce: store.allowsChains)
+        }
+        let countsValuesOnce = kind != .plain && store.allowsChains
+        guard countsValuesOnce, order != nil else {
+            return Placement(kind: kind, chain: nil, countsValuesOnce: countsValuesOnce)
+        }
         slot &+= 1
-        return Placement(kind: kind, chain: ChainID(slot: slot, knownBreak: knownBreak), countsNet: true)
+        return Placement(kind: kind, chain: ChainID(slot: slot, knownBreak: knownBreak), countsValuesOnce: true)
     }
 
     /// Notes that a write has joined the pass. Returns nil if no entry can defer it.
@@ -70,7 +74,7 @@ struct WriteChains {
         if order != nil, !isBehind { busyOrders += 1 }
         let number = order?.begin(in: write.chain, isPlain: write.kind == .plain) ?? 0
         return DeferrableWrite(
-            order: order, number: number, kind: write.kind, countsNet: write.countsNet,
+            order: order, number: number, kind: write.kind, countsValuesOnce: write.countsValuesOnce,
             mayWaitForMemory: mayWaitForMemory)
     }
 
@@ -110,7 +114,7 @@ struct DeferrableWrite {
     /// Its place in `order`.
     let number: UInt64
     fileprivate let kind: WriteChains.Kind
-    fileprivate let countsNet: Bool
+    fileprivate let countsValuesOnce: Bool
     fileprivate let mayWaitForMemory: Bool
 
     /// The write for its next proposal, given its bytes in the last one.
@@ -122,7 +126,8 @@ struct DeferrableWrite {
     /// Whether the answer is a refusal that net sizes may avoid. A node proposes without them until it knows the
     /// cluster's feature level. A session would only repeat the refusal.
     func mayFitNet(after applied: CommandAnswer, _ store: any KeyValueBatchService) -> Bool {
-        guard kind == .keyspace, !countsNet, store.allowsChains, case .success(let answer) = applied.keyspaceAnswer,
+        guard kind == .keyspace, !countsValuesOnce, store.allowsChains,
+            case .success(let answer) = applied.keyspaceAnswer,
             case .refused(.tooLarge) = answer.outcome
         else { return false }
         return true
