@@ -1,5 +1,5 @@
 // How often whole comparisons find a real difference, and how often they invent one. Docs/Internals/Lab.md quotes the
-// rates that these tests print. VERDICT_TABLES sets the number of tables for each rate.
+// bounds of these tests. VERDICT_TABLES sets the number of tables for each rate.
 import ArgumentParser
 import Foundation
 import LabKit
