@@ -119,9 +119,9 @@ extension KeyspaceHistory {
 
     @Test func aWatcherSkipsOnlyWhatNoMemberHas() {
         var watcher = KeyspaceWatcher(from: 1)
-        watcher.noteCompacted(floor: 3, members: 2)
+        watcher.noteCompacted(oldestRevision: 3, members: 2)
         #expect(watcher.next == 1)
-        watcher.noteCompacted(floor: 2, members: 2)
+        watcher.noteCompacted(oldestRevision: 2, members: 2)
         watcher.receive([.init("k", "b", revision: 2, time: 99_000_000)], through: 2)
         var history = twoWrites
         history.watchers = [watcher]

@@ -73,7 +73,7 @@ final class SimulatedWatcher {
             guard case .refused(let refusal) = end else { return }
             if case .compacted(let floor) = refusal, cluster.history != true || mayLackHistory {
                 newsCount += 1
-                return told.noteCompacted(floor: floor, members: cluster.nodes.count)
+                return told.noteCompacted(oldestRevision: floor, members: cluster.nodes.count)
             }
             return problems.append("a watch from \(told.next) on member \(member) was refused: \(refusal)")
         }

@@ -12,7 +12,7 @@ struct KeyTimelines {
         var call: Int?
         var lifetime: KeyspaceHistory.Lifetime = .forever
         /// When a watcher first heard of it.
-        var heard: UInt64 = .max
+        var firstEventTime: UInt64 = .max
     }
 
     /// By key, ascending.
@@ -46,7 +46,7 @@ struct KeyTimelines {
             }
         }
         for event in history.watchers.flatMap(\.spans).flatMap(\.events) where event.value == nil {
-            add(Change(revision: event.revision, heard: event.time), event.key, &verdict)
+            add(Change(revision: event.revision, firstEventTime: event.time), event.key, &verdict)
         }
         changes = unsorted.mapValues { $0.values.sorted { $0.revision < $1.revision } }
         unsorted = [:]
@@ -91,7 +91,7 @@ struct KeyTimelines {
         if known.value != change.value {
             verdict.note(.inconsistentRevision, "\(key) changed in two ways at \(change.revision)")
         }
-        known.heard = min(known.heard, change.heard)
+        known.firstEventTime = min(known.firstEventTime, change.firstEventTime)
         unsorted[key, default: [:]][change.revision] = known
     }
 }

@@ -247,7 +247,8 @@ package struct KeyspaceChecker {
                 }
                 if let next = changes.dropFirst(place + 1).first, next.value == nil, next.call == nil {
                     absence = Absence(
-                        revision: absence?.revision ?? next.revision, time: min(absence?.time ?? .max, next.heard))
+                        revision: absence?.revision ?? next.revision,
+                        time: min(absence?.time ?? .max, next.firstEventTime))
                 }
                 if let absence { checkEnd(of: change, key, absence) }
             }

@@ -28,7 +28,7 @@ package struct KeyspaceWatcher: Sendable {
     /// Never empty. A new one begins when no member has the events that would continue the last.
     package private(set) var spans: [Span]
     /// The floors of the members that refused to resume since the last progress.
-    private var floors: [UInt64] = []
+    private var oldestRevisions: [UInt64] = []
 
     package init(from revision: UInt64) {
         spans = [Span(revisions: revision..<revision)]
@@ -43,14 +43,15 @@ package struct KeyspaceWatcher: Sendable {
         spans[last].events += events
         guard revision >= next, revision < .max else { return }
         spans[last].revisions = spans[last].revisions.lowerBound..<revision + 1
-        floors = []
+        oldestRevisions = []
     }
 
-    /// Notes that a member has no events before `floor`. After as many refusals as members, the watcher skips ahead.
-    package mutating func noteCompacted(floor: UInt64, members: Int) {
-        floors.append(floor)
-        guard floors.count >= members, let least = floors.min() else { return }
-        floors = []
+    /// Notes that a member has no events before `oldestRevision`. After as many refusals as members, the watcher skips
+    /// ahead.
+    package mutating func noteCompacted(oldestRevision: UInt64, members: Int) {
+        oldestRevisions.append(oldestRevision)
+        guard oldestRevisions.count >= members, let least = oldestRevisions.min() else { return }
+        oldestRevisions = []
         if least > next { spans.append(Span(revisions: least..<least)) }
     }
 }

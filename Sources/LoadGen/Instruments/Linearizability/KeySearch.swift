@@ -56,7 +56,7 @@ struct KeySearch {
     }
 
     /// The number of steps between two deadline checks.
-    private static let stepsPerLook = 1024
+    private static let stepsPerTimeCheck = 1024
 
     /// True when an order was found, false when there is none, nil when steps or time ran out.
     mutating func run(stepsMax: Int, deadline: UInt64) -> Bool? {
@@ -69,7 +69,7 @@ struct KeySearch {
         while open > 0 {
             steps += 1
             if steps > stepsMax { return nil }
-            if deadline != .max, steps % Self.stepsPerLook == 1, MonotonicClock.now() >= deadline { return nil }
+            if deadline != .max, steps % Self.stepsPerTimeCheck == 1, MonotonicClock.now() >= deadline { return nil }
             if current != -1 && entries[current].isCall {
                 let number = entries[current].operation
                 if let next = operations[number].apply(to: state) {

@@ -288,7 +288,7 @@ extension LogChecker {
                 producer: UInt32(truncatingIfNeeded: producer), sequence: UInt32(truncatingIfNeeded: sequence),
                 checksum: send.checksum)
             let place = "\(number)/\(send.offset)"
-            let isBehindEnd = end.map { send.offset >= $0 } ?? false
+            let isPastEnd = end.map { send.offset >= $0 } ?? false
             verdict.countSend(send.fate == .open ? nil : send.fate == .acknowledged, isStored: send.isRead)
             switch send.fate {
             case .refused:
@@ -296,14 +296,14 @@ extension LogChecker {
                 continue
             case .acknowledged:
                 let there = partition.value(at: send.offset)
-                if isBehindEnd || there != value && !send.isRead && (there != nil || end != nil) {
+                if isPastEnd || there != value && !send.isRead && (there != nil || end != nil) {
                     verdict.note(.lost, "\(place): \(value.name) was acknowledged there and is gone")
                 } else if there != value, send.isRead {
                     verdict.note(.inconsistentOffset, "\(place): \(value.name) was acknowledged there, read elsewhere")
                 }
             case .open:
                 guard send.isRead else { continue }
-                if isBehindEnd { verdict.note(.lost, "\(place): \(value.name) was read there and is gone") }
+                if isPastEnd { verdict.note(.lost, "\(place): \(value.name) was read there and is gone") }
             }
             // A record of unknown outcome may land after its successors, but never before an acknowledged predecessor.
             if let last, send.offset <= last {

@@ -102,7 +102,7 @@ final class KeyspaceWorkload: Sendable {
             switch await endpoints[turn % endpoints.count].watch(from: next, timeout: Self.silenceMax) {
             case .stream(let body): try? await read(body, for: number)
             case .compacted(let floor):
-                recorded.withLock { $0.watchers[number].noteCompacted(floor: floor, members: endpoints.count) }
+                recorded.withLock { $0.watchers[number].noteCompacted(oldestRevision: floor, members: endpoints.count) }
             case .failed: break
             }
             turn += 1
