@@ -65,13 +65,13 @@ package struct BlockOptions: ParsableArguments {
     private static let budgetRange = 1.0...86_400
     /// The allowed values of `--precision` and `--fail-if-slower`, as fractions.
     private static let precisionRange = 0.005...0.5
-    /// In seconds. The quick total leaves time to start and to report within five minutes.
+    /// Default budgets in seconds. The quick total leaves time to start and to report within five minutes.
     private static let quickBudget = (each: 80.0, total: 280.0)
     private static let fullBudget = (each: 300.0, total: 1800.0)
 
     package init() {}
 
-    /// The seed that was asked for, or another one each time.
+    /// The value of `--seed`. Without that option, each access returns a new random seed.
     var anySeed: UInt64 { seed ?? UInt64.random(in: 0..<1_000_000_000) }
 
     var size: MeasurementSize { quick ? .quick : .full }

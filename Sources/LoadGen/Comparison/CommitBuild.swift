@@ -19,7 +19,7 @@ struct CommitBuild {
         name = commit.hasPrefix(word) ? short : "\(word) (\(short))"
     }
 
-    /// Builds the programs unless they are kept. Call it before `SignalThread` starts, so Ctrl-C stops the build.
+    /// Builds the programs unless they are cached. Call it before `SignalThread` starts, so Ctrl-C stops the build.
     /// - Returns: the commit's LoadGen, with its Server beside it.
     func build(checkout: String) throws(LoadGenError) -> String {
         let line = [checkout + "/Scripts/build-release", commit, "Server", "LoadGen"]

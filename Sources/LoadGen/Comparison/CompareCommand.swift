@@ -106,7 +106,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
         }
     }
 
-    /// The sides of `compare run`. A curve needs none, and then has one with the defaults.
+    /// The sides of `compare run`. A curve without `--side` gets one side with the default options.
     func typedSides(executable: String) throws(LoadGenError) -> [ComparisonSide] {
         try ComparisonSide.parse(sides.isEmpty ? [""] : sides, executable: executable)
     }

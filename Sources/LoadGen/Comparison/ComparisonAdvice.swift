@@ -4,11 +4,11 @@ import LabKit
 
 /// A load for which a preset gives advice of its own.
 struct AdvisedLoad: Codable, Hashable, Sendable {
-    /// The name of its measurement, which begins the names of its rows.
+    /// The name of the load's measurement. The names of its rows begin with this name.
     var name: String
-    /// Follows "for" in a sentence.
+    /// The load in plain words, as they follow "Use uring for" in the advice.
     var purpose: String
-    /// What the compared option changes under this load. It must hold whatever the figures are.
+    /// Explains what the compared option changes under this load. The text must be true for any measured figures.
     var mechanism: String
     /// The arguments of LoadGen that all sides share.
     var command: String
@@ -26,19 +26,19 @@ struct AdvisedLoad: Codable, Hashable, Sendable {
 /// What a comparison found for one load.
 struct LoadAdvice {
     let load: AdvisedLoad
-    /// The comparison with only this load's rows; there is at least one.
+    /// The comparison, reduced to this load's rows. It has at least one row.
     let part: ComparisonReport
     /// Nil if no difference matters.
     let choice: ComparisonChoice?
 
-    /// Ends the name of the row with a write's mean time.
+    /// The name suffix of the row that holds the mean latency of a write.
     static let wholeWrite: String = "mean latency"
 
     fileprivate init(load: AdvisedLoad, part: ComparisonReport) {
         (self.load, self.part, choice) = (load, part, ComparisonChoice(among: part.pairs))
     }
 
-    /// The choice, every difference that matters, each side's primary row, and what the counters and the design tell.
+    /// The advice as a paragraph: the choice, each difference that matters, each side's primary row, and the reasons.
     var text: String {
         var sentences = choice?.sentences(for: load.purpose, within: load.name, reason: reason) ?? [Self.tie([load])]
         sentences += choice?.remarks(within: load.name) ?? []
@@ -62,7 +62,7 @@ struct LoadAdvice {
 
     private var causes: [String] { choice.map { ComparisonCause(of: $0.lead, among: part.rows).clauses } ?? [] }
 
-    /// What the winning option does under this load, if that is known. Otherwise what the counters show.
+    /// Why the chosen side wins: a known mechanism for this load, or else the first cause that the counters show.
     fileprivate var reason: String? {
         guard let choice, choice.lead.verdict == .better else { return causes.first }
         switch (part.kind, choice.side, load.name) {
@@ -74,7 +74,7 @@ struct LoadAdvice {
         }
     }
 
-    /// The primary row with its interval, whatever its verdict.
+    /// A sentence with the pair's primary row and its interval, for any verdict.
     private func interval(of pair: SidePair) -> String? {
         guard let main = pair.rows.first(where: \.leads) else { return nil }
         let speed =
@@ -98,7 +98,7 @@ struct LoadAdvice {
 }
 
 extension ComparisonReport {
-    /// One for each measured load that has advice. An invalid or failed comparison has none.
+    /// The advice for each measured load that gets its own. Empty if the comparison is invalid or a measurement failed.
     var loadAdvice: [LoadAdvice] {
         guard isValid, failures.isEmpty else { return [] }
         return (loads ?? []).compactMap { load in
@@ -108,7 +108,7 @@ extension ComparisonReport {
         }
     }
 
-    /// The choices for all loads, the weightiest first, then what differs in other rows; nil without advice for a load.
+    /// The choice for each load, the most important first, then the findings of other rows. Nil if no load has advice.
     var choicesByLoad: [String]? {
         let advice = loadAdvice
         guard !advice.isEmpty else { return nil }

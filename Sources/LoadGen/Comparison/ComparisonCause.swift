@@ -1,10 +1,10 @@
-// Why a row differs, as far as the servers' own counters tell. It never names a counter of the whole machine, the time
-// that no server measures, or a change that is too small to account for the difference.
+// Explains a row's difference by the servers' own counters. It never names a counter of the whole machine, the part of
+// a write that no server times, or a change that is too small to account for the difference.
 import LabKit
 
 struct ComparisonCause {
-    /// What one of each may cost, in microseconds and at a generous price. Only these counters are a side's own. Page
-    /// faults are missing, because most of a young server's don't depend on its load.
+    /// A high estimate of the microseconds that one unit of each counter costs. These counters belong to the side's
+    /// servers alone. Page faults are left out, because most faults of a new process don't depend on its load.
     private static let processorPrices: [String: Double] = [
         "user time": 1, "kernel time": 1, "context switches": 10, "system calls": 2,
     ]
@@ -15,14 +15,14 @@ struct ComparisonCause {
     private static let namedMax: Int = 2
 
     private let main: ComparisonRow
-    /// The details of the same sides and the same measurement.
+    /// The detail rows that have the same sides and the same measurement as `main`.
     private let stages: [ComparisonRow]
     private let costs: [ComparisonRow]
     /// How much the whole time of a write changed, in milliseconds.
     private let writeChange: Double
     /// The whole time of a write on the side where it is shorter, in milliseconds.
     private let writeTime: Double
-    /// False for a mix whose writes don't differ as the main row does.
+    /// False for a mixed workload in which no kind of write has the main row's verdict.
     private let writesAgree: Bool
 
     init(of main: ComparisonRow, among rows: [ComparisonRow]) {
@@ -49,7 +49,7 @@ struct ComparisonCause {
     /// Whether counters were compared, so that it means something if none explains the difference.
     var hasCounters: Bool { !stages.isEmpty || !costs.isEmpty }
 
-    /// Each can follow "because", and tells of the side that is not the baseline. Stages come first.
+    /// The causes as clauses that can follow "because". They describe the non-baseline side. Stages come first.
     var clauses: [String] {
         let stages = causingStages.prefix(Self.namedMax).map { row in
             "a write spends \(NumberText.milliseconds(row.change / 1000)) ms "
@@ -70,7 +70,7 @@ struct ComparisonCause {
         return stages.filter { $0.verdict == main.verdict && !Self.isUntimed($0) && $0.change >= changeMin }
     }
 
-    /// Processor time comes before counts, whose price is only a guess.
+    /// The costs that can explain the difference. Processor time comes before counts, whose price is only a guess.
     private var causingCosts: [ComparisonRow] {
         guard let difference = microseconds else { return [] }
         let prices = main.quantity.isSpeed ? Self.processorPrices.merging(Self.diskPrices) { $1 } : Self.processorPrices
@@ -85,7 +85,7 @@ struct ComparisonCause {
 
     private static func rank(_ row: ComparisonRow) -> Int { row.quantity == .cost ? 0 : row.quantity == .count ? 1 : 2 }
 
-    /// The difference in the time of one operation; nil if the row is no time, as memory is not.
+    /// The difference in the time of one operation; nil if the row does not measure a time, such as memory.
     private var microseconds: Double? {
         switch main.quantity {
         case .rate: abs(1e6 / main.baseline - 1e6 / main.other)
@@ -97,10 +97,10 @@ struct ComparisonCause {
 }
 
 extension ComparisonRow {
-    /// Linux counts these for no process, so their rows show other programs' work too.
+    /// Linux counts these only for the whole machine, so their rows include the work of other programs.
     static let machineCounters: [String] = ["disk flushes", "network bytes"]
 
-    /// The finding, with a warning if it is not about the side alone.
+    /// The finding, with a warning if the row's counter covers the whole machine.
     var shownFinding: String {
         let isMachines = detail != nil && Self.machineCounters.contains { row.hasSuffix(" " + $0) }
         return findingText + (isMachines ? "; of the whole machine" : "")

@@ -1,5 +1,5 @@
 // Sums up the checks of a comparison's many runs and blocks. One disturbed block is an outlier that the statistics
-// absorb. Only the machine is excused so: a side that refuses work or loses data in one run is not the faster for it.
+// absorb. Only the machine's noise is tolerated: one run that refuses work or loses data voids the comparison.
 import LabKit
 
 struct ComparisonChecks {
@@ -10,7 +10,7 @@ struct ComparisonChecks {
     private struct Source: Hashable {
         var name: String
         var unit: String
-        /// Nil for blocks.
+        /// Nil if the source is the blocks.
         var side: String?
     }
 
@@ -18,12 +18,12 @@ struct ComparisonChecks {
         var source: Source
         var count = 0
         var voiding = 0
-        /// The most severe one.
+        /// The most severe failed check.
         var example: Check
     }
 
     private var observations: [Source: Int] = [:]
-    /// In the order of their first appearance.
+    /// The names of the checks, in the order of their first appearance.
     private var names: [String] = []
     private var failures: [String: [Failures]] = [:]
 
@@ -48,7 +48,7 @@ struct ComparisonChecks {
 
     private static func severity(_ check: Check) -> Int { check.isAboutData ? 2 : check.voidsRun ? 1 : 0 }
 
-    /// One check for each name. A failed one tells of the source where it was worst.
+    /// One check for each name. The detail of a failed check names the source where it failed worst.
     var summary: [Check] {
         names.map { name in
             let all = failures[name] ?? []

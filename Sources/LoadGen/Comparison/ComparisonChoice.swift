@@ -1,5 +1,5 @@
-// The side to use, in one sentence with the size of its lead and the reason. Only a proven difference that matters
-// chooses a side, and a side is never advised without its largest loss.
+// Says which side to use, in one sentence with the size of its lead and the reason. Only a proven difference that
+// matters chooses a side. The advice always names the chosen side's most important loss too.
 import LabKit
 
 /// The rows of one side against one baseline.
@@ -11,7 +11,7 @@ struct SidePair {
     /// The side, as a sentence names it.
     var name: String { ComparisonText.named(side) }
 
-    /// The rows whose difference matters, the weightiest first.
+    /// The rows whose difference matters, the most important first.
     var mattering: [ComparisonRow] { rows.filter(\.matters).sorted(by: ComparisonRow.byWeight) }
 
     /// The products of the ratios that matter: of the primary rows, and of all. An unproven ratio may be noise.
@@ -39,7 +39,7 @@ struct ComparisonChoice {
     /// The pair whose difference decides. Its side is chosen if ``lead`` is a gain, and otherwise its baseline.
     let pair: SidePair
     let lead: ComparisonRow
-    /// The weightiest difference that speaks against the choice.
+    /// The most important difference that speaks against the choice.
     let drawback: ComparisonRow?
 
     private static let listedMax: Int = 3
@@ -74,7 +74,7 @@ struct ComparisonChoice {
         return [text, "But \(pair.name) \(drawback.claim(within: subject, namesBaseline: false))."]
     }
 
-    /// The further differences of the pair, and what may speak against the choice without being proven or large.
+    /// Sentences about the pair's other differences, and about losses of the chosen side that are small or unproven.
     func remarks(within subject: String?) -> [String] {
         let further = [lead, drawback].compactMap(\.self).compactMap { named -> String? in
             let rows = pair.mattering.filter { $0.verdict == named.verdict }.dropFirst()
@@ -88,7 +88,7 @@ struct ComparisonChoice {
         return further + [small, doubt].compactMap(\.self)
     }
 
-    /// Names the weightiest loss and gain that are proven and don't matter; nil if there is none.
+    /// Names the most important loss and gain that are proven but too small to matter; nil if there is none.
     static func smallDifference(in rows: [ComparisonRow], within subject: String?) -> String? {
         let clauses = [Verdict.worse, .better].compactMap { verdict in
             rows.filter { $0.verdict == verdict && !$0.matters }.min(by: ComparisonRow.byWeight)

@@ -3,7 +3,7 @@
 import LabKit
 
 extension ComparisonReport {
-    /// The pairs of sides that the conclusion describes. The others are counted.
+    /// The most pairs of sides that the conclusion describes. Further pairs are only counted.
     private static let namedPairsMax: Int = 3
 
     private var baselineNames: [String] { Self.distinct(rows.map(\.baselineSide)) }
@@ -63,7 +63,7 @@ extension ComparisonReport {
         names.reduce(into: []) { found, name in if !found.contains(name) { found.append(name) } }
     }
 
-    /// What the generator costs says nothing about a side, and details only explain.
+    /// The rows by which sides are judged. Leaves out the generator's processor time, and details that only explain.
     var sideRows: [ComparisonRow] { rows.filter { !$0.row.hasSuffix("generator CPU") && $0.detail == nil } }
 
     var pairs: [SidePair] {
@@ -109,7 +109,7 @@ extension ComparisonReport {
             + findings(of: pairs.filter { $0.side != choice.pair.side })
     }
 
-    /// What follows a sentence that gave the first cause, if there is one.
+    /// A sentence with the second cause, or one that says that the counters show no cause. May be empty.
     private func explanation(_ cause: ComparisonCause, of side: String) -> [String] {
         let clauses = cause.clauses
         guard !clauses.isEmpty else { return cause.hasCounters ? ["The servers' own counters don't show why."] : [] }
@@ -125,7 +125,7 @@ extension ComparisonReport {
         guard let first = all.firstIndex(where: { !$0.mattering.isEmpty }) else {
             return noDifference + small(sideRows)
         }
-        // A small difference is news only if no large one has its direction.
+        // Mention a small difference only if no large one goes in the same direction.
         let told = sideRows.filter(\.matters).map(\.verdict)
         let cause = ComparisonCause(of: all[first].mattering[0], among: rows)
         var sentences = all[first].findings(within: subject, reason: cause.clauses.first)
@@ -134,7 +134,7 @@ extension ComparisonReport {
             + small(sideRows.filter { !told.contains($0.verdict) })
     }
 
-    /// Tells of the pairs after the first. It names sides without a difference too, which a reader would miss.
+    /// Describes the pairs after the first. It also names sides without a difference, so that no side seems forgotten.
     private func findings(of others: [SidePair]) -> [String] {
         let differing = others.filter { !$0.mattering.isEmpty }
         let named = differing.prefix(Self.namedPairsMax - 1)

@@ -56,7 +56,7 @@ struct RatioAxis {
         return drawing
     }
 
-    /// Bar: interval. Dot: ratio. An arrow stands for a ratio beyond the axis.
+    /// Draws the interval as a bar and the ratio as a dot. An arrow stands for a ratio beyond the axis.
     func draw(_ row: ComparisonRow, on drawing: inout Drawing, at origin: (x: Double, y: Double)) {
         func place(_ ratio: Double) -> Double { origin.x + scale.place(ratio) }
         let (top, middle, bottom) = (origin.y, origin.y + Self.height / 2, origin.y + Self.height)

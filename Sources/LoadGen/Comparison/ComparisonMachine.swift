@@ -12,7 +12,7 @@ protocol ComparisonMachine: AnyObject {
 
     /// Gets ready for one run of one side, and returns an empty folder for it.
     func prepareRun(block: Int) throws(LoadGenError) -> String
-    /// The checks of the machine since they were last returned; none if that time is too short to tell.
+    /// The checks of the machine's noise since checks were last returned. Empty if that time is too short to judge.
     func noiseChecks(after measurement: Measurement) -> [Check]
     func say(_ line: @autoclosure () -> String)
 }
@@ -71,7 +71,7 @@ final class LocalMachine: ComparisonMachine {
 /// Processor time of the whole machine since its start, in clock ticks.
 struct ProcessorTimes {
     var all: UInt64
-    /// Given to other guests of the same host.
+    /// The time that the hypervisor gave to other virtual machines.
     var stolen: UInt64
 
     /// Reads /proc/stat; returns zeros if the file is missing.

@@ -2,7 +2,7 @@
 import LabKit
 
 struct ComparisonOverview {
-    /// More would not fit on the screen.
+    /// The most rows of the table. More would not fit on the screen.
     private static let rowsMax: Int = 8
 
     /// `ycsb-a: uring against posix`

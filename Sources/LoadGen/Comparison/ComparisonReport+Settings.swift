@@ -1,14 +1,14 @@
-// What the sides of a comparison ran with, and how to give a repetition the same. A result never holds a secret.
+// The settings that the sides of a comparison ran with, and how to repeat them. A result never holds a secret.
 import Foundation
 import LabKit
 import LoadCore
 
 extension ComparisonReport.Side {
-    /// The beginning of the servers' environment variables.
+    /// The prefix of the servers' environment variables.
     fileprivate static let prefix: String = "STRATA_"
     private static let fileVariable: String = "STRATA_CONFIG"
 
-    /// Stands between the values that a setting has along a curve.
+    /// Separates the values that a setting has along a curve.
     static let settingSeparator: String = " / "
 
     static func setting(_ known: String, adding value: String) -> String {
@@ -28,7 +28,7 @@ extension ComparisonReport.Side {
             if setting.source == .environment { settings[setting.variable] = setting.value }
         }
         if report.serverSettings != nil { settings[fileVariable] = ProcessInfo.processInfo.environment[fileVariable] }
-        // What the servers report counts: it has the backend that `auto` chose.
+        // Prefer the values that the servers report, because they name the backend that `auto` chose.
         settings["durability"] = report.identity.durability
         for option in ComparedOption.allCases where report.foreignSystem == nil || option == .security {
             settings[option.rawValue] = option.value(in: report.identity)
@@ -38,10 +38,10 @@ extension ComparisonReport.Side {
 }
 
 extension ComparisonReport {
-    /// Every side shows these.
+    /// The settings that the report always shows for each side.
     private static let basicSettings: [String] = ["version", "protocol", "durability"]
 
-    /// Names what makes the user's own sides do different work; nil if nothing does.
+    /// A warning if the sides of `compare run` differ in durability, nodes or protocol; otherwise nil.
     var inequality: String? {
         guard kind == .run, let sides else { return nil }
         let differences = ["durability", "nodes", "protocol"].compactMap { name -> String? in

@@ -10,7 +10,7 @@ package struct ComparisonReport: Codable, Sendable {
 
     struct Side: Codable, Hashable, Sendable {
         var name: String
-        /// What the side ran with.
+        /// The settings that the side ran with.
         var settings: [String: String]
         /// The names of the checks that one of its runs could not make; nil if there are none.
         var unchecked: [String]?
@@ -44,7 +44,7 @@ package struct ComparisonReport: Codable, Sendable {
     package var environment: RunEnvironment
     /// False for stored runs, where changes in the machine's state also show up as differences.
     var isInterleaved = true
-    /// The most complete blocks of any measurement. A row may have fewer samples.
+    /// The highest number of complete blocks of any measurement. A row may have fewer samples.
     var blocks: Int
     package var seed: UInt64
     package var quick: Bool
@@ -113,7 +113,7 @@ package struct ComparisonReport: Codable, Sendable {
     /// Whether the figures may be quoted.
     var isValid: Bool { voidingChecks.isEmpty }
 
-    /// What the checks say; nil if there are none.
+    /// Says whether the comparison is valid, and why not; nil if there are no checks.
     var validity: String? {
         guard let checks, !checks.isEmpty else { return nil }
         if let first = voidingChecks.first {
@@ -177,7 +177,7 @@ package struct ComparisonReport: Codable, Sendable {
         return folder
     }
 
-    /// The JSON file first.
+    /// The name and text of each result file. The JSON file comes first.
     private func files() throws(LoadGenError) -> [(name: String, text: String)] {
         let names =
             kind == .peers

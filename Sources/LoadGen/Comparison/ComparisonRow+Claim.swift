@@ -8,7 +8,7 @@ extension ComparisonRow {
     /// Whether the difference is proven, and large enough for advice.
     var matters: Bool { differs && abs((quantity.isLessBetter ? 1 / ratio : ratio) - 1) >= effectMin }
 
-    /// What follows the side's name: `is 2.3 times as fast as posix`, `needs 18 % less peak memory`.
+    /// The words after the side's name: `is 2.3 times as fast as posix`, `needs 18 % less peak memory`.
     /// - Parameter subject: the measurement that the sentence has named already, if any.
     func claim(within subject: String?, namesBaseline: Bool = true) -> String {
         let (label, amount) = (label(within: subject), size(of: ratio).replacing("×", with: " times"))
@@ -43,7 +43,7 @@ extension ComparisonRow {
     /// Whether this is a row of that measurement.
     func belongs(to measurement: String) -> Bool { row == measurement || row.hasPrefix(measurement + " ") }
 
-    /// Primary rows first, then by the size of the difference.
+    /// Orders rows by importance: primary rows first, then by the size of the difference.
     static func byWeight(_ first: ComparisonRow, _ second: ComparisonRow) -> Bool {
         first.leads == second.leads ? first.factor > second.factor : first.leads
     }

@@ -2,7 +2,7 @@
 package import LabKit
 
 package struct ComparisonRow: Codable, Hashable, Sendable {
-    /// In the order of the blocks, in the row's quantity.
+    /// The measured values in the row's unit, in the order of the blocks.
     struct Samples: Codable, Hashable, Sendable {
         var baseline: [Double] = []
         /// The baseline's second run in the same blocks. Only results of earlier versions have one.
@@ -14,7 +14,7 @@ package struct ComparisonRow: Codable, Hashable, Sendable {
     var quantity: Quantity
     var baselineSide: String
     var otherSide: String
-    /// Medians.
+    /// The medians of the two sides.
     var baseline: Double
     var other: Double
     /// Above 1: better than the baseline, whether more or less of the quantity is better.
@@ -25,7 +25,7 @@ package struct ComparisonRow: Codable, Hashable, Sendable {
     var noise: Double?
     /// The smallest relative difference that these blocks would detect in about three of four cases, as a fraction.
     var detectable: Double?
-    /// Corrected for all rows (Holm).
+    /// The p-value, corrected for the number of rows (Holm).
     var pValue: Double?
     package var verdict: Verdict
     var samples: Samples

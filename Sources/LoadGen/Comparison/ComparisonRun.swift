@@ -17,10 +17,10 @@ enum ComparisonLength: Hashable, Sendable {
 }
 
 final class ComparisonRun {
-    /// What one measurement has given so far.
+    /// The results of one measurement so far.
     private struct Tally {
         let measurement: Measurement
-        /// By block, side and row.
+        /// Indexed by block, side and row.
         var figures: [[[Double?]]] = []
         var longestBlockSeconds = 0.0
         var progress = VerdictRule.Progress.undecided
@@ -28,7 +28,7 @@ final class ComparisonRun {
 
         var isRunning: Bool { failure == nil && measurement.untouchedReason == nil }
 
-        /// The lowest runs next.
+        /// The measurement with the lowest rank runs next.
         var rank: (Int, Int) {
             (progress == .decided ? 1 : 0, figures.count * (progress == .promising ? 1 : ComparisonRun.promisingLead))
         }
@@ -51,8 +51,8 @@ final class ComparisonRun {
         }
     }
 
-    /// A measurement that hints at a difference gets up to this many times the blocks of the others. They prove the
-    /// difference or dissolve it, while more blocks elsewhere would only narrow an interval.
+    /// A measurement that hints at a difference gets up to this many times the blocks of the others. They prove or
+    /// refute the difference, while more blocks elsewhere would only narrow an interval.
     private static let promisingLead: Int = 3
 
     private let length: ComparisonLength
@@ -62,7 +62,7 @@ final class ComparisonRun {
     private var tallies: [Tally]
     private var checks = ComparisonChecks()
     private var sides: [ComparisonReport.Side] = []
-    /// By side, for each run with a profile. Only `compare run`, which has one measurement, takes profiles.
+    /// The function times of each profiled run, by side. Only `compare run`, which has one measurement, takes profiles.
     private var functionTimes: [String: [[String: Double]]] = [:]
 
     init(_ measurements: [Measurement], length: ComparisonLength, seed: UInt64, machine: any ComparisonMachine) {
@@ -117,13 +117,13 @@ final class ComparisonRun {
         result.judge()
     }
 
-    /// The measurement whose block is next. Decided ones wait for all others.
+    /// The index of the measurement that runs the next block. Decided measurements wait for all others.
     private var next: Int? {
         guard tallies.first?.measurement.place == nil else { return nextOfCurve }
         return tallies.indices.filter { needsBlock(tallies[$0]) }.min { tallies[$0].rank < tallies[$1].rank }
     }
 
-    /// The values of a curve are compared with each other, so they take their turns as sides do, and end together.
+    /// The values of a curve are compared with each other, so they take turns as sides do, and end together.
     private var nextOfCurve: Int? {
         let running = tallies.filter(\.isRunning)
         guard let block = running.map(\.figures.count).min() else { return nil }

@@ -44,7 +44,7 @@ package struct ComparisonSide: Hashable, Sendable {
         compared.map { .compared($0, changed[$0] ?? $0.standard) }
     }
 
-    /// - Throws: `failed` if a run has `used` other values than this side has.
+    /// - Throws: `failed` if the values that a run `used` differ from this side's values.
     func require(_ compared: [ComparedOption], used: (ComparedOption) -> String) throws(LoadGenError) {
         let (ran, wanted) = (compared.map(used), values(of: compared).compactMap(\.value))
         guard ran != wanted else { return }
@@ -99,7 +99,7 @@ package enum ComparisonKind: String, CaseIterable, Codable, Sendable {
                 }
             }
         case .aa: return ["A", "A again"].map { ComparisonSide(name: $0, executable: executable) }
-        // Each of its measurements varies this side in a way of its own.
+        // Each measurement of `keys` derives its own sides from this one.
         case .keys: return [ComparisonSide(name: "", executable: executable)]
         case .run, .programs, .commits, .runs, .peers, .kafka: return []
         }

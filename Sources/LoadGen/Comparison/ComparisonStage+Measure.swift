@@ -6,7 +6,7 @@ import LoadCore
 import UserInput
 
 extension ComparisonStage {
-    /// So many points of a curve get the time of one measurement.
+    /// This many points of a curve share the default budget of one measurement.
     private static let pointsPerBudget: Int = 4
 
     /// Refuses wrong sides, then measures for as long as `options` say. An interruption keeps the complete blocks.

@@ -57,7 +57,7 @@ enum ComparisonText {
         return quoted.joined(separator: " ")
     }
 
-    /// What a reader must know before the table. The conclusion itself says if a comparison is not valid.
+    /// Caveats that a reader must know. The conclusion itself says if a comparison is not valid.
     static func remarks(_ result: ComparisonReport) -> [String] {
         var remarks = result.isValid ? [result.validity].compactMap(\.self) : []
         if result.state == .aborted { remarks.append("Interrupted: these are the blocks that were complete.") }

@@ -1,4 +1,4 @@
-// The one thing that every comparison measures: its rows, and how one side is run once.
+// The unit of work of every comparison. A measurement has rows, and a closure that runs one side once.
 import LabKit
 import LoadCore
 
@@ -18,9 +18,9 @@ struct Measurement {
     private(set) var knowsServers: Bool = true
     /// Why it is not measured; nil if it is.
     private(set) var untouchedReason: String?
-    /// Nil unless it gets advice of its own.
+    /// Nil unless the measurement gets advice of its own.
     var load: AdvisedLoad?
-    /// Nil unless it is one value of a curve. Only then may it have a single side.
+    /// Nil unless the measurement is one value of a curve. Only then may it have a single side.
     var place: CurvePlace?
     let measure: Measure<SideOutcome>
 }
@@ -53,7 +53,7 @@ package enum Quantity: String, CaseIterable, Codable, Sendable {
     case processor = "CPU s"
     /// Processor time of one operation.
     case cost = "CPU µs/op"
-    /// Sent to storage for each byte that was put.
+    /// Bytes sent to storage for each byte that was put: the write amplification.
     case written = "B/B"
     /// Events and bytes of one operation.
     case count = "/op"
@@ -66,7 +66,7 @@ package enum Quantity: String, CaseIterable, Codable, Sendable {
 
 /// Marks a row that explains the others, and does not count for the advice.
 struct RowDetail: Codable, Hashable, Sendable {
-    /// What the conclusion calls this cost or stage when it gives it as a reason; nil for a figure that is no reason.
+    /// The words for this cost or stage when the conclusion gives it as a cause; nil if it is never given as one.
     var cause: String?
 }
 
@@ -101,15 +101,15 @@ struct ComparedRow {
     }
 }
 
-/// What one run of one side gave.
+/// The result of one run of one side.
 struct SideOutcome {
-    /// One for each row. Only a finite number above 0 is a figure, and a primary row must have one.
+    /// One value for each row. Only a finite number above 0 is a figure, and a primary row must have one.
     var figures: [Double?]
     /// The run's own checks; those that passed may be left out.
     var checks: [Check] = []
     /// The checks that apply to the run, but could not be made.
     var unchecked: [SkippedCheck]?
-    /// What the side ran with.
+    /// The settings that the side ran with.
     var settings: [String: String] = [:]
     /// With `--profile`: the microseconds that each function took for an operation.
     var functionTimes: [String: Double] = [:]

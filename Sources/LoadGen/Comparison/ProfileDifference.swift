@@ -1,10 +1,11 @@
 // The functions in which the sides of a comparison differ most. A function's time is its share of a run's samples,
-// times what an operation cost in that run. By shares alone, all others would look cheaper when one gets dearer.
+// multiplied by the processor time of one operation in that run. With shares alone, one slower function would make all
+// others look faster.
 import LabKit
 
 /// One function's own processor time for an operation, in microseconds: the means of two sides' runs.
 struct ProfileDifference: Codable, Hashable, Sendable {
-    /// For each side but the baseline.
+    /// The most functions that are listed for each side but the baseline.
     private static let countMax: Int = 10
     static let heading: String = "Functions that differ most"
     static let explanation: String = "Their own processor time for one operation, from samples and without a verdict."

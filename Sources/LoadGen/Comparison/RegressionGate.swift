@@ -3,7 +3,7 @@
 import LabKit
 
 struct RegressionGate {
-    /// The gravest last.
+    /// Ordered from best to worst.
     enum Decision: Comparable {
         case passed, undecided, failed
 
@@ -44,7 +44,7 @@ struct RegressionGate {
 
     private func name(_ row: ComparisonRow) -> String { "\(row.otherSide) in “\(row.row)”" }
 
-    /// The decision, and what it leaves out.
+    /// The decision in words, and what the gate did not judge.
     var summary: String { ([verdict] + omissions).joined(separator: " ") }
 
     private var verdict: String {
@@ -65,7 +65,7 @@ struct RegressionGate {
         }
     }
 
-    /// What a reader would take a pass to cover, although the gate did not judge it.
+    /// Lists what the gate did not judge, so that a reader doesn't assume that a pass covers it.
     private var omissions: [String] {
         guard decision == .passed else { return [] }
         let worse = result.rows.filter { !$0.leads && $0.detail == nil && $0.verdict == .worse }.map(name)
@@ -77,7 +77,7 @@ struct RegressionGate {
             + [result.uncheckedText].compactMap(\.self)
     }
 
-    /// What the comparison's conclusion says beside the gate, for readers who see only the gate.
+    /// The warnings of the comparison's conclusion, repeated for readers who see only the gate.
     private var caveats: [String] {
         let warnings = obstacle == nil ? result.warningText : nil
         // The summary of a pass has them already.
@@ -85,7 +85,7 @@ struct RegressionGate {
         return [result.inequality, warnings, unchecked].compactMap(\.self)
     }
 
-    /// For the summary of a CI job, or a comment on a pull request.
+    /// The gate as Markdown, for the summary of a CI job or a comment on a pull request.
     var markdown: String {
         let lines = rows.map { row in
             let cells = [
@@ -100,7 +100,7 @@ struct RegressionGate {
             + "|---|--:|--:|---|---|\n" + lines.joined()
     }
 
-    /// A test case for each primary row and each check. What the gate can't tell fails too, as the exit status does.
+    /// A test case for each primary row and each check. An undecided row fails too, as in the exit status.
     var junit: String {
         let cases = rows.map { row in
             Check(

@@ -29,7 +29,7 @@ struct StoredRuns {
         other = try read(sides[1])
     }
 
-    /// What makes the runs less comparable, for people.
+    /// Notes for the reader on everything that makes the runs less comparable.
     var notes: [String] {
         var notes = [("A", baseline), ("B", other)].map { name, runs in
             "\(name): \(runs.map(\.run).joined(separator: ", "))."
@@ -69,7 +69,7 @@ struct StoredRuns {
     }
 
     /// The rate, p50 and p99 of each scenario, as far as every run has a value above zero.
-    /// - Parameter seed: of the bootstrap, which gives intervals where each side has ``intervalRunsMin`` runs.
+    /// - Parameter seed: seeds the bootstrap, which gives intervals if each side has ``intervalRunsMin`` runs.
     func rows(seed: UInt64) -> [ComparisonRow] {
         let figures: [(name: String, quantity: Quantity, value: (ScenarioResult) -> Double?)] = [
             ("", .rate, { $0.operationsPerSecond }), (" p50", .latency, { Self.latency($0, 0.5) }),

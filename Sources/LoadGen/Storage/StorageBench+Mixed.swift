@@ -13,7 +13,7 @@ extension StorageBench {
     private static let scanKeys = 20
     /// How often memory is sampled.
     private static let sampleNanoseconds: UInt64 = 500_000_000
-    /// Operations between two looks at the clock.
+    /// Operations between two reads of the clock.
     private static let groupMax = 64
 
     func mix(_ thread: Int, _ tally: inout StorageTally) throws(StorageError) {

@@ -10,7 +10,7 @@ import Synchronization
 struct StorageTally: Sendable {
     var operations = 0
     var found = 0
-    /// Keys and values moved.
+    /// The bytes of keys and values that were written or read.
     var bytes = 0
     /// A sum of bytes that were read, so that the compiler can't remove the reads.
     var touched: UInt64 = 0
@@ -36,7 +36,7 @@ struct StorageBench: Sendable {
     let plan: StoragePlan
     let subject: StorageSubject
 
-    /// Looks at the interruption flag once in this many operations.
+    /// The loops check the interruption flag once in `interruptionMask + 1` operations.
     private static let interruptionMask = 1023
 
     /// Runs a verb on its threads. The tally of readwhilewriting's writer is the last one.
@@ -86,7 +86,7 @@ struct StorageBench: Sendable {
         }
     }
 
-    /// Only for verbs that need order.
+    /// The store as an LSM tree. Only verbs that need ordered keys may use it.
     private var tree: LSMStore {
         guard let tree = subject.tree else {
             preconditionFailure(
@@ -266,7 +266,7 @@ private struct OperationClock {
         if isTimed { last = MonotonicClock.now() }
     }
 
-    /// A group of operations counts as that many of equal length.
+    /// Records the time since the last lap, divided equally among `operations`.
     mutating func lap(operations: Int, _ tally: inout StorageTally) {
         guard isTimed, operations > 0 else { return }
         let now = MonotonicClock.now()

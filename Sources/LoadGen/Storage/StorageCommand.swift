@@ -228,9 +228,9 @@ package struct StoragePlan: Sendable {
     var tableBytes: Int
     var levelBaseBytes: Int
     var hasMemtableIndex: Bool
-    /// Nil: the engine's default.
+    /// The size of the block cache; nil means the engine's default.
     var cacheBytes: Int?
-    /// Nil: the engine's default, or what follows from `cacheBytes`.
+    /// The engine's memory budget; nil means its default, or the memtables plus `cacheBytes`.
     var budgetBytes: Int?
     /// The duration of `mixed`; nil runs `writes` operations instead.
     package var seconds: Double?

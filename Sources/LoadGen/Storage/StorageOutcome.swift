@@ -7,7 +7,7 @@ import Telemetry
 struct StorageOutcome: Sendable {
     var verb: StorageVerb
     var plan: StoragePlan
-    /// The threads that are counted.
+    /// One tally for each thread, except the writer of `readwhilewriting`.
     var tallies: [StorageTally]
     /// Bytes sent to storage in the verb's time, background work included; nil where /proc does not say.
     var writtenBytes: UInt64?
@@ -78,7 +78,7 @@ struct StorageOutcome: Sendable {
         return merged
     }
 
-    /// In microseconds, like db_bench's.
+    /// The latency distribution in microseconds, as db_bench prints it.
     var histogramText: String? {
         guard let histogram, histogram.count > 0 else { return nil }
         func micros(_ nanoseconds: Double) -> String { NumberText.fixed(nanoseconds / 1000, 2) }

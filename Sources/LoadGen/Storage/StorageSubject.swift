@@ -21,7 +21,7 @@ final class StorageSubject: Sendable {
     private let folder: String
     private let isClosing = Atomic<Bool>(false)
     private let failure = Mutex<StorageError?>(nil)
-    /// The background threads that have not ended.
+    /// The number of background threads that have not ended.
     private let running: Atomic<Int> = Atomic(0)
     private let verbCount = Atomic<UInt64>(0)
 
@@ -46,7 +46,7 @@ final class StorageSubject: Sendable {
 
     func countVerb() { verbCount.add(1, ordering: .relaxed) }
 
-    /// Whether the engine can do what the plan asks.
+    /// Throws `usage` if the engine can't do what the plan asks.
     static func check(_ plan: StoragePlan) throws(LoadGenError) {
         if !plan.hasLog, plan.verbs.contains(.fillsync) {
             throw LoadGenError.usage("fillsync needs the write-ahead log: leave --disable-wal out")

@@ -35,7 +35,7 @@ package enum StorageVerb: String, CaseIterable, ExpressibleByArgument, Sendable 
         }
     }
 
-    /// What one operation is, for labels.
+    /// The name of one operation of the verb, for labels.
     var operation: String {
         switch self {
         case .fillseq, .fillrandom, .overwrite, .fillsync: "put"

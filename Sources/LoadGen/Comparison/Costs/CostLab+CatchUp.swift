@@ -23,7 +23,7 @@ extension CostLab {
     private static let bulkValueBytes = 16 << 10
     private static let bulkClients = 64
     private static let foregroundRate = 200.0
-    /// A slow disk must not make writes wait for each other.
+    /// Several clients, so that a slow disk doesn't make writes wait for each other.
     private static let foregroundClients = 8
     private static let foregroundSecondsMax = 30.0
     private static let quietSeconds = 10.0

@@ -71,7 +71,7 @@ struct CostReport: Codable, Sendable {
     var failures: [String] = []
     var rows: [CostRow] = []
 
-    /// Limits that were not kept.
+    /// The rows that miss their limit.
     var missed: [CostRow] { rows.filter { !$0.isKept } }
 
     private static let columns = ["cost", "what", "value", "interval", "each", "limit", ""]

@@ -81,7 +81,7 @@ package struct CostsCommand: ParsableCommand, DirectCommand {
     @Option(help: "Folder for results.", typed: TypedOption.path)
     package var results: String = "Results"
 
-    /// In the order in which they are measured.
+    /// The costs to measure, in order.
     var chosen: [Cost] { costs.isEmpty ? [.syncs, .idle, .catchup] : costs }
 
     package init() {}

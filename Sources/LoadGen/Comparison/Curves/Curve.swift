@@ -30,13 +30,13 @@ struct Curve: Codable, Hashable, Sendable {
     var option: VariedOption
     /// The baseline comes first.
     var sides: [String]
-    /// The primary figure's come first at each value.
+    /// At each value, the points of the primary figure come first.
     var points: [Point]
 
     var figures: [String] { ComparisonReport.distinct(points.map(\.figure)) }
     var title: String { "\(workload) over \(option.name)" }
 
-    /// In the order of the values.
+    /// The points of one figure and side, in the order of the values.
     func line(_ figure: String, of side: String) -> [Point] { points.filter { $0.figure == figure && $0.side == side } }
 
     func point(_ figure: String, of side: String, at value: String) -> Point? {

@@ -3,7 +3,7 @@
 import LabKit
 
 extension Curve {
-    /// The sides whose best value is named.
+    /// The most sides whose best value the conclusion names.
     private static let describedSidesMax: Int = 3
 
     /// - Parameter rows: the comparisons of the sides.

@@ -45,7 +45,7 @@ extension Curve {
         return "<div class=\"figures charts\">\(charts.joined())</div>\n"
     }
 
-    /// The option's value is a label.
+    /// The curve as samples for Prometheus. The option's value is a label.
     func prometheus(rows: [ComparisonRow], host: String) -> String {
         var text = PrometheusText()
         func gauge(_ name: String, _ help: String, _ value: (Point) -> Double?) {

@@ -4,15 +4,15 @@ import LoadCore
 import UserInput
 
 struct VariedOption: Codable, Hashable, Sendable {
-    /// Without dashes.
+    /// The option's name, without leading dashes.
     let name: String
-    /// As they were typed; numbers ascend.
+    /// The values as they were typed. Numbers are sorted in ascending order.
     let values: [String]
 
     /// The most values of `--vary`. More are refused.
     static let valuesMax: Int = 24
     private static let example: String = "--vary clients=1,8,64"
-    /// Options that add to each other, so a side may have them too.
+    /// Options that may be given several times, so a side may set them beside `--vary`.
     private static let repeating: Set<String> = ["server-options", "topic-setting", "threshold"]
 
     /// Parses `clients=1,8,64`. Values that have commas are separated by semicolons.

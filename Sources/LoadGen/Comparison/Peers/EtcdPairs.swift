@@ -20,7 +20,7 @@ struct EtcdPair: Sendable {
     let seconds: Double
     let isQuick: Bool
 
-    /// Begins the name of each pair.
+    /// The prefix of each pair's name.
     static let title: String = "etcd API"
     /// The values that etcd's documents advise for a large store, and that kubeadm sets. With the default of etcd 3.5,
     /// a member keeps ten times as many entries in memory.
@@ -146,7 +146,7 @@ struct EtcdPair: Sendable {
     /// One phase in which nothing failed and nothing was wrong, and the processor time of its window.
     private struct Trial {
         let outcome: EtcdOutcome
-        /// Processor time for each second.
+        /// Processor seconds per second; 1 is one fully busy processor.
         private let busy: (servers: Double, generator: Double)
 
         init(_ load: EtcdLoad, _ phase: EtcdPhase, _ servers: [pid_t]) throws(LoadGenError) {

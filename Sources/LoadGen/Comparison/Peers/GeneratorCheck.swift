@@ -9,7 +9,7 @@ struct GeneratorCheck: Sendable {
     let pair: ServerPair
     let tool: PeerProgram
 
-    /// The least that LoadGen must reach of the other generator's rate.
+    /// The minimum ratio of LoadGen's rate to the other generator's.
     static let ratioMin: Double = 0.85
 
     static let all: [GeneratorCheck] = [

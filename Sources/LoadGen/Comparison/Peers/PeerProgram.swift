@@ -50,7 +50,7 @@ package enum PeerProgram: String, CaseIterable, Sendable {
             .first { FileManager.default.isExecutableFile(atPath: $0) }
     }
 
-    /// Refuses to begin without a program.
+    /// Checks that all `programs` were found.
     /// - Throws: `usage` with the packages to install.
     package static func check(_ programs: [PeerProgram], _ paths: [PeerProgram: String]) throws(LoadGenError) {
         let missing = programs.filter { paths[$0] == nil }

@@ -7,7 +7,7 @@ import LabScenarios
 import LoadCore
 
 struct PeerRuns: Sendable {
-    /// With the path of their program.
+    /// The servers to measure, with the path of their program.
     enum Servers {
         case peer(String), strata(String)
     }
@@ -15,14 +15,14 @@ struct PeerRuns: Sendable {
     let loadgen: String
     let warmupSeconds: Double
     let windowSeconds: Double
-    /// Nil for `writtenKeys` and `readKeys`.
+    /// The number of keys; nil means `writtenKeys` for writes and `readKeys` for reads.
     var keys: Int?
 
     static let clients: Int = 64
     static let valueBytes: Int = 256
     static let recordBytes: Int = 100
     static let writtenKeys: Int = 200_000
-    /// Each run first writes all of them, which takes a cluster of etcd some seconds.
+    /// The keys of a read load. Each run first writes all of them, which takes a cluster of etcd some seconds.
     static let readKeys: Int = 20_000
 
     /// The threads of a load that has several connections: half of the processors.
@@ -35,7 +35,7 @@ struct PeerRuns: Sendable {
         zip(["", " p99", " server CPU", " generator CPU"], figures).map { (name + $0, $1.quantity) }
     }
 
-    /// Runs each of the pair's operations, and returns their `figures` in a row.
+    /// Runs each of the pair's operations, and returns their `figures` in one list.
     func measure(
         _ pair: ServerPair, on servers: Servers, figures: [RunFigure] = Self.figures, folder: String, seed: UInt64
     ) throws(LoadGenError) -> SideOutcome {
@@ -82,7 +82,7 @@ struct PeerRuns: Sendable {
     }
 
     /// - Parameters:
-    ///   - place: of the operation among the pair's.
+    ///   - place: the index of the operation in `pair.operations`.
     ///   - servers: the options that differ between the sides.
     func command(_ pair: ServerPair, _ place: Int, on servers: [RunOption]) -> SampleCommand {
         let (workload, load): (Workload, [RunOption]) =
@@ -101,7 +101,7 @@ struct PeerRuns: Sendable {
     static func options(ofStrata pair: ServerPair, server: String) -> [RunOption] {
         let servers: [RunOption] = [.nodes(pair.nodes), .typed("server", value: server)]
         guard case .keyValue(let wire) = pair.work else { return servers }
-        // A peer's keys are read back too, as those of all running servers.
+        // LoadGen always reads keys back from servers behind `--endpoints`, such as the peer. Do the same for Strata.
         return servers + [.wire(wire == .resp ? .resp : wire == .http ? .http : .grpc), .readBack]
     }
 

@@ -13,7 +13,7 @@ enum PeersStage {
         var measurement: Measurement
         /// Another load generator that the measurement runs.
         var tool: PeerProgram?
-        /// What the result says about this kind of pair.
+        /// The note that the result shows for this kind of pair.
         var note: String?
     }
 

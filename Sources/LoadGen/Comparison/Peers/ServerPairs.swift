@@ -24,7 +24,7 @@ struct ServerPair: Sendable {
     /// Whether the peer syncs before it answers. Strata always does.
     var isDurable: Bool = true
 
-    /// In the order of the table.
+    /// The key-value pairs, in the order of the result's table.
     static let keyValue = [
         ServerPair(work: .keyValue(.resp), peer: .redis, nodes: 1),
         ServerPair(work: .keyValue(.http), peer: .etcd, nodes: 1),
@@ -86,10 +86,10 @@ struct ServerPair: Sendable {
         }
     }
 
-    /// A thread or a machine that is busier than this has no time left.
+    /// A thread or a machine that is busy for this share of the time counts as saturated.
     private static let saturation: Double = 0.9
 
-    /// Whether the generator's threads had no time left, or the machine had none and the generator took the most.
+    /// Whether the generator's threads were saturated, or the machine was and the generator used more than the servers.
     /// - Parameter busy: processor time for each second; 1 is one processor, fully busy.
     static func isGeneratorLimit(_ busy: (servers: Double, generator: Double), threads: Int, processors: Int) -> Bool {
         busy.generator >= saturation * Double(threads)

@@ -126,7 +126,7 @@ struct StorageGroup: Sendable {
             + stalls.map { Double(latencies?.value(at: $0.quantile) ?? 0) / 1e6 }
     }
 
-    /// The latencies of overwrite that are rows, with db_bench's names.
+    /// The latency quantiles of `overwrite` that get a row, with their names in db_bench's output.
     private var stalls: [(name: String, quantile: Double)] {
         (isTimed ? [("Max", 1)] : []) + (isLarge ? [("P99.99", 0.9999)] : [])
     }

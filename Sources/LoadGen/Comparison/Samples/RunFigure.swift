@@ -71,7 +71,7 @@ enum RunFigure: Equatable, Sendable {
         }
     }
 
-    /// A warning if few latencies lie beyond this percentile; nil for a figure that needs no such check.
+    /// A check that warns if few latencies lie beyond this percentile; nil for a figure that needs no such check.
     func check(in report: RunReport) -> Check? {
         guard self == .p99, let latency = Self.latency(in: report) else { return nil }
         return Check(

@@ -41,7 +41,7 @@ struct SampleCommand {
 
     /// The time that a workload gets to start its servers and to write the keys that it reads.
     private static let preparationSecondsMax: Double = 900
-    /// After these, a run has written its report.
+    /// The exit statuses with which a run has written its report.
     private static let reportingStatuses: [ExitStatus] = [.success, .failed, .dataLost, .thresholdMissed]
 
     /// The command line without what differs from sample to sample.
@@ -80,7 +80,7 @@ struct SampleCommand {
         try ChildRun.run(side.executable, arguments(folder: folder, seed: seed) + more, log: folder + ".log")
     }
 
-    /// Runs a workload. It returns the report of a failed run too, because that may tell of lost data.
+    /// Runs a workload. It returns the report of a failed run too, because that report may show lost data.
     func runWorkload(folder: String, seed: UInt64) throws(LoadGenError) -> RunReport {
         let loadSeconds = ["duration", "warmup"].compactMap(options.value).compactMap { try? TypedOption.seconds($0) }
         // Phases and traces bring their own duration.
@@ -150,7 +150,7 @@ struct StorageResult {
     /// The rate of one thread, as db_bench's time for one operation gives it.
     func rate(_ verb: StorageVerb) -> Double? { row(verb).map { $0.operationsPerSecond / Double(max(1, $0.clients)) } }
 
-    /// The greatest of all verbs.
+    /// The process's memory in MiB: the highest value of all verbs.
     /// - Parameter kind: `peak` or `steady`.
     func mebibytes(_ kind: String) -> Double? {
         metrics.samples("loadgen_storage_\(kind)_resident_bytes").map(\.value).max().map { $0 / 1_048_576 }

@@ -7,7 +7,7 @@ import UserInput
 struct SampledPrograms {
     private static let sampleSecondsMax: Double = 3600
 
-    /// The primary one first.
+    /// One row for each `--figure`. The first is the primary row.
     private var rows: [ComparedRow] = []
     private var sides: [(name: String, words: [String])] = []
 

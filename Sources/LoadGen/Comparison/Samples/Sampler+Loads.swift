@@ -1,5 +1,5 @@
-// The loads of `compare backends` and `compare allocators`: those under which the option can matter, and usual ones to
-// set beside them. Each has the rows that its advice quotes.
+// The loads of `compare backends` and `compare allocators`: those under which the option can matter, and usual ones for
+// contrast. Each has the rows that its advice quotes.
 import LabKit
 import LabScenarios
 
@@ -61,7 +61,7 @@ extension Sampler {
 
     /// - Parameters:
     ///   - stage: the stage of a write that the option changes; nil for a load that only reads.
-    ///   - countsCosts: false if the warm-up, which costs include, is unlike the window.
+    ///   - countsCosts: false if the warm-up is unlike the measured window, because the costs include the warm-up.
     ///   - figures: further rows that count for the advice.
     private func advised(
         _ load: Workload, _ options: [RunOption] = [], name: String? = nil, for purpose: String, stage: String? = nil,

@@ -36,7 +36,7 @@ struct Sampler {
     /// Measures `LoadGen run` or `LoadGen failover`.
     /// - Parameters:
     ///   - name: begins the names of the rows, in place of the workload's name.
-    ///   - isPaced: the rate is given, so the latency tells the sides apart.
+    ///   - isPaced: the rate is fixed, so the p99 is the primary row.
     ///   - countsCosts: false shows the processor time, but bases no advice on it.
     ///   - more: rows after the usual ones. A row that a run has no figure for is left out of the result.
     func workload(
@@ -132,7 +132,7 @@ struct Sampler {
             "page faults": .pageFaults, "system calls": .systemCalls, "syncs": .syncs, "disk flushes": .diskFlushes,
             "disk bytes": .diskBytes, "network bytes": .networkBytes,
         ]
-        // Most page faults of a young server don't depend on its load, so any slower side has more for an operation.
+        // Most page faults of a new process don't depend on its load, so any slower side has more for an operation.
         rows += costs.map {
             row($0, $1, cause: $1 == .pageFaults || ComparisonRow.machineCounters.contains($0) ? nil : $0)
         }

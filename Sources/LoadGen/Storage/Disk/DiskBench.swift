@@ -146,7 +146,7 @@ struct DiskBench {
         return tally
     }
 
-    /// Appends one durable block to each log per turn, like a node with new entries in all partitions.
+    /// Appends one durable block to each log in one batch, like a node with new entries in all partitions.
     private func append(_ files: [any File], _ memory: UnsafeRawBufferPointer) throws(FileIOError) -> Tally {
         var tally = Tally()
         let block = UnsafeRawBufferPointer(rebasing: memory[..<command.blockSize])

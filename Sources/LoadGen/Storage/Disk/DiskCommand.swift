@@ -25,13 +25,13 @@ package enum DiskFileState: String, ExpressibleByArgument, CaseIterable, Sendabl
     case growing
     /// As long as needed, its blocks reserved but never written.
     case preallocated
-    /// Written before.
+    /// Completely written before, so that appends overwrite existing blocks.
     case recycled
 
     package init?(argument: String) { self.init(typed: argument) }
 }
 
-/// What a comparison needs of one run.
+/// The result of one run, as a comparison reads it.
 package struct DiskSample: Codable, Sendable {
     /// The backend that really ran.
     package var backend: String
