@@ -74,7 +74,7 @@ import Testing
         #expect(CostRow.median(.catchup, "rate", "", [1, 2, 3, 4, 5, 6]).low == 1)
         var result = CostReport(
             id: "c", started: "", environment: environment(), backend: "posix", transport: "tcp", seed: 1, rows: [kept])
-        #expect(result.markdown.contains("Every limit is kept."))
+        #expect(result.markdown.contains("Every cost is within its limit."))
         result.rows[0].atMost = 0.04
         #expect(result.markdown.contains("Over the limit: syncs.") && result.page.contains("Over the limit"))
         #expect(result.prometheus.contains("loadgen_cost_kept{"))

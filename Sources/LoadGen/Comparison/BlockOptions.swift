@@ -22,8 +22,8 @@ package struct BlockOptions: ParsableArguments {
 
     @Option(
         help: """
-            Stop earlier when the main intervals reach at most this far to each side, such as 2% (default: 5%, or a \
-            quarter of the difference).
+            Stop early when the confidence intervals of the main rows are within ± this, such as 2% (default: 5%, or \
+            a quarter of the measured difference if that is more).
             """, transform: BlockOptions.fraction)
     var precision: Double?
 
@@ -36,7 +36,7 @@ package struct BlockOptions: ParsableArguments {
     )
     package var rows: String?
 
-    @Option(help: "Seed of the order, of keys and of places (default: random, printed).")
+    @Option(help: "Seed of the sides' order, of keys and of disk offsets (default: random, printed).")
     package var seed: UInt64?
 
     @Option(help: "A release build of LoadGen with Server beside it (default: this one).", transform: TypedOption.path)
@@ -116,7 +116,7 @@ package struct BlockOptions: ParsableArguments {
     package func check() throws(LoadGenError) {
         try OptionValue.check("blocks", blocks, 2...ComparisonLength.blocksMax)
         if blocks != nil, budget != nil || precision != nil {
-            throw .usage("--blocks fixes the length; leave it out, or leave --budget and --precision out")
+            throw .usage("--blocks fixes the number of runs; leave it out, or leave --budget and --precision out")
         }
         if let budget, !Self.budgetRange.contains(budget) { throw .usage("--budget must be between 1s and 24h") }
         if let precision, !Self.precisionRange.contains(precision) {

@@ -43,7 +43,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
             keys: what expiry, history and a large store cost
             commits A B: release builds of two commits
             runs A B: stored runs
-            aa: a thing with itself, to see this machine's noise
+            aa: two identical sides, to see this machine's noise
             peers SUITE: other systems; `\(ProgramName.loadGen) help peers` has its options
             kafka: Kafka's protocol, or your brokers; see `\(ProgramName.loadGen) help kafka`
 
@@ -61,8 +61,8 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
     @Option(
         name: .customLong("side"), parsing: .unconditionalSingleValue,
         help: """
-            Twice or more, in quotes. For run: a side's options, and '' is the defaults. For programs: its command. \
-            name=WORD labels a side.
+            One side of the comparison, in quotes; give two or more. For run: the side's options ('' means the \
+            defaults). For programs: the side's command. name=WORD labels a side.
             """)
     package var sides: [String] = []
 
@@ -150,7 +150,9 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
                         + "\(name) programs --side './bench old' --side './bench new'")
             }
         case .run where !vary.isEmpty:
-            guard vary.count == 1 else { throw .usage("a curve has one --vary; give a --side for each further line") }
+            guard vary.count == 1 else {
+                throw .usage("a curve has one --vary; to vary a second option, give a --side for each of its values")
+            }
             guard options.rows == nil else { throw .usage("--vary names the values: leave --rows out") }
             guard options.failIfSlower == nil || sides.count >= 2 else {
                 throw .usage("--fail-if-slower compares sides at each value: give --side twice or more")
@@ -172,10 +174,10 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
             }
         }
         if kind == .runs, options.isAboutMeasuring {
-            throw .usage("runs were measured before: leave out the options that say how to measure")
+            throw .usage("compare runs only reads stored runs: leave out the options that say how to measure")
         }
         if kind == .commits, options.loadgen != nil {
-            throw .usage("commits are built by themselves: leave --loadgen out")
+            throw .usage("compare commits builds its own programs: leave --loadgen out")
         }
         try options.check()
     }

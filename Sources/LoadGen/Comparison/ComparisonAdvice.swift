@@ -69,7 +69,7 @@ struct LoadAdvice {
         case (.backends, "uring", "cold reads"), (.backends, "uring", "catch-up"):
             return "it hands many reads to the disk at once, while posix waits for each"
         case (.allocators, "arena", "skiplist"):
-            return "it takes and frees a memtable's memory all at once, not entry by entry"
+            return "it allocates and frees a memtable's memory all at once, not entry by entry"
         default: return causes.first
         }
     }

@@ -65,7 +65,7 @@ struct ComparisonChecks {
             // A disk that stalls for one side alone may do so because of what that side does.
             let isOneSided = name == NoiseLimit.disk.check && Set(all.compactMap(\.source.side)).count < 2
             if CheckTable.isUsualNoise(name), all.allSatisfy({ $0.voiding == 0 }), !isOneSided {
-                return Check(name, passed: true, detail: detail + "; the intervals include that", voidsRun: false)
+                return Check(name, passed: true, detail: detail + "; the intervals include that noise", voidsRun: false)
             }
             let isVoiding = isFrequent && name != NoiseLimit.disk.check
             return Check(

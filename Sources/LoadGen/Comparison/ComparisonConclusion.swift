@@ -82,7 +82,7 @@ extension ComparisonReport {
             let wrong = rows.filter(\.differs).map { "“\($0.row)”" }
             guard !wrong.isEmpty else { return findings + ["That is right, because these sides are equal."] }
             return [
-                "Repeat this before you trust a comparison on this machine: equal sides were told apart in "
+                "Repeat this before you trust a comparison on this machine: identical sides seemed to differ in "
                     + ComparisonText.listed(wrong) + "."
             ]
         case .security:
@@ -158,6 +158,6 @@ extension ComparisonReport {
             return [first]
         }
         let (size, topic) = (widest.row.size(of: widest.ratio), widest.row.topic(within: subject))
-        return [first, "One of up to \(size) in \(topic) is not ruled out."]
+        return [first, "A difference of up to \(size) in \(topic) is not ruled out."]
     }
 }

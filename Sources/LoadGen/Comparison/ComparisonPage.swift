@@ -75,7 +75,7 @@ package enum ComparisonPage {
     private static func samples(_ result: ComparisonReport) -> String {
         let axis = RatioAxis(result.rows)
         let head = """
-            <div class="pair heads"><div>row</div><div>medians</div><div>each run; right is more</div>\
+            <div class="pair heads"><div>row</div><div>medians</div><div>each run; right is higher</div>\
             <div>ratio; right is better\(axis.head.inline)</div></div>
 
             """

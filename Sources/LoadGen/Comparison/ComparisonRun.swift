@@ -192,7 +192,7 @@ final class ComparisonRun {
         for (index, row) in measurement.rows.enumerated() {
             let figure = (index < outcome.figures.count ? outcome.figures[index] : nil) ?? 0
             let isKnown = figure > 0 && figure.isFinite
-            guard isKnown || !row.isPrimary else { throw .failed("\(name) gave no figure of \(row.name)") }
+            guard isKnown || !row.isPrimary else { throw .failed("\(name) gave no figure for \(row.name)") }
             figures.append(isKnown ? figure : nil)
         }
         return figures

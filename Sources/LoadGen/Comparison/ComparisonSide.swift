@@ -48,7 +48,7 @@ package struct ComparisonSide: Hashable, Sendable {
     func require(_ compared: [ComparedOption], used: (ComparedOption) -> String) throws(LoadGenError) {
         let (ran, wanted) = (compared.map(used), values(of: compared).compactMap(\.value))
         guard ran != wanted else { return }
-        throw .failed("ran on '\(ran.joined(separator: " "))', not on \(wanted.joined(separator: " "))")
+        throw .failed("the run used '\(ran.joined(separator: " "))' instead of '\(wanted.joined(separator: " "))'")
     }
 }
 

@@ -90,7 +90,7 @@ extension ComparisonStage {
         if result.state == .aborted { return .interrupted }
         let wrong = result.rows.filter(\.differs).map(\.row)
         if result.kind == .aa, !wrong.isEmpty {
-            throw .failed("equal things were told apart: \(wrong.joined(separator: ", "))")
+            throw .failed("identical sides seemed to differ in: \(wrong.joined(separator: ", "))")
         }
         guard result.failures.isEmpty else {
             throw .failed("\(NumberText.counted(result.failures.count, "measurement")) failed")

@@ -32,7 +32,8 @@ package enum ComparisonStage {
         let isOwnBuild = command.kind != .commits && command.options.loadgen == nil
         if !isOwnBuild, !Set(sides.map(\.executable)).allSatisfy(givesSamples) {
             guard command.kind != .run else {
-                throw .usage("that LoadGen is too old for compare run; measure its server with --side '--server PATH'")
+                throw .usage(
+                    "the build of --loadgen is too old for compare run; measure its server with --side '--server PATH'")
             }
             measurements = Sampler(sides: sides, size: command.options.size).forOlderBuild(measurements)
         }
@@ -55,7 +56,7 @@ package enum ComparisonStage {
             return try command.typedSides(executable: loadgen)
         }
         guard let checkout = PackageCheckout.containing(executable: try executable())?.folder else {
-            throw .usage("commits are built from the checkout that LoadGen was built in, and there is none")
+            throw .usage("compare commits needs a checkout of Strata; run a LoadGen that was built inside one")
         }
         var builds: [CommitBuild] = []
         for word in command.words { builds.append(try CommitBuild(word, checkout: checkout)) }

@@ -63,13 +63,13 @@ enum ComparisonText {
         if result.state == .aborted { remarks.append("Interrupted: these are the blocks that were complete.") }
         if let budget = result.budgetSeconds, result.seconds > budget, result.blocks == PairedComparison.blocksMin {
             remarks.append(
-                "The \(result.blocks) blocks that an interval needs took longer than the budget of "
+                "An interval needs \(result.blocks) blocks, which took longer than the budget of "
                     + "\(NumberText.fixed(budget, 0)) s. Choose fewer --rows or a larger --budget.")
         }
         if result.isInterleaved, result.rule == nil {
             remarks.append(
                 "These verdicts come from an earlier rule, which misses many differences. "
-                    + "LoadGen report FOLDER --judge-again applies today's.")
+                    + "LoadGen report FOLDER --judge-again applies the current rule.")
         }
         return remarks
     }
@@ -179,7 +179,7 @@ enum ComparisonText {
     private static func matrix(_ rows: [ComparisonRow]) -> String {
         let grid = ComparisonGrid(rows)
         guard let baseline = rows.first?.baselineSide else { return "" }
-        var text = "Ratios to \(baseline); bold ones are told apart:\n\n| row | "
+        var text = "Ratios to \(baseline); bold ones are proven differences:\n\n| row | "
         text += grid.sides.map(cell).joined(separator: " | ") + " |\n|---|" + grid.sides.map { _ in "--:|" }.joined()
         for name in grid.rows {
             let cells = grid.sides.map { side in
@@ -206,13 +206,13 @@ enum ComparisonText {
                 if let value = value(row) { text.sample("loadgen_compare_" + name, labels(row), value) }
             }
         }
-        gauge("ratio", "Side by baseline, paired inside blocks; above 1 is better.") { $0.ratio }
+        gauge("ratio", "Ratio of a side to the baseline, paired within blocks; above 1 is better.") { $0.ratio }
         gauge("ratio_low", "Lower end of the ratio's interval.") { $0.low }
         gauge("ratio_high", "Upper end of the ratio's interval.") { $0.high }
         gauge("baseline", "Median of the baseline, in the unit of the row.") { $0.baseline }
         gauge("side", "Median of the side, in the unit of the row.") { $0.other }
-        gauge("noise_ratio", "Standard deviation of one run, as a part of 1.") { $0.noise }
-        gauge("detectable_ratio", "Smallest difference that would have been seen, as a part of 1.") { $0.detectable }
+        gauge("noise_ratio", "Standard deviation of one run, as a fraction.") { $0.noise }
+        gauge("detectable_ratio", "Smallest difference that would have been seen, as a fraction.") { $0.detectable }
         text.family("loadgen_compare_verdict", .gauge, "1 for the verdict of a row.")
         for row in result.rows {
             let word = row.verdict == .unclear ? "unsure" : row.verdict == .none ? "none" : row.word

@@ -120,7 +120,7 @@ extension SideOutcome {
     init(all figures: [Double?], of rows: [ComparedRow]) throws(LoadGenError) {
         assert(figures.count == rows.count, "a run gives one figure for each row")
         let missing = zip(rows, figures).filter { $1 ?? 0 <= 0 || $1?.isFinite == false }.map(\.0.name)
-        guard missing.isEmpty else { throw .failed("no figure of " + missing.joined(separator: ", ")) }
+        guard missing.isEmpty else { throw .failed("the run gave no figure for " + missing.joined(separator: ", ")) }
         self.init(figures: figures)
     }
 }

@@ -8,7 +8,8 @@ struct ProfileDifference: Codable, Hashable, Sendable {
     /// The most functions that are listed for each side but the baseline.
     private static let countMax: Int = 10
     static let heading: String = "Functions that differ most"
-    static let explanation: String = "Their own processor time for one operation, from samples and without a verdict."
+    static let explanation: String =
+        "Each function's processor time for one operation, without its callees. These are samples and get no verdict."
 
     var otherSide: String
     var function: String

@@ -34,7 +34,7 @@ struct StoredRuns {
         var notes = [("A", baseline), ("B", other)].map { name, runs in
             "\(name): \(runs.map(\.run).joined(separator: ", "))."
         }
-        notes.append("Not interleaved: whatever the machine did differently between these runs is part of the ratios.")
+        notes.append("Not interleaved: the ratios include any change in the machine's state between these runs.")
         func differ(_ what: String, _ value: (RunReport) -> String) {
             let sides = [baseline, other].map { Set($0.map(value)).sorted().joined(separator: ", ") }
             if sides[0] != sides[1] { notes.append("\(what): \(sides[0]) against \(sides[1]).") }
@@ -59,7 +59,7 @@ struct StoredRuns {
         }
         let disturbed = Set(all.filter(\.valid).flatMap(\.figureVerdicts).filter { !$0.quotable }.map(\.figure))
         if !disturbed.isEmpty {
-            notes.append("Disturbed by the machine in a run: \(disturbed.sorted().joined(separator: ", ")).")
+            notes.append("Disturbed by the machine's noise in a run: \(disturbed.sorted().joined(separator: ", ")).")
         }
         for (name, runs) in [("A", baseline), ("B", other)] {
             notes += Set(runs.flatMap(\.notes)).sorted().map { "Note on \(name): \($0)" }

@@ -21,7 +21,7 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
     @Argument(help: "What to run, one verb after the other.")
     var verbs: [StorageVerb]
 
-    @Option(help: "Keys: the range of random keys, and the operations of each thread.", typed: TypedOption.count)
+    @Option(help: "The number of keys; also the default of --reads and --writes.", typed: TypedOption.count)
     var num: Int = 1_000_000
 
     @Option(help: "Reads of each thread (default: --num).", transform: TypedOption.count)
@@ -68,7 +68,7 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
     var memtableHashIndex = false
 
     @Option(
-        help: "Bytes of the block cache, indexes and filters included (default: what the engine's budget leaves).",
+        help: "Bytes of the block cache, indexes and filters included (default: the memory budget minus memtables).",
         transform: TypedOption.bytes)
     var cacheSize: Int?
 
@@ -77,11 +77,12 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
         transform: TypedOption.bytes)
     var memoryBudget: Int?
 
-    @Option(help: "Seconds of mixed (default: --writes operations of each thread).", transform: TypedOption.seconds)
+    @Option(
+        help: "For mixed: seconds to run (default: --writes operations per thread).", transform: TypedOption.seconds)
     package var duration: Double?
 
     @Option(
-        help: "Operations per second of mixed, all threads together (default: as fast as it goes).",
+        help: "For mixed: operations per second, all threads together (default: no limit).",
         transform: TypedOption.rate)
     package var rate: Double?
 
@@ -101,8 +102,7 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
     package var seed: UInt64 = 1
 
     @Option(
-        help: "Folder of the store; kept after the run (default: one of its own, removed).", transform: TypedOption.path
-    )
+        help: "Folder of the store; kept after the run (default: a temporary folder).", transform: TypedOption.path)
     var db: String?
 
     @Flag(help: "Work on the store that --db holds.")

@@ -114,7 +114,7 @@ struct StorageOutcome: Sendable {
         gauge("loadgen_storage_written_bytes", "Bytes sent to storage during the verb (/proc/self/io).") {
             $0.writtenBytes.map { Double($0) }
         }
-        gauge("loadgen_storage_payload_bytes", "Keys and values that the verb moved.") { Double($0.bytes) }
+        gauge("loadgen_storage_payload_bytes", "Key and value bytes that the verb wrote or read.") { Double($0.bytes) }
         gauge("loadgen_storage_peak_resident_bytes", "Peak memory of the process during the verb.") {
             $0.peakBytes.map { Double($0) }
         }

@@ -52,7 +52,8 @@ final class StorageSubject: Sendable {
             throw LoadGenError.usage("fillsync needs the write-ahead log: leave --disable-wal out")
         }
         if plan.engine != .lsm, let verb = plan.verbs.first(where: \.needsOrder) {
-            throw LoadGenError.usage("\(verb.rawValue) is for the engine that keeps keys in order: leave --engine out")
+            throw LoadGenError.usage(
+                "\(verb.rawValue) needs the lsm engine, which keeps keys in order: leave --engine out")
         }
         guard BlockCompression(name: plan.compression) != nil else {
             let names = BlockCompression.allCases.map(\.name).joined(separator: ", ")
@@ -178,7 +179,8 @@ final class StorageSubject: Sendable {
         while store.needsBackpressure {
             if let failure = failure.withLock({ $0 }) { throw failure }
             guard MonotonicClock.now() < deadline else {
-                throw .readOnly("no memtable was written out for \(Int(Self.stallSecondsMax)) s")
+                // The other cases add advice for a node's operator to their text.
+                throw .exhausted("a write waited \(Int(Self.stallSecondsMax)) s for flushes or compactions to catch up")
             }
             MonotonicClock.sleep(seconds: Self.pollSeconds)
         }

@@ -49,7 +49,7 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
         #expect(conclusion(open, kind: .commits).contains(#/^uring shows no regression.* A loss of up to 12 %/#))
         #expect(conclusion(loss, kind: .commits).hasPrefix("Find out why uring is worse"))
         #expect(conclusion(win, loss, row("reads", .better, 1.05, 1.1, 1.2, side: "auto")).hasPrefix("Use auto:"))
-        #expect(conclusion(open).contains(#/^No difference that matters .* One of up to 12 % in “scans”/#))
+        #expect(conclusion(open).contains(#/^No difference that matters .* A difference of up to 12 % in “scans”/#))
         #expect(conclusion(row("reads", .none, 2, 2, 2)).hasPrefix("There are too few blocks for a verdict."))
     }
 

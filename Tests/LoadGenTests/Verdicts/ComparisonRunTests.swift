@@ -79,7 +79,7 @@ private func work(_ outcome: @escaping (Int, Int) throws(LoadGenError) -> SideOu
         #expect(machine.compare([remote], .blocks(4)).rows.map(\.row) == ["writes"])
         let broken = work { side, run in SideOutcome(figures: [side == 1 && run == 3 ? .nan : Double(side + 1), 1]) }
         let result = machine.compare([broken, machine.work("reads", ratios: [1])], .blocks(5))
-        #expect(result.failures == ["writes: B gave no figure of writes"])
+        #expect(result.failures == ["writes: B gave no figure for writes"])
         #expect(result.rows.map(\.samples.side.count) == [3, 3, 5])
         #expect(result.conclusion.hasSuffix("1 measurement failed, so there is no advice."))
         #expect(throws: LoadGenError.self) { try ComparisonStage.status(of: result, isStrict: false) }

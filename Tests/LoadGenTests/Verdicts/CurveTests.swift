@@ -103,7 +103,7 @@ import Testing
         #expect(one.contains(/not clearly worse at clients=(64|512)\./))
         let two = try curve(["1": 1, "64": 10], ratios: [3]).conclusion
         #expect(two.contains(/Against A, B is \d.\d× faster at clients=1 and \d.\d× faster at clients=64\./))
-        #expect(try curve(["quorum": 1, "none": 2]).conclusion.contains("unequal in durability (fsync / none)"))
+        #expect(try curve(["quorum": 1, "none": 2]).conclusion.contains("changes along the curve (fsync / none)"))
     }
 
     @Test func aValueThatFailsLeavesTheOthersAndIsNamed() throws {

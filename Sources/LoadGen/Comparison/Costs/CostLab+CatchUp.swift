@@ -48,7 +48,7 @@ extension CostLab {
         }
         let meanwhile = Sample(rounds.flatMap(\.meanwhile))
         guard meanwhile.count >= Self.foregroundWritesMin, let p99 = meanwhile.quantile(0.99) else {
-            throw .failed("\(meanwhile.count) writes meanwhile are too few for a p99; use more --rounds")
+            throw .failed("\(meanwhile.count) writes during the transfers are too few for a p99; use more --rounds")
         }
         let quiet = rounds.compactMap { Sample($0.before).quantile(0.99) }
         // Use the median round, so that a disk stall in one quiet phase does not loosen the limit.
@@ -123,12 +123,12 @@ extension CostLab {
         let received = samples.last?.bytes ?? 0
         guard isWhole else {
             throw .cluster(
-                "the member had no whole snapshot after \(Int(Self.catchUpSecondsMax)) s, but "
-                    + "\(Int(received / Self.mib)) MiB of one; use \(received > 0 ? "less" : "more") --mib")
+                "the member had no complete snapshot after \(Int(Self.catchUpSecondsMax)) s; it received "
+                    + "\(Int(received / Self.mib)) MiB; use a \(received > 0 ? "smaller" : "larger") --mib")
         }
         let moving = samples.filter { $0.bytes > 0 && $0.bytes < received }
         guard let first = moving.first, let last = moving.last, last.time > first.time else {
-            throw .cluster("the member received no snapshot that lasted long enough to be measured; use more --mib")
+            throw .cluster("the transfer of the snapshot was too short to measure; use a larger --mib")
         }
         let done = MonotonicClock.now()
         let round = CatchUpRound(

@@ -25,7 +25,7 @@ extension CostLab {
                     }
                 }
                 guard counts.count == cluster.nodes.count else {
-                    throw .cluster("a node does not answer for its metrics")
+                    throw .cluster("a node did not answer the request for its metrics")
                 }
                 return counts
             }

@@ -25,7 +25,7 @@ extension CostLab {
         for allocator in allocators {
             let result = try StorageResult(below: results(of: allocator))
             guard let peak = result.mebibytes("peak"), let steady = result.mebibytes("steady") else {
-                throw .failed("no figure of \(allocator.rawValue)")
+                throw .failed("the run with \(allocator.rawValue) did not report its peak and steady memory")
             }
             let limit = Self.excessMax * Double(command.budget)
             rows += [

@@ -80,9 +80,9 @@ struct CostReport: Codable, Sendable {
         if !missed.isEmpty { return "Over the limit: " + missed.map(\.measure).joined(separator: "; ") + "." }
         if rows.isEmpty { return "Nothing was measured." }
         guard state == .complete, failures.isEmpty else {
-            return "Not everything was measured; what was keeps its limits."
+            return "Not everything was measured; the measured costs are within their limits."
         }
-        return "Every limit is kept."
+        return "Every cost is within its limit."
     }
 
     private var surroundings: String {
@@ -120,8 +120,8 @@ struct CostReport: Codable, Sendable {
             }
         }
         gauge("value", "A cost, in its unit.") { $0.value }
-        gauge("limit", "What the cost has to keep, in its unit.") { $0.atMost ?? $0.atLeast }
-        gauge("kept", "1 when the cost keeps its limit.") { $0.limit == nil ? nil : $0.isKept ? 1 : 0 }
+        gauge("limit", "The upper or lower limit of a cost, in its unit.") { $0.atMost ?? $0.atLeast }
+        gauge("kept", "1 when the cost is within its limit.") { $0.limit == nil ? nil : $0.isKept ? 1 : 0 }
         return text.text
     }
 

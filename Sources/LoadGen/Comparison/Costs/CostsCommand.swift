@@ -11,13 +11,13 @@ import UserInput
 package struct CostsCommand: ParsableCommand, DirectCommand {
     package static let configuration = CommandConfiguration(
         commandName: "costs",
-        abstract: "Counts what a cluster of three processes and a store need, and compares it with limits.",
+        abstract: "Measures the resources that a three-node cluster and a store use, and compares them with limits.",
         discussion: """
             syncs: durable writes for each committed write · idle: processor time of a thousand idle groups · catchup: \
             the transfer to a member that lacks a gibibyte while clients write · memory: a store under a mixed load \
             against its budget, with each allocator.
 
-            Without a word: syncs, idle and catchup; memory takes half an hour.
+            The default is syncs, idle and catchup, because memory takes half an hour.
             """)
 
     enum Cost: String, ExpressibleByArgument, CaseIterable {
@@ -41,7 +41,7 @@ package struct CostsCommand: ParsableCommand, DirectCommand {
     @Option(help: "For catchup: MiB that the member lacks.", typed: TypedOption.mebibytes)
     var mib: Int = 1024
 
-    @Option(help: "For catchup: rounds, each in a cluster of its own; from six on medians have an interval.")
+    @Option(help: "For catchup: rounds, each in a new cluster. Six or more give confidence intervals.")
     var rounds = 5
 
     @Option(help: "For memory: minutes for each allocator.", typed: TypedOption.minutes)
@@ -56,7 +56,7 @@ package struct CostsCommand: ParsableCommand, DirectCommand {
     @Option(help: "For memory: keys, each of 16 + 400 bytes.", typed: TypedOption.count)
     var keys: Int = 1_500_000
 
-    @Flag(help: "Let memory measure all allocators at the same time.")
+    @Flag(help: "For memory: measure all allocators at the same time.")
     var together = false
 
     @Option(help: "The servers' disk I/O backend: posix, uring or auto.", typed: OptionValue.ioName)

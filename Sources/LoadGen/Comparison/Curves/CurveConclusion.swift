@@ -96,7 +96,7 @@ extension ComparisonReport {
         var sentences = [isValid ? nil : validity, inequality].compactMap(\.self)
         let durabilities = (sides ?? []).compactMap { $0.settings["durability"] }
         if let changing = durabilities.first(where: { $0.contains(Side.settingSeparator) }) {
-            sentences.append("The values are unequal in durability (\(changing)).")
+            sentences.append("The durability changes along the curve (\(changing)).")
         }
         sentences += curve.findings(rows: rows)
         if !missing.isEmpty, !curve.points.isEmpty {

@@ -6,7 +6,8 @@ extension Curve {
     static let method: String =
         "A block measures every value and side once, in random order, each time in new processes. A point is the "
         + "geometric mean of its runs; from ten blocks on, the extreme ones are trimmed. Its 97.5 % interval also "
-        + "holds the machine's drift. Verdicts are paired within blocks, so sides can differ where intervals overlap."
+        + "includes the machine's drift. Verdicts are paired within blocks, so sides can differ where intervals "
+        + "overlap."
 
     /// The head, and a line for each value and side. Only the first two figures have their intervals.
     /// - Parameter rows: the comparisons of the sides.
@@ -62,7 +63,7 @@ extension Curve {
         gauge("loadgen_curve_estimate", "A figure at one value of the option, in its unit.") { $0.estimate }
         gauge("loadgen_curve_low", "Lower end of the estimate's interval.") { $0.low }
         gauge("loadgen_curve_high", "Upper end of the estimate's interval.") { $0.high }
-        gauge("loadgen_curve_ratio", "Side by the first side at one value of the option; above 1 is better.") {
+        gauge("loadgen_curve_ratio", "Ratio of a side to the first side at one value; above 1 is better.") {
             comparison(at: $0, among: rows)?.ratio
         }
         gauge("loadgen_curve_ratio_low", "Lower end of the ratio's interval.") { comparison(at: $0, among: rows)?.low }

@@ -78,7 +78,9 @@ struct GeneratorCheck: Sendable {
                     GRPCDialect.call(isFirst ? .put(key: key, value: $0) : .get(key: key), isEtcd: true)
                 }
             }
-            guard let (path, message) = call else { throw LoadGenError.failed("etcd's API has no such call") }
+            guard let (path, message) = call else {
+                throw LoadGenError.failed("the request can't be encoded for etcd's API")
+            }
             let head = [0] + withUnsafeBytes(of: UInt32(message.count).bigEndian) { Array($0) }
             try Data(head + message).write(to: file)
             return [

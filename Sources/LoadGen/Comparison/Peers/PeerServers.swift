@@ -56,7 +56,7 @@ final class PeerServers {
         } catch {
             guard case .cluster(let what) = error else { throw error }
             let log = FileManager.default.contents(atPath: folder + "/n1.log") ?? Data()
-            throw .cluster(what + "; its last words: " + String(decoding: log.suffix(500), as: UTF8.self))
+            throw .cluster(what + "; its log ends with: " + String(decoding: log.suffix(500), as: UTF8.self))
         }
     }
 

@@ -19,7 +19,7 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
             etcd: both over etcd's API · log: Redis Streams and NATS JetStream · all: these five · \
             generator: LoadGen against redis-benchmark, wrk and h2load.
 
-            Every pair runs in random blocks, and the ratio is Strata by the peer. \
+            The two sides of a pair run in random order. A ratio above 1 means that Strata is better. \
             Docs/Measure/Peers.md says how to read the result.
             """,
         shouldDisplay: false)
@@ -36,22 +36,22 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
     @OptionGroup package var options: BlockOptions
 
     @Option(
-        help: "Seconds of each measurement (default: 2, of log 3; with --quick 1, of io and etcd 0.5).",
+        help: "Seconds of each measurement (default: 2, but 3 for log; with --quick 1, but 0.5 for io and etcd).",
         transform: TypedOption.seconds)
     package var seconds: Double?
 
-    @Option(help: "Keys of storage (default: 1 million, with --quick a quarter).", transform: TypedOption.count)
+    @Option(help: "For storage: keys (default: 1 million, with --quick 250,000).", transform: TypedOption.count)
     var num: Int?
 
-    @Option(help: "Durable writes of storage (default: 2000).", typed: TypedOption.count)
+    @Option(help: "For storage: the number of durable writes (default: 2000).", typed: TypedOption.count)
     var syncWrites: Int = 2000
 
     @Option(
-        help: "Bytes of the block cache of storage, on both sides (default: 256 MiB).", typed: TypedOption.bytes)
+        help: "For storage: bytes of the block cache, on both sides (default: 256 MiB).", typed: TypedOption.bytes)
     var cacheSize: Int = 256 << 20
 
     @Option(
-        help: "Memory of 'storage large', which stores ten times as much (default: 64 MiB, with --quick 16 MiB).",
+        help: "For 'storage large': the memory budget, a tenth of the data (default: 64 MiB, with --quick 16 MiB).",
         transform: TypedOption.bytes)
     var memoryBudget: Int?
 
@@ -65,8 +65,8 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
     var verbs: String?
 
     @Option(
-        help: "Seconds after which a process of storage is stopped (default: 300).", transform: TypedOption.wholeSeconds
-    )
+        help: "For storage: seconds after which a benchmark process is stopped (default: 300).",
+        transform: TypedOption.wholeSeconds)
     var timeout: Int?
 
     package init() {}

@@ -114,14 +114,15 @@ enum PeersStage {
 
     private static let logNote: String =
         "log: 64 clients have one record of 100 bytes in flight each, on 64 connections or on one. Records that are "
-        + "due together on a connection leave in one write: as commands in a row to a peer, as one request to Strata."
+        + "due together on a connection are sent in one write. A peer gets them as pipelined commands, and Strata as "
+        + "one request."
 
     /// Version and durability of a peer, and what is unequal about the pair.
     private static func notes(_ program: PeerProgram, _ path: String) -> [String] {
         let version = PeerProgram.version(path)
         switch program {
         case .redis:
-            return ["\(version): appendfsync always, one node; it has no quorum of synced nodes to compare."]
+            return ["\(version): appendfsync always. It runs as one node, because it can't sync on a majority."]
         case .etcd:
             return [
                 "\(version): syncs on a majority, linearizable reads. In the rows 'etcd API' both sides get the same "
@@ -141,8 +142,8 @@ enum PeersStage {
             let trial = CommandCapture.run([path, "--benchmarks=fillseq", "--num=1", "--db=\(folder)"])
             guard trial?.text.contains("Assertions are enabled") == true else { return [version + "."] }
             return [
-                "\(version): built with assertions on, as Debian's package is, so a release build is faster and the "
-                    + "ratio to it smaller; Scripts/install-peers installs one."
+                "\(version): built with assertions on, as Debian's package is. That slows RocksDB and favours Strata. "
+                    + "Scripts/install-peers installs a release build."
             ]
         case .fio, .redisBenchmark, .wrk, .h2load: return [version + "."]
         }

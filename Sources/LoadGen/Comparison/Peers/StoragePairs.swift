@@ -81,8 +81,9 @@ struct StorageGroup: Sendable {
                 + "groups: 1 GiB; compact: 8 MiB). Data that fits in a memtable is written without a flush."
         }
         return "storage large: \(data) in a budget of \(size.budgetBytes >> 20) MiB, without a write-ahead log. "
-            + "Three memtables and the cache have a quarter each; RocksDB keeps indexes and filters beside that. Both "
-            + "read through the kernel's page cache. The stalls are those of overwrite."
+            + "Three memtables and the cache get a quarter of the budget each; RocksDB keeps indexes and filters "
+            + "outside the budget. Both read through the kernel's page cache. The longest write and the p99.99 are "
+            + "measured during overwrite."
     }
 
     /// The bytes of keys and values that are put; nil if unknown or if nothing goes to disk.

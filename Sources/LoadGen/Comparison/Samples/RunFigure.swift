@@ -76,7 +76,7 @@ enum RunFigure: Equatable, Sendable {
         guard self == .p99, let latency = Self.latency(in: report) else { return nil }
         return Check(
             "enough_latencies", passed: latency.value(at: 0.99) != nil,
-            detail: "a p99 rests on \(latency.count) values; a longer --duration makes it steadier", voidsRun: false)
+            detail: "a p99 is based on \(latency.count) values; a longer --duration makes it steadier", voidsRun: false)
     }
 
     /// A paced load counts from the moment at which an operation was due.

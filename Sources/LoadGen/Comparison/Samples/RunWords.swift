@@ -36,7 +36,7 @@ struct RunWords {
             let name = String(body.prefix { $0 != "=" })
             let lacksValue = name.count == body.count
             guard !Self.reserved.contains(name) else {
-                throw .usage("--\(name) is not for the runs of a comparison: leave it out")
+                throw .usage("--\(name) can't be given to the runs of a comparison: leave it out")
             }
             if optionNames.contains(name), lacksValue {
                 guard let value = rest.popFirst() else { throw .usage("--\(name) needs a value") }

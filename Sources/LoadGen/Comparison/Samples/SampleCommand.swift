@@ -123,7 +123,7 @@ struct SampleCommand {
             checks: report.checks + [rows[0].figure?.check(in: report)].compactMap(\.self), unchecked: report.unchecked)
         guard subject != .run(.skiplist) else { return outcome }
         for (option, wanted) in side.changed where option.value(in: report.identity) != wanted {
-            throw .failed("ran on \(option.value(in: report.identity)), not on \(wanted)")
+            throw .failed("the run used '\(option.value(in: report.identity))' instead of '\(wanted)'")
         }
         outcome.settings = ComparisonReport.Side.settings(of: report, options: side.options)
         outcome.functionTimes = ProfileDifference.times(in: report)

@@ -11,25 +11,25 @@ extension Sampler {
         [
             advised(
                 .ingest, for: "large batches of records", stage: "log",
-                "Each large append syncs its own file. The ring submits a thread's waiting appends together."),
+                "Each large append syncs its own file. io_uring submits a thread's waiting appends together."),
             advised(
                 .keyWrite, for: "durable writes of keys", stage: "log",
                 "Keys have one log, and a single write and its sync are the same system calls under both backends."),
             advised(
                 .keyRead, Self.pipelined + [.keys(100_000), .valueBytes(1024), .coldPageCache], name: "cold reads",
                 for: "pipelined reads that miss every cache",
-                "The ring hands many waiting reads to the disk at once. With posix, a thread waits for each read."),
+                "io_uring hands many waiting reads to the disk at once. With posix, a thread waits for each read."),
             advised(
                 .backlog,
                 [.nodes(1), .partitions(64), .recordBytes(1024), .wire(.kafka), .connections(1), .coldPageCache],
                 name: "catch-up", for: "a consumer that catches up from the disk",
-                "The ring reads the partitions of a Fetch at once, but these reads are large and few."),
+                "io_uring reads the partitions of a Fetch at once, but these reads are large and few."),
             // A node needs some seconds to make its journal. Until then, each log syncs its own file.
             advised(
                 .produce, [.partitions(64), .clients(256), .warmup(4)], name: "many partitions",
                 for: "writes to many partitions", stage: "log", countsCosts: false,
-                "Small appends to many logs share one write of the journal under both backends. The ring serves "
-                    + "those that sync their own files, as all do in the first seconds of such a load."),
+                "Small appends to many logs share one write of the journal under both backends. io_uring serves "
+                    + "the logs that sync their own files, as all logs do in the first seconds of such a load."),
         ]
     }
 
@@ -51,7 +51,7 @@ extension Sampler {
             advised(
                 .keyWrite, Self.pipelined + [.keys(2_000_000), .valueBytes(32), smallStore, window],
                 name: "small entries", for: "heavy writes of 32-byte values", stage: "apply", adding: tails,
-                "Without an arena, each entry is allocated in apply, and freed by itself after its flush."),
+                "Without an arena, each entry is allocated when it is applied, and freed separately after its flush."),
             advised(
                 .keyWrite, Self.pipelined + [.valueSizes(32...4096), window], name: "large entries",
                 for: "heavy writes of values from 32 bytes to 4 KiB", stage: "apply", adding: tails,

@@ -10,7 +10,7 @@ extension Sampler {
         let allocation = [
             ComparedRow("kv_write p99.9", of: .p999), ComparedRow("kv_write resident memory", of: .residentMemory),
         ]
-        let noSkipList = [Measurement.untouched("skiplist", reason: "--io can't touch it: the skip list is in memory")]
+        let noSkipList = [Measurement.untouched("skiplist", reason: "--io has no effect: the skip list is in memory")]
         return switch kind {
         case .backends: noSkipList + withWorkloads(backendLoads) + disks + stores() + servers()
         case .allocators: withWorkloads(allocatorLoads) + stores() + servers()

@@ -179,7 +179,7 @@ struct DiskBench {
         guard moved == command.blockSize else {
             throw FileIOError(
                 operation: .read, path: file.path, reason: .other,
-                detail: "\(moved) of \(command.blockSize) bytes came back")
+                detail: "only \(moved) of \(command.blockSize) bytes were read")
         }
     }
 

@@ -59,7 +59,7 @@ package struct DiskCommand: ParsableCommand, DirectCommand {
     @Option(help: "Requests in flight at a time; only a batching backend has more than one.")
     var depth = 1
 
-    @Option(help: "Requests that one system call hands to the ring.")
+    @Option(help: "Requests that one system call submits to io_uring.")
     var perEnter = 1
 
     @Option(help: "Bytes of a request.", typed: TypedOption.bytes)
@@ -68,18 +68,18 @@ package struct DiskCommand: ParsableCommand, DirectCommand {
     @Option(help: "Bytes of the file, of all --logs together.", typed: TypedOption.bytes)
     var fileSize: Int = 512 << 20
 
-    @Option(help: "The file of an append at the start: growing, preallocated or recycled.")
+    @Option(help: "For append: the initial state of the file: growing, preallocated or recycled.")
     package var file = DiskFileState.recycled
 
     @Option(
-        help: "Logs that an append adds a block to in each turn, all of them given to the backend at once.",
+        help: "For append: the number of logs. Each batch appends one block to every log.",
         typed: TypedOption.count)
     var logs: Int = 1
 
     @Flag(help: "Append with one durable write (RWF_DSYNC) in place of a write and a sync.")
     var dsync = false
 
-    @Flag(help: "Send lone operations through the ring too.")
+    @Flag(help: "Send single operations through io_uring too, not only batches.")
     var ringAlone = false
 
     @Option(help: "Seconds to measure.", typed: TypedOption.seconds)
@@ -88,7 +88,7 @@ package struct DiskCommand: ParsableCommand, DirectCommand {
     @Option(help: "Seed of the random offsets.")
     package var seed: UInt64 = 1
 
-    @Option(help: "Folder of the file (default: one of its own, removed).", typed: TypedOption.path)
+    @Option(help: "Where the data goes. The files are removed after the run.", typed: TypedOption.path)
     package var folder: String = ".bench-data"
 
     /// For a comparison: a file for the ``DiskSample``.
@@ -132,7 +132,7 @@ package struct DiskCommand: ParsableCommand, DirectCommand {
         try OptionValue.check("logs", logs, 1...256)
         guard pattern == .append || logs == 1 else { throw LoadGenError.usage("--logs is for append") }
         guard fileSize / logs >= blockSize else {
-            throw LoadGenError.usage("--file-size is for all --logs together: each needs room for --block-size")
+            throw LoadGenError.usage("--file-size is for all --logs together: each log needs at least --block-size")
         }
         guard seconds >= 0.1, seconds <= 600 else {
             throw LoadGenError.usage("--seconds must be between 0.1 and 600")
