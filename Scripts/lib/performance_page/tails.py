@@ -3,6 +3,8 @@ import re
 
 from .results import Document, Result, quantile
 
+# LoadGen's advice has the same rule: `tailSecondsMin` in Sources/LoadGen/Comparison/ComparisonAdvice.swift. No result
+# stores that number, so Tests/Scripts/check-performance checks that the two are equal.
 SECONDS_MIN: int = 30
 RULE: str = (
     f"A p99 or p99.9 is quoted only from {SECONDS_MIN} s of load or more. In a comparison it is the median of many "

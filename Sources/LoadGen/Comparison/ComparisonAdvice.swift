@@ -15,6 +15,7 @@ struct AdvisedLoad: Codable, Hashable, Sendable {
     var windowSeconds: Double
 
     /// A tail counts for the advice only if a side's windows add up to this. In less time, a few stalls decide it.
+    /// `SECONDS_MIN` in Scripts/lib/performance_page/tails.py must be equal; Tests/Scripts/check-performance checks it.
     private static let tailSecondsMin: Double = 30
 
     fileprivate func counts(_ row: ComparisonRow) -> Bool {
