@@ -8,7 +8,7 @@ from .text import listed, number
 # LoadGen's names of rows, and those of the pages; applied in this order.
 NAMES: tuple[tuple[str, str], ...] = (
     (r"^server, (6 partitions, )?", ""), ("^kv_write", "writes"), ("^kv_read", "reads"), ("^skiplist", "skip list"),
-    (" server CPU$", " CPU"))
+    (" server CPU$", " CPU"), (r"^(storage [\w-]+): memory$", r"\1: peak memory"))
 
 
 def side_rows(result: Result) -> list[Document]:
