@@ -126,7 +126,7 @@ extension StrataClient {
         let text = "\(address): \(error.message) (\(error.code))"
         if error.code == .unimplemented {
             let text =
-                "what answers at \(address) does not know this call: it is of another version, or no Strata server"
+                "the server at \(address) does not know this call: it runs another version, or is no Strata server"
             return .failed(ClientError(.invalid, text))
         }
         if [.invalidArgument, .resourceExhausted].contains(error.code) {

@@ -237,7 +237,7 @@ extension StrataClient {
         guard response.nodes.count > 1 else { return nil }
         let controller = response.hasController ? address(of: response.controller, from: asked) : nil
         guard controller != asked else { return nil }
-        let text = "\(asked) may not know all partitions, and the controller's leader could not be asked"
+        let text = "\(asked) may not know all partitions, and the controller's leader could not be reached"
         return .retry(ClientError(.unavailable, text), leader: controller)
     }
 
@@ -327,7 +327,7 @@ extension StrataClient {
             self.routing.learn(topic, partition, leader)
             // A follower's high watermark may lag.
             guard leader == address else {
-                let text = "\(topic)-\(partition) is led by \(leader), which could not be asked"
+                let text = "\(topic)-\(partition) is led by \(leader), which could not be reached"
                 return .retry(ClientError(.unavailable, text), leader: leader)
             }
             return .done(min(found.offsets.hasFirstOpen ? found.offsets.firstOpen : .max, found.highWatermark))

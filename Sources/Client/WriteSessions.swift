@@ -235,7 +235,8 @@ extension StrataClient {
             case .closed: throw ClientError(.closed, "the client is closed")
             case .wait(let change):
                 guard clock.now < deadline, !Task.isCancelled else {
-                    throw ClientError(.unavailable, "no session had room for the write in time; nothing was written")
+                    throw ClientError(
+                        .unavailable, "timed out waiting for a session with free capacity; nothing was written")
                 }
                 await sessions.wait(since: change, until: deadline)
             case .open:

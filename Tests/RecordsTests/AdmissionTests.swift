@@ -64,7 +64,7 @@ import Testing
         func batch(_ attributes: Int16) -> ForgedBatch {
             ForgedBatch(attributes: attributes, count: 1, body: ForgedBatch.records(1))
         }
-        refused(batch(0x08), .notAllowed, "time of append")
+        refused(batch(0x08), .notAllowed, "LogAppendTime")
         refused(batch(0x10), .notAllowed, "transaction")
         refused(batch(0x20), .notAllowed, "control batch")
         refused(batch(0x30), .notAllowed, "control batch")
@@ -74,7 +74,7 @@ import Testing
         for codec in 5...7 as ClosedRange<Int16> { refused(batch(codec), .compressed, "codec \(codec)") }
         var half = batch(0)
         half.producerID = 7
-        refused(half, .notAllowed, "either the id is -1, or none is negative")
+        refused(half, .notAllowed, "the id must be -1, or none of the three may be negative")
     }
 
     @Test(arguments: [-1, 0] as [Int16]) func epochAndSequenceMeanNothingWithoutAnID(epoch: Int16) throws {

@@ -63,7 +63,7 @@ final class Membership: Sendable {
     /// Reports a failed request. A final failure ends the consumer.
     private func report(_ error: ClientError) {
         if Self.isFinal(error) { return ownership.fail(error) }
-        state.withLock { $0.problem = ClientError(error.code, "group \(group) can't go on: \(error)") }
+        state.withLock { $0.problem = ClientError(error.code, "a request for group \(group) failed: \(error)") }
     }
 
     /// Whether a request to the coordinator would fail in the same way again.
@@ -365,7 +365,8 @@ final class Membership: Sendable {
             // The epoch first and the loss last: a partition that is lost in between voids the epoch, or is noticed.
             let (epoch, offsets) = (epoch, ownership.uncommitted(includesCurrent: false))
             guard !ownership.takeLoss() else {
-                throw ClientError(.sessionExpired, "partitions went to other members, which read their records again")
+                throw ClientError(
+                    .sessionExpired, "partitions went to other members, which will read the records again")
             }
             guard !offsets.isEmpty else { return }
             do throws(ClientError) {

@@ -38,7 +38,7 @@ struct LockQueue: Sendable {
                 try await client.clock.sleep(for: client.options.retryPause)
             }
         }
-        throw ClientError(.unavailable, "somebody else holds '\(name)', and the wait is over", reason: .notAcquired)
+        throw ClientError(.unavailable, "somebody else holds '\(name)', and the wait timed out", reason: .notAcquired)
     }
 
     /// Waits until somebody deletes or overwrites the holder's key, which renewals of the lease would not notice.
@@ -80,7 +80,9 @@ struct LockQueue: Sendable {
         }
     }
 
-    private var keyLoss: ClientError { .lost("'\(name)' is lost, because this client's key was deleted or changed") }
+    private var keyLoss: ClientError {
+        .lost("the lock '\(name)' is lost, because this client's key was deleted or changed")
+    }
 
     /// The contenders' keys, oldest first. Keys without a lease and those of locks with longer names are no contenders.
     private func contenders(keysOnly: Bool) async throws -> ([StoredKey], revision: UInt64) {

@@ -116,7 +116,7 @@ public final class PartitionProducer: Sendable {
         _ client: StrataClient, topic: String, partition: UInt32, acks: Acknowledgement = .quorum, batchesMax: Int = 16,
         completion: @escaping Completion = { _, _ in }
     ) {
-        precondition(batchesMax > 0, "a producer needs room for at least one batch")
+        precondition(batchesMax > 0, "a producer needs capacity for at least one batch")
         self.client = client
         self.topic = topic
         self.partition = partition

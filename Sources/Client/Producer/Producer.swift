@@ -133,7 +133,7 @@ public final class Producer: Sendable {
         guard await buffer.enter(bytes: bytes, waitingAtMost: client.options.requestTimeout) else {
             throw ClientError(
                 .unavailable,
-                "the producer's \(options.bufferBytesMax) bytes of buffer are full, and the broker takes nothing; "
+                "the producer's buffer of \(options.bufferBytesMax) bytes stayed full until the timeout; "
                     + "the record was not sent")
         }
     }

@@ -9,7 +9,7 @@ extension StrataClient {
             for partition in topic.partitions {
                 guard partition.isFromLeader else {
                     throw ClientError(
-                        .unavailable, "the leader of \(topic.name)-\(partition.partition) could not be asked")
+                        .unavailable, "the leader of \(topic.name)-\(partition.partition) could not be reached")
                 }
                 guard let offset = partition.firstOpen else { continue }
                 found.append(GroupOffset(topic: topic.name, partition: partition.partition, offset: offset))

@@ -62,7 +62,7 @@ public enum MemoryAllocation {
         case number(.arena): .arena
         case number(.jemalloc): .jemalloc
         case number(.system): .system
-        case let other: preconditionFailure("memory that no allocator handed out was taken for an allocation: \(other)")
+        case let other: preconditionFailure("the header of an allocation names no known allocator: \(other)")
         }
     }
 

@@ -195,7 +195,7 @@ public struct RecordBatchView: Sendable {
 
     /// Returns the number of records in a validated batch.
     public static func recordCount(of bytes: [UInt8]) -> UInt32 {
-        precondition(bytes.count >= BatchField.headerBytes, "only a checked batch may be asked")
+        precondition(bytes.count >= BatchField.headerBytes, "only a checked batch has a record count")
         return bytes.withUnsafeBytes { $0.bigEndian(BatchField.recordCount, as: UInt32.self) }
     }
 }

@@ -278,7 +278,7 @@ extension RecordBatchView {
             RecordsError(.notAllowed, "\(what); send the batch without it")
         }
         guard RecordCodec(rawValue: compression) != nil else { throw unknownCodec }
-        if usesAppendTime { throw refuse("the batch claims the broker's time of append, which only a broker gives") }
+        if usesAppendTime { throw refuse("the batch has the timestamp type LogAppendTime, which only a broker sets") }
         if isControl { throw refuse("the batch is a control batch, which only a broker writes") }
         if isTransactional, !producer.isIdempotent {
             throw refuse("the batch claims a transaction, but has no producer id, epoch and sequence")
@@ -292,7 +292,7 @@ extension RecordBatchView {
             throw RecordsError(
                 .notAllowed,
                 "the batch carries the producer's id \(producer.id), epoch \(producer.epoch) and sequence "
-                    + "\(producer.baseSequence): either the id is -1, or none is negative")
+                    + "\(producer.baseSequence): the id must be -1, or none of the three may be negative")
         }
     }
 

@@ -63,7 +63,7 @@ public struct RecordReader: Sendable {
         let end = cursor.position + length
         _ = try cursor.byte()
         let timestampDelta = try cursor.varint()
-        guard try cursor.varint() == Int64(index) else { throw wrong("record \(index) has another offset delta") }
+        guard try cursor.varint() == Int64(index) else { throw wrong("record \(index) has the wrong offset delta") }
         let key = try cursor.field()
         let value = try cursor.field()
         let headerCount = try cursor.varint()

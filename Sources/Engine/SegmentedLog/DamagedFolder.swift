@@ -72,7 +72,7 @@ public enum DamagedFolder {
         guard isFree else {
             throw SegmentedLogError(
                 .incomplete,
-                "\(copiesMax) damaged copies are kept beside it (\(infix)1 and so on): move one elsewhere, "
+                "\(copiesMax) damaged copies are kept beside this folder (\(infix)1 and so on): move one elsewhere, "
                     + "and try again",
                 path: folder)
         }

@@ -132,7 +132,7 @@ extension FrameHeader {
         if get(6, UInt16.self) != UInt16(byteCount) { return .unknown("header length \(get(6, UInt16.self))") }
         let header = FrameHeader(trusting: source)
         guard header.index < countMax, header.baseOffset < countMax else {
-            return .invalid("its index or offset is one that no log reaches")
+            return .invalid("the frame's index or offset is impossibly large")
         }
         return .frame(header, payloadChecksum: get(40, UInt32.self))
     }
@@ -160,7 +160,7 @@ struct LogEnd: Hashable, Sendable {
     /// Advances past an entry's frame.
     /// - Returns: nil on success. Otherwise the broken invariant (index, term or offset), and nothing changes.
     mutating func advance(over header: FrameHeader) -> String? {
-        guard header.kind != .syncMarker else { return "a marker is not an entry" }
+        guard header.kind != .syncMarker else { return "a sync marker was found where an entry belongs" }
         guard header.index == lastIndex &+ 1 else { return "index \(header.index) follows index \(lastIndex)" }
         guard header.term >= lastTerm else { return "term \(header.term) follows term \(lastTerm)" }
         guard header.baseOffset == nextOffset else {
@@ -181,10 +181,10 @@ struct LogEnd: Hashable, Sendable {
     func check(marker: FrameHeader, at position: UInt64) -> String? {
         // A marker stores its own position, so a copy of a marker inside a payload is not mistaken for one.
         guard UInt64(marker.recordCount) == position, marker.payloadCount == 0 else {
-            return "a marker is out of place"
+            return "a sync marker is out of place"
         }
         guard marker.index <= lastIndex, marker.term == lastTerm, marker.baseOffset == nextOffset else {
-            return "a marker contradicts the frames before it"
+            return "a sync marker contradicts the frames before it"
         }
         return nil
     }

@@ -168,9 +168,8 @@ public final class HardStateFile: Sendable {
         for start in [0, slotBytes] where isNewer(bytes.dropFirst(start).prefix(slotBytes)) {
             throw SegmentedLogError(
                 .unsupported,
-                "a newer version of the server wrote the term and vote; the older ones beside them must not count: "
-                    + "start "
-                    + "this node with that version", path: path, offset: UInt64(start))
+                "a newer version of the server wrote the term and vote, and an older vote must not be used: "
+                    + "start this node with that version", path: path, offset: UInt64(start))
         }
         let slots = validSlots(in: bytes)
         guard let newest = slots.max(by: { $0.sequence < $1.sequence }) else {
@@ -208,12 +207,15 @@ public final class HardStateFile: Sendable {
         try state.withLock { state throws(SegmentedLogError) in
             if let failure = state.failure {
                 throw SegmentedLogError(
-                    .poisoned, "the term and vote were given up after: \(failure); restart the node", path: file.path)
+                    .poisoned,
+                    "the term and vote can't be stored since an earlier failure: \(failure); restart the node",
+                    path: file.path)
             }
             // Only an altered file gets here. The next slot would be read as corrupt, and its record lost.
             guard state.newest.sequence < Self.sequenceMax - 1 else {
                 throw SegmentedLogError(
-                    .corruption, "the numbers of its slots are used up: the file was altered; restore it from a backup",
+                    .corruption,
+                    "its sequence number is impossibly large: the file was altered; restore it from a backup",
                     path: file.path)
             }
             let slot = Slot(sequence: state.newest.sequence + 1, record: record)

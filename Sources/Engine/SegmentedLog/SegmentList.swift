@@ -42,7 +42,8 @@ struct SegmentList: Sendable {
     func checkHealth() throws(SegmentedLogError) {
         if let failure {
             throw SegmentedLogError(
-                .poisoned, "the log was given up after: \(failure); restart the node to recover what is durable",
+                .poisoned,
+                "the log is unusable since an earlier failure: \(failure); restart the node to recover what is durable",
                 path: active.logPath, cause: nil)
         }
     }

@@ -54,7 +54,9 @@ extension SegmentedLog {
         if let dirtyEnd = rest.dirtyEnd {
             dump.fault =
                 "\(path) at byte \(dump.end): no good frame begins here, but bytes follow up to \(dirtyEnd): "
-                + (rest.proof == nil ? "an interrupted write, or damage" : "damage, for a later marker promised more")
+                + (rest.proof == nil
+                    ? "an interrupted write, or damage"
+                    : "damage, because a later sync marker says that more entries were durable")
         }
         return dump
     }
@@ -62,7 +64,7 @@ extension SegmentedLog {
     /// Advances past a frame. Returns the broken invariant, or nil.
     private static func advance(_ end: inout LogEnd?, over header: FrameHeader, at position: UInt64) -> String? {
         guard var next = end else {
-            guard header.kind == .syncMarker else { return "a segment begins with a marker" }
+            guard header.kind == .syncMarker else { return "the segment does not begin with a sync marker" }
             end = LogEnd(stated: header)
             return nil
         }

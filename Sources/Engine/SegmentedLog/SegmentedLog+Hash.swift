@@ -16,7 +16,7 @@ extension SegmentedLog {
         var hash: UInt64 = 0
         var next = index
         while next <= last {
-            if isCancelled() { throw SegmentedLogError(.outOfRange, "the hash was given up before entry \(next)") }
+            if isCancelled() { throw SegmentedLogError(.outOfRange, "hashing was cancelled before entry \(next)") }
             let batch = try read(from: next, through: last, maxBytes: Self.hashBytes)
             guard !batch.isEmpty else {
                 throw SegmentedLogError(.outOfRange, "entry \(next) is not in the log yet; ask for a smaller index")

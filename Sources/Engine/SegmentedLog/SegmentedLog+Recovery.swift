@@ -167,7 +167,7 @@ struct LogOpening {
             guard SegmentedLog.stem(directory, head, options.naming) == stem else {
                 throw SegmentedLogError(
                     .unsupported,
-                    "its name does not fit its first frame: it was renamed, or made with another naming of segments",
+                    "its name does not match its first frame: it was renamed, or its log names segments differently",
                     path: path, offset: 0)
             }
             return head
@@ -176,7 +176,7 @@ struct LogOpening {
         // The first marker is durable before anything is written after it.
         let rest = try SegmentRemainder(of: file, from: UInt64(FrameHeader.byteCount), end: size, above: 0)
         guard isLast, rest.dirtyEnd == nil else {
-            throw corruption("the marker that begins the segment is damaged", path, 0)
+            throw corruption("the sync marker that begins the segment is damaged", path, 0)
         }
         return nil
     }
@@ -219,8 +219,8 @@ struct LogOpening {
         let rest = try scan.remainder(of: file, end: size)
         if let proof = rest.proof {
             throw corruption(
-                "\(scan.bad ?? "a frame is missing"), yet the marker at byte \(proof.position) says that entries up to"
-                    + " \(proof.marker.index) were durable", path, end)
+                "\(scan.bad ?? "a frame is missing"), yet the sync marker at byte \(proof.position) says that"
+                    + " entries up to \(proof.marker.index) were durable", path, end)
         }
         let reason = scan.bad ?? "bytes follow that are not a frame"
         try checkDurableEnd(of: closed + [scan.segment], bad: rest.dirtyEnd == nil ? nil : reason)
@@ -355,7 +355,7 @@ struct LogOpening {
 
     private func incomplete(_ what: String) -> SegmentedLogError {
         SegmentedLogError(
-            .incomplete, "\(what): files of it were deleted, cut or replaced; \(Self.remedy)", path: directory)
+            .incomplete, "\(what): log files were deleted, cut or replaced; \(Self.remedy)", path: directory)
     }
 
     private func unsupported(_ field: String, _ path: String, _ offset: UInt64) -> SegmentedLogError {

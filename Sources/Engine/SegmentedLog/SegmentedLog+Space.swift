@@ -63,7 +63,7 @@ extension SegmentedLog {
         guard mayRoll else {
             guard active.byteCount + count <= UInt64(UInt32.max) else {
                 throw SegmentedLogError(
-                    .tooLarge, "the segment holds no record, so it can't be closed, and has no room for \(count) bytes",
+                    .tooLarge, "the segment holds no record, so it can't be closed, and can't hold \(count) more bytes",
                     path: active.logPath)
             }
             return

@@ -181,13 +181,15 @@ extension LogOpening {
         guard let bytes else { return note("the index file is missing") }
         guard let decoded = SegmentIndex.decode(bytes, head: segment.head), decoded.logBytes == size,
             decoded.end == segment.end
-        else { return note("the index file does not fit its segment") }
+        else { return note("the index file does not match its segment") }
         for entry in decoded.index.entries {
             var scanner = SegmentScanner(
                 file, from: UInt64(entry.position), end: size, windowBytes: FrameHeader.byteCount)
             guard case .frame(let header) = try scanner.next(), header.index == decoded.index.index(of: entry),
                 header.term == entry.term
-            else { return note("an entry points to no frame of index \(decoded.index.index(of: entry))") }
+            else {
+                return note("the index file does not point to the frame of entry \(decoded.index.index(of: entry))")
+            }
         }
     }
 }

@@ -24,7 +24,7 @@ extension HashLogStore: SequenceSkipping {
 
 private func checked(_ last: UInt64) throws(StorageError) -> UInt64 {
     guard last <= ReceivedStore.sequenceMax else {
-        throw .exhausted("2^55 sequences were given out, which is the limit: copy the data into a new store")
+        throw .exhausted("2^55 sequence numbers were used, which is the limit: copy the data into a new store")
     }
     return last
 }

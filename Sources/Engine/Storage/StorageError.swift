@@ -38,8 +38,8 @@ extension StorageError: CustomStringConvertible {
         switch self {
         case .io(let error): error.description
         case .corruption(let path, let position, let detail):
-            "\(path) is corrupt at byte \(position): \(detail); replace the disk if it fails more often, remove this "
-                + "store's folder and let the node catch up from its peers"
+            "\(path) is corrupt at byte \(position): \(detail); remove this store's folder and let the node catch up "
+                + "from its peers; replace the disk if this happens again"
         case .missingFile(let path):
             "\(path) is missing; put it back, or remove this store's folder and let the node catch up from its peers"
         case .unsupportedVersion(let path, let found, let supported):

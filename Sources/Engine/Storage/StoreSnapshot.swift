@@ -14,7 +14,7 @@ extension StoreSnapshot {
     /// Hashes all keys and values, without cancellation. Keys that begin with `prefix` are hashed separately.
     public func hash(apart prefix: [UInt8]) throws(StorageError) -> StoreHash {
         guard let hash = try hash(apart: prefix, unless: { false }) else {
-            preconditionFailure("what is never cancelled ends with a hash")
+            preconditionFailure("hashing that is never cancelled returns a hash")
         }
         return hash
     }

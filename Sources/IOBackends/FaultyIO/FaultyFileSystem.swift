@@ -40,7 +40,8 @@ final class FaultClock: Sendable {
         let isChange = bytes > 0 || isSync
         if isChange, let control, control.obey() == .full, bytes > 0 {
             throw FileIOError(
-                operation: operation, path: path, reason: .noSpace, detail: "\(DiskControl.fileName) says full")
+                operation: operation, path: path, reason: .noSpace,
+                detail: "injected fault: the file \(DiskControl.fileName) says full")
         }
         let strike = state.withLock { state -> Strike? in
             state.calls += 1
@@ -62,7 +63,7 @@ final class FaultClock: Sendable {
         case .delay(let nanoseconds): Self.sleep(nanoseconds)
         case .failure(let reason):
             throw FileIOError(
-                operation: operation, path: path, reason: reason, detail: "the fault \(fault) that was asked for")
+                operation: operation, path: path, reason: reason, detail: "injected fault: \(fault)")
         }
     }
 

@@ -41,7 +41,7 @@ public struct IOBackend: Sendable {
         switch UringProbe.run() {
         case .available(let flags, _):
             let granted = flags.isEmpty ? "no setup flags" : flags.joined(separator: " ")
-            let why = kind == .auto ? "the kernel grants it and batches gain from it" : "as asked for"
+            let why = kind == .auto ? "the kernel allows it and it speeds up batches" : "as asked for"
             self.init(UringFileSystem(options, over: posix), .uring, "uring, \(why); rings with \(granted)")
         case .unavailable(let reason):
             self.init(posix, .posix, "posix instead of \(kind.rawValue): \(reason)")

@@ -74,13 +74,15 @@ public enum UringProbe: Sendable, Hashable, CustomStringConvertible {
 
     /// Sends one empty request through the ring; nil when it came back.
     private static func roundTrip(_ ring: inout io_uring) -> String? {
-        guard let entry = io_uring_get_sqe(&ring) else { return "a new ring has no room for a request" }
+        guard let entry = io_uring_get_sqe(&ring) else { return "a new ring has no free submission entry" }
         io_uring_prep_nop(entry)
         let submitted = io_uring_submit(&ring)
-        guard submitted == 1 else { return "the ring took no request: \(reason(submitted < 0 ? -submitted : EIO))" }
+        guard submitted == 1 else {
+            return "submitting a test request to the ring failed: \(reason(submitted < 0 ? -submitted : EIO))"
+        }
         var completion: UnsafeMutablePointer<io_uring_cqe>?
         let waited = io_uring_wait_cqe(&ring, &completion)
-        guard waited == 0, let completion else { return "the ring gave no answer: \(reason(-waited))" }
+        guard waited == 0, let completion else { return "the ring did not complete a test request: \(reason(-waited))" }
         io_uring_cqe_seen(&ring, completion)
         return nil
     }

@@ -39,7 +39,7 @@ package final class WorkerThread: Sendable {
                 return nil
             }, start.toOpaque())
         pthread_attr_destroy(&attributes)
-        precondition(code == 0, "the system has no room for one more thread; raise the limit of processes (ulimit -u)")
+        precondition(code == 0, "the system can't start another thread; raise the limit of processes (ulimit -u)")
     }
 
     /// Waits for the thread's end; false when it has not ended in time.

@@ -10,7 +10,8 @@ package enum RawArguments {
             CommandLine.unsafeArgv[position].map { String(validatingCString: $0) == nil } ?? false
         }
         return position.map {
-            "argument \($0) is not UTF-8; convert it, or give other bytes on standard input, or as %XX in a permission"
+            "argument \($0) is not UTF-8; convert it to UTF-8; give binary data on standard input, "
+                + "or write it as %XX in a permission"
         }
     }
 }

@@ -201,11 +201,11 @@ package struct JSONReader {
             case 0x22:
                 position += 1
                 guard String(validating: text, as: UTF8.self) != nil else {
-                    throw failure("a text is not UTF-8", at: start)
+                    throw failure("a string is not UTF-8", at: start)
                 }
                 return text
             case 0x5c: try escape(into: &text)
-            case nil: throw failure("a text never ends", at: start)
+            case nil: throw failure("a string has no closing quote", at: start)
             default: throw failure("a control character must be escaped")
             }
         }

@@ -18,7 +18,7 @@ package enum NearestName {
 
     /// Returns "did you mean 'x'?", or lists all names if none is close.
     package static func hint(_ word: String, in known: [String]) -> String {
-        if known.isEmpty { return "nothing is asked for here" }
+        if known.isEmpty { return "no name is allowed here" }
         if let name = of(word, in: known) { return "did you mean '\(name)'?" }
         return known.count == 1 ? "there is only '\(known[0])'" : "known are " + known.joined(separator: ", ")
     }

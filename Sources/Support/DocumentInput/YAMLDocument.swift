@@ -57,7 +57,7 @@ package struct YAMLDocument {
                 fields.append(JSONValue.Field(name: name, value: try value(of: item, depth: depth + 1)))
             }
             return .object(fields)
-        case .alias: throw failure("an alias stands for nothing", node.mark)
+        case .alias: throw failure("an alias refers to no anchor", node.mark)
         }
     }
 

@@ -311,7 +311,7 @@ import Testing
         ("POST /set", #"{"key":"a","key":"b","value":"c"}"#, "\\\"key\\\" appears twice", "line 1"),
         ("POST /set", #"{"key":"a","keyBase64":"YQ==","value":"c"}"#, "'key' or 'keyBase64'", "not both"),
         ("POST /set", #"{"keyBase64":"???","value":"c"}"#, "'keyBase64' is not base64", ""),
-        ("POST /set?ttl=5", #"{"key":"a","value":"c"}"#, "'ttl' is not known", "nothing is asked for"),
+        ("POST /set?ttl=5", #"{"key":"a","value":"c"}"#, "'ttl' is not known", "no name is allowed"),
         ("POST /delete", #"{"key":"a","value":"b"}"#, "'value' is not known", "known are"),
         ("GET /put?key=a&val=b&ttl=5", "", "'ttl' is not known", "known are"),
         ("GET /put?key=a&value=b", "", "'value' is not known", "did you mean 'val'"),

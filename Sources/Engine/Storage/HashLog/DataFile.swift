@@ -123,7 +123,7 @@ final class DataFile: Sendable {
         try check(record, at: slot.offset)
         let header = HashRecordHeader(record)
         guard header?.keyBytes == slot.keyBytes, header?.valueBytes == slot.valueBytes else {
-            throw corruption(at: slot.offset, "another record than the index names")
+            throw corruption(at: slot.offset, "the record here is not the one that the index expects")
         }
         let valueStart = Record.headerBytes + Int(slot.keyBytes)
         return body(

@@ -99,7 +99,7 @@ struct HashLogState: ~Copyable, Sendable {
     ) throws(StorageError) -> UInt64 {
         assert(offsets?.count ?? count == rows.count, "each row has a sequence")
         guard DataFileSet.fitsOneFile(operations: rows.count, encodedBytes: rows.bytes.count) else {
-            throw .invalidBatch("its \(rows.count) operations are more than one data file takes")
+            throw .invalidBatch("its \(rows.count) operations do not fit into one data file")
         }
         if count > 0 {
             let first = sequence + 1
@@ -300,7 +300,7 @@ struct HashLogState: ~Copyable, Sendable {
             keyBytes: UInt32(key.count), valueBytes: valueBytes)
         let promised = min(file.sequenceMax, sequence)
         guard slot.sequence <= promised else {
-            throw file.data.corruption(at: offset, "a record is newer than the \(promised) that was promised")
+            throw file.data.corruption(at: offset, "a record's sequence is above the checkpoint's \(promised)")
         }
         if slot.isTombstone { files.count(slot) }
         try index.reserve(1)

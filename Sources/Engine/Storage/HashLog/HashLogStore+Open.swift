@@ -84,7 +84,7 @@ extension HashLogStore {
         }
         let data = try DataFile.opened(file, number: entry.number, store: store)
         guard data.baseSequence <= entry.sequenceMax else {
-            throw data.corruption(at: 0, "it begins behind the sequence \(entry.sequenceMax) that it ends with")
+            throw data.corruption(at: 0, "its first sequence is above its last, \(entry.sequenceMax)")
         }
         if size > entry.bytes, mode == .readWrite {
             try disk { () throws(FileIOError) in try file.truncate(to: entry.bytes) }

@@ -143,7 +143,7 @@ public final class HashLogStore: KeyValueStore {
         return try log.state.withLock { (state) throws(StorageError) -> UInt64 in
             try state.checkWrite(at: position)
             guard batch.bytes.count <= HashLogOptions.batchBytesMax else {
-                throw .invalidBatch("its \(batch.bytes.count) bytes are more than one data file takes")
+                throw .invalidBatch("its \(batch.bytes.count) bytes do not fit into one data file")
             }
             guard hasRanges else {
                 return try state.apply(batch, offsets: nil, count: batch.count, at: position, options)

@@ -29,7 +29,7 @@ struct SingleKeyBatch {
                     batch.deleteRow(key: key)
                     guard batch.bytes.count <= HashLogOptions.batchBytesMax else {
                         throw .invalidBatch(
-                            "its range deletes hit more keys than one data file takes: use shorter ranges")
+                            "its range deletes hit more keys than fit into one data file: use shorter ranges")
                     }
                 }
                 for key in own.sorted(by: { $0.lexicographicallyPrecedes($1) }) where operation.covers(key) {

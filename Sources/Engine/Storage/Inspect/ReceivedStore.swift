@@ -34,7 +34,7 @@ public enum ReceivedStore {
         defer { store.close() }
         guard store.lastSequence <= sequenceMax else {
             throw .exhausted(
-                "the store says that it has given out \(store.lastSequence) sequences; that is impossibly many")
+                "the store claims to have used \(store.lastSequence) sequence numbers; that is impossibly many")
         }
         if let tree = store as? LSMStore { _ = try tree.verify() }
         try body(store)

@@ -133,7 +133,7 @@ extension StorageInspection {
     }
 
     static func foreign(_ path: String, _ form: String) -> StorageError {
-        .missingFile(path: "\(path) is not named \(form), which says what is in it; a file of that form")
+        .missingFile(path: "\(path) is not named \(form), so its kind is unknown; a file with such a name")
     }
 
     /// A key as people read it: printable ASCII as it is; spaces, backslashes and other bytes as \xNN.

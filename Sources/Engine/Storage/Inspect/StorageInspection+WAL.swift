@@ -30,7 +30,7 @@ extension StorageInspection {
             ("log", String(number)), ("first index", String(preamble.firstIndex)),
             ("follows log", previous + (preamble.isPreviousSynced ? "" : ", not synced")),
             ("records", String(scan.records)), ("frames", String(scan.frames)), ("ends at byte", String(scan.end)),
-            ("promised durable to", String(scan.syncedOffset)),
+            ("durable up to byte", String(scan.syncedOffset)),
         ]
         return dump
     }

@@ -55,7 +55,8 @@ extension StandaloneStore {
             throw .io(
                 FileIOError(
                     operation: .open, path: folder.directory, reason: .other,
-                    detail: "two versions of Strata wrote to this store, one to wal and one to log; "
+                    detail:
+                        "two versions of Strata wrote to this store, one to the folder wal and one to the folder log; "
                         + "salvage it into a new folder, which then has the writes of both"))
         }
         return true

@@ -81,7 +81,9 @@ struct WALPreamble {
             let firstIndex = reader.read(UInt64.self), let previousNumber = reader.read(UInt64.self),
             let previousEnd = reader.read(UInt64.self), 0 < firstIndex, firstIndex < StorageLimits.countMax,
             previousNumber < number, previousEnd < StorageLimits.countMax
-        else { throw .corruption(path: path, position: 0, detail: "the preamble is invalid, or of another file") }
+        else {
+            throw .corruption(path: path, position: 0, detail: "the preamble is invalid, or belongs to another file")
+        }
         self.firstIndex = firstIndex
         self.previousNumber = previousNumber
         self.previousEnd = previousEnd

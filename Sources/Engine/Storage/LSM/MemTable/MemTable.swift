@@ -67,7 +67,7 @@ final class MemTable: Sendable {
                 operation.kind == .deleteRange
                 ? insertRange(operation, sequence: sequence)
                 : insert(key: operation.key, sequence: sequence, kind: operation.kind, value: operation.value)
-            precondition(fits, "a memtable has the room that was reckoned for the batch")
+            precondition(fits, "a memtable has the capacity that was computed for the batch")
             if operation.kind != .put { deleteCount &+= 1 }
         }
         precondition(cursor.seen == batch.count && cursor.isAtEnd, "a batch holds as many operations as it counts")

@@ -175,7 +175,8 @@ final class Table: Sendable {
         }
         var reader = BufferReader(value)
         guard let handle = BlockHandle(&reader), handle.lies(within: dataEnd) else {
-            throw .corruption(path: file.path, position: dataEnd, detail: "index entry \(number) points nowhere")
+            throw .corruption(
+                path: file.path, position: dataEnd, detail: "index entry \(number) points to no data block")
         }
         return handle
     }
@@ -187,7 +188,8 @@ final class Table: Sendable {
         if walk.holds(start, of: self) { return }
         var reader = BufferReader(indexView.value.value(row))
         guard let handle = BlockHandle(&reader), handle.offset >= dataEnd, handle.lies(within: partsEnd) else {
-            throw .corruption(path: file.path, position: partsEnd, detail: "part \(row) of the index lies nowhere")
+            throw .corruption(
+                path: file.path, position: partsEnd, detail: "part \(row) of the index has an invalid position")
         }
         let pin: BlockPin
         if keeping {

@@ -146,7 +146,7 @@ extension Manifest {
             let edit = bytes[payload].withUnsafeBytes { VersionEdit($0) }
             if state == nil { state = try initialState(edit, bytes[payload], path: path) }
             guard let edit else {
-                throw .corruption(path: path, position: UInt64(position), detail: "an edit of unknown form")
+                throw .corruption(path: path, position: UInt64(position), detail: "a manifest record can't be decoded")
             }
             state?.apply(edit)
             position = (payload.upperBound + 7) / 8 * 8
@@ -174,7 +174,7 @@ extension Manifest {
             throw .unsupportedVersion(path: path, found: version, supported: VersionEdit.formatVersion)
         }
         guard let format = edit?.format else {
-            throw .corruption(path: path, position: 0, detail: "an edit of unknown form")
+            throw .corruption(path: path, position: 0, detail: "a manifest record can't be decoded")
         }
         return ManifestState(store: format.store)
     }
