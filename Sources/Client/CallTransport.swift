@@ -27,7 +27,7 @@ final class CallTransport: ClientTransport {
     private let greetings: GreetingWatch
     private let first: Connection
     private let state: Mutex<State>
-    /// Connections that `connect()` is to run.
+    /// New connections, which `connect()` must run.
     private let opened: AsyncStream<Connection>
     private let newConnection: AsyncStream<Connection>.Continuation
 
@@ -91,7 +91,7 @@ final class CallTransport: ClientTransport {
         }
     }
 
-    /// Assigns a call to the first connection that has room, or to a new connection.
+    /// Assigns a call to the first connection that has capacity, or to a new connection.
     private func enter() throws -> (place: Int, Connection) {
         try state.withLock { state in
             var place = state.calls.firstIndex { $0 < Self.callsMax }

@@ -91,7 +91,7 @@ public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
         self.reason = reason
     }
 
-    /// This failure, for a write that an earlier attempt may have carried out.
+    /// This error as `unknown`, for a write that an earlier attempt may have carried out.
     var afterDoubt: ClientError {
         code == .unknown ? self : ClientError(.unknown, "\(self); an earlier attempt may have been carried out")
     }

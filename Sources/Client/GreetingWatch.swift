@@ -1,12 +1,12 @@
-// Gives up a server that accepts a connection and then says nothing. The kernel accepts for a frozen process, and gRPC
-// pings only after the server's first frame, so calls would wait until the server runs again.
+// Times out a server that accepts a connection and then sends nothing. The kernel accepts connections for a frozen
+// process, and gRPC pings only after the server's first frame, so calls would wait until the server runs again.
 internal import NIOCore
 internal import Synchronization
 
 /// Watches the connections to one server.
 final class GreetingWatch: Sendable {
     private struct State {
-        /// Open connections on which the server has spoken.
+        /// The number of open connections on which the server has sent data.
         var greeted = 0
         var silentUntil = ContinuousClock.now
     }

@@ -1,6 +1,6 @@
-// Resolves host names, apart from connecting. The system's resolver blocks, can take many seconds, and
-// can't be cancelled. So each name has at most one lookup, on a thread of its own, and no name ever waits for another.
-// A name keeps its last good addresses while its lookups are slow or fail.
+// Resolves host names, separately from connecting. The system's resolver blocks, can take many seconds, and can't be
+// cancelled. So each name has at most one lookup, on a thread of its own, and no name ever waits for another. A name
+// keeps its last good addresses while its lookups are slow or fail.
 internal import Foundation
 internal import Synchronization
 

@@ -18,7 +18,8 @@ final class KeyPipelines: Sendable {
     /// After this time, a server that did not know pipelines is asked again.
     static let olderServerTime: Duration = .seconds(60)
 
-    /// While this many requests are in pipelines under way, a new pipeline waits for the end of one, and takes more.
+    /// While at least this many requests are in flight in pipelines, a new pipeline lingers until one of those ends. It
+    /// collects more requests meanwhile.
     static let lingerRequests: Int = 16
     /// The longest time, in real time, for which a new pipeline waits for more requests. Then its call begins.
     static let lingerMax: Duration = .milliseconds(2)
@@ -32,7 +33,7 @@ final class KeyPipelines: Sendable {
         var departed: Int = 0
         /// The timers of the pipelines that linger.
         var timers: [Task<Void, Never>] = []
-        /// Until when each server is taken to be older than pipelines.
+        /// For each server without pipelines, the time at which the client tries a pipeline again.
         var older: [String: ClientClock.Instant] = [:]
     }
 
@@ -91,7 +92,7 @@ final class KeyPipelines: Sendable {
             state.filling.append((address, pipeline))
             return (pipeline.add(member, timeout: options.timeout), true)
         }
-        // The task runs after those that are ready now, and they join meanwhile.
+        // The task runs after the tasks that are ready now. Their requests join the pipeline meanwhile.
         if isNew, let pipeline = ticket?.pipeline {
             pipeline.adopt(Task { await self.run(pipeline, at: address) })
         }

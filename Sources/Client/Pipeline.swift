@@ -51,7 +51,7 @@ final class Pipeline: Sendable {
     /// Reads and writes share no call: reads may be repeated after a failure of the whole call.
     let isRead: Bool
     let begun: ContinuousClock.Instant = .now
-    /// Of the first request.
+    /// The timeout of the first request.
     private let timeout: Duration?
     private let state: Mutex<State>
 
@@ -61,7 +61,8 @@ final class Pipeline: Sendable {
         state = Mutex(State(options: options))
     }
 
-    /// Nil if the pipeline is full, or if the request's time limit differs by more than 1/32. The shortest one holds.
+    /// Adds a request. Returns nil if the pipeline is full, or if the request's timeout differs from the first
+    /// request's by more than 1/32. The call uses the shortest timeout.
     func add(_ member: Member, timeout own: Duration?) -> Ticket? {
         if let own, let timeout, max(own, timeout) - min(own, timeout) > timeout / 32 { return nil }
         return state.withLock { state in

@@ -70,7 +70,7 @@ final class RequestStreams<Request: Message, Response: Message>: Sendable {
 
 /// One call. Any failure of a request ends it, so an answer always belongs to the latest request.
 private final class RequestStream<Request: Message, Response: Message>: Sendable {
-    /// The longest time between two looks at the deadline. A timer for each request would cost more.
+    /// The longest time between two checks of the deadline. A timer for each request would cost more.
     private static var watchInterval: Duration { .milliseconds(100) }
 
     private struct State {

@@ -14,13 +14,13 @@ enum Attempt<Value: Sendable>: Sendable {
     case failed(ClientError)
 }
 
-/// What a request does, which decides how it fails after an attempt in doubt.
+/// The effect of a request. It decides the error after an attempt that may have been carried out.
 enum RequestEffect {
     /// It changes nothing that the caller cares about, so it is never `unknown`.
     case none
     /// Every failure becomes `unknown`.
     case write
-    /// The same, except for `invalid`: a session gives every attempt the answer of the first.
+    /// Every failure except `invalid` becomes `unknown`, because a session gives every attempt the answer of the first.
     case sessionWrite
 }
 

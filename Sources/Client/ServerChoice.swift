@@ -6,7 +6,7 @@ final class ServerChoice: Sendable {
     private struct State {
         /// The members that are no endpoints, from the newest metadata.
         var members: [String] = []
-        /// When each failed server gets its turn again.
+        /// When each failed server may be chosen again.
         var avoided: [String: ClientClock.Instant] = [:]
         var cursor = 0
     }
@@ -55,7 +55,7 @@ final class ServerChoice: Sendable {
 
     /// Remembers the addresses of all members.
     func learn(members: [String]) {
-        // An only member is the endpoint, perhaps by another name.
+        // In a cluster of one node, that member is the endpoint, perhaps under another name.
         let others = members.count > 1 ? members.filter { !endpoints.contains($0) } : []
         state.withLock { $0.members = others }
     }

@@ -67,7 +67,7 @@ extension StrataClient {
         try await cluster(at: address, within: timeout).id
     }
 
-    /// The same, with the addresses that the members advertise.
+    /// Asks one node for the id of its cluster, and for the addresses that the members advertise.
     package func cluster(at address: String, within timeout: Duration) async throws -> (id: String, members: [String]) {
         let client = try broker(address)
         do {

@@ -155,12 +155,14 @@ extension StrataClient {
         }
     }
 
-    /// Whose description of the topics will do. A node that is cut off or behind may lack the newest partitions.
+    /// The node whose description of the topics is accepted. A node that is cut off or behind may lack the newest
+    /// partitions.
     enum TopicSource {
         case anyNode
         /// The controller's leader.
         case controller
-        /// The same, or else the node that knows most partitions. A partition can work while the controller can't.
+        /// The controller's leader, or else the node that knows most partitions. A partition can work while the
+        /// controller can't.
         case controllerIfPossible
     }
 
@@ -230,7 +232,8 @@ extension StrataClient {
         if !response.hasController || lacksLeader { servers.avoid(asked, afterAttemptSince: begun) }
     }
 
-    /// The retry that leads to the controller's leader; nil if the response is that leader's, or an only node's.
+    /// Returns a retry at the controller's leader; nil if the response came from that leader, or from a cluster of one
+    /// node.
     private static func askController<Value>(
         after response: Strata_V1_FetchMetadataResponse, of asked: String
     ) -> Attempt<Value>? {

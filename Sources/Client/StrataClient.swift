@@ -80,7 +80,8 @@ public final class StrataClient: Sendable {
     var streamOptions: CallOptions {
         var callOptions = CallOptions.defaults
         callOptions.maxResponseMessageBytes = options.responseBytesMax
-        // grpc-swift's transport bounds answers by this option, not by the other, and by 4 MiB without it.
+        // grpc-swift's transport bounds answers by this option, not by `maxResponseMessageBytes`, and by 4 MiB without
+        // it.
         callOptions.maxRequestMessageBytes = max(options.responseBytesMax, 4 << 20)
         return callOptions
     }

@@ -24,14 +24,14 @@ final class CommitQueue: Sendable {
     private static let callsMax = 2
     /// The most commits in one call. The others go with the next call.
     private static let commitsMax = 1_000
-    /// The offsets at which a call takes no further commit. A server bounds the elements of a request.
+    /// A call takes no further commit once it carries this many offsets. A server limits the elements of a request.
     private static let offsetsMax: Int = 100_000
     /// How long a call lingers if the last call carried several commits. Otherwise the first member to get its response
     /// would send its next commit alone, and all others would wait for that call.
     private static let linger = Duration.milliseconds(1)
 
     private let clock: ClientClock
-    /// By the server's address.
+    /// The queue of each server, by its address.
     private let lanes = Mutex<[String: Lane]>([:])
 
     init(clock: ClientClock) { self.clock = clock }

@@ -59,10 +59,10 @@ public struct Consumer: AsyncSequence, Sendable {
         membership.ownership.assigned.map { AssignedPartition(topic: $0.topic, partition: $0.number) }
     }
 
-    /// What keeps this member from reading at the moment; empty if nothing does.
+    /// The problems that keep this member from reading at the moment; empty if there are none.
     ///
     /// The member waits for a coordinator or a partition that is unavailable, and goes on when it is back. A problem
-    /// appears here once a request has timed out. Problems that waiting can't mend end the sequence instead.
+    /// appears here once a request has timed out. Permanent problems end the sequence instead.
     public var problems: [ClientError] { membership.problems }
 
     /// Commits everything that was delivered, the newest record included.

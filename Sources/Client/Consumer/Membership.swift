@@ -25,13 +25,13 @@ final class Membership: Sendable {
         var problem: ClientError?
     }
 
-    /// What a commit includes.
+    /// The offsets that a commit includes.
     enum CommitScope {
-        /// Only where reading began in the partitions that have no offset.
+        /// Only the start offsets of the partitions that have no committed offset.
         case starts
-        /// Those starts, and the processed records.
+        /// The start offsets, and the offsets of the processed records.
         case processed
-        /// The current record too.
+        /// Like `processed`, plus the record that the reader is processing.
         case delivered
     }
 
@@ -57,7 +57,7 @@ final class Membership: Sendable {
     /// The time limit for one request: at most a third of the session, because heartbeats may wait for it.
     private var timeout: Duration { min(options.sessionTimeout / 3, client.options.requestTimeout) }
 
-    /// What keeps the member from reading at the moment.
+    /// The problems that keep the member from reading at the moment.
     var problems: [ClientError] { [state.withLock { $0.problem }].compactMap(\.self) + ownership.problems }
 
     /// Reports a failed request. A final failure ends the consumer.
@@ -235,7 +235,7 @@ final class Membership: Sendable {
                 switch plan.start(of: partition) {
                 case .offset(let offset) where plan.dependsOnTime: offset
                 case .earliest: 0
-                // The first stream tells it.
+                // The partition's first stream reports the start offset.
                 case .offset, .latest, .timestamp: nil
                 }
             resumed[partition] = ownership.place(partition, committed: offsets[partition], start: start)
@@ -256,8 +256,8 @@ final class Membership: Sendable {
 
     // MARK: commits
 
-    /// Commits where reading begins, until that succeeds or the partitions are gone. After a crash, the next member
-    /// would otherwise begin at a later end.
+    /// Commits the start offsets, and retries until that succeeds or the partitions are gone. Otherwise, after a crash,
+    /// the next member would resolve `latest` again and skip records.
     private func storeStarts() async {
         while !ownership.isClosed, !ownership.unstoredStarts.isEmpty {
             do throws(ClientError) {
@@ -270,7 +270,7 @@ final class Membership: Sendable {
         }
     }
 
-    /// Commits what the next owner of a partition should know.
+    /// Commits the offsets at which the next owner of a partition should resume.
     private func commitBeforeRelease() async {
         if options.commitInterval != nil {
             try? await commit(.processed)
@@ -362,7 +362,8 @@ final class Membership: Sendable {
         _ = await state.withLock { $0.lastCommit }?.result
         let deadline = clock.now + timeout
         while true {
-            // The epoch first and the loss last: a partition that is lost in between voids the epoch, or is noticed.
+            // Read the epoch first and check for lost partitions last. A partition that is lost in between either makes
+            // the epoch stale, or is found by that check.
             let (epoch, offsets) = (epoch, ownership.uncommitted(includesCurrent: false))
             guard !ownership.takeLoss() else {
                 throw ClientError(

@@ -1,4 +1,4 @@
-// A partition as a member of a consumer group names it.
+// Identifies a partition for a member of a consumer group.
 
 /// A partition. The topic id tells topics of the same name apart.
 struct OwnedPartition: Hashable, Comparable, Sendable {

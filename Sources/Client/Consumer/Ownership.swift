@@ -12,7 +12,7 @@ final class Ownership: Sendable {
         var committed: UInt64?
         /// Where reading began, if the group had no offset. It is committed while no record is processed.
         var start: UInt64?
-        /// The group's offset has been fetched.
+        /// Whether the group's committed offset has been fetched. The partition is then called "placed".
         var isPlaced = false
         /// The newest offsets that are known to hold no records. A commit goes past them.
         var hole: Range<UInt64>?
@@ -104,7 +104,7 @@ final class Ownership: Sendable {
         return nil
     }
 
-    /// The same without waiting; nil if there is none now.
+    /// Like `next()`, but does not wait. Returns nil if no record is buffered.
     func nextIfBuffered() -> ConsumedRecord? {
         finishCurrent()
         guard case .deliver(let record, let giver) = state.withLock({ $0.next(at: clock.now, recordsMax) }) else {
@@ -171,7 +171,7 @@ final class Ownership: Sendable {
         }
     }
 
-    /// Notes offsets without records; nil forgets them.
+    /// Records a range of offsets that hold no records. Nil forgets the known range.
     func noteHole(of partition: OwnedPartition, _ hole: Range<UInt64>?) {
         state.withLock { state in
             guard state.slots[partition]?.isPlaced == true, state.waiting(of: partition) != nil else { return }

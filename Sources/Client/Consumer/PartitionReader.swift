@@ -1,4 +1,4 @@
-// Fetches one partition for a member of a consumer group, for as long as the member owns it. It never stops in silence:
+// Fetches one partition for a member of a consumer group, for as long as the member owns it. It never stops silently:
 // it retries and reports the problem, or fails the consumer.
 
 struct PartitionReader {

@@ -3,7 +3,7 @@ internal import Foundation
 internal import GRPCCore
 
 extension ClientError {
-    /// Converts a failure that no retry mends. Returns nil for those that all of Strata's calls share.
+    /// Converts a failure that no retry can fix. Returns nil for the failures that all of Strata's calls share.
     init?(etcd error: RPCError, from address: String) {
         let hasCode = error.metadata[stringValues: StrataClient.errorKey].contains { _ in true }
         if error.code == .unimplemented {

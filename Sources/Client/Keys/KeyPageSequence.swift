@@ -4,7 +4,8 @@ internal import StrataProtocol
 
 /// The pages of a range. Each iterator starts its own read, and asks for a page only when it is needed.
 ///
-/// With history, all pages show the revision of the first. Without it, each page shows its own moment.
+/// With history, all pages show the revision of the first. Without it, each page shows the store at the time of its own
+/// read.
 public struct KeyPageSequence: AsyncSequence, Sendable {
     /// A page. The first one may be empty.
     public typealias Element = KeyPage

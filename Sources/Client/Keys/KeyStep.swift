@@ -65,7 +65,7 @@ public struct KeyStep: Hashable, Sendable {
         return message
     }
 
-    /// Nil if the response is not one to this step.
+    /// Converts the response to this step's result. Returns nil if the response does not match the step.
     fileprivate func result(_ response: Etcdserverpb_ResponseOp, revision: UInt64) -> KeyStepResult? {
         switch (kind, response.response) {
         case (.get(let keys, let options), .responseRange(let range)?):

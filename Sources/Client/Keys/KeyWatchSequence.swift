@@ -26,7 +26,8 @@ public struct KeyChanges: Hashable, Sendable {
     public var revision: UInt64
 }
 
-/// What a watch reports. Each iterator starts its own watch, which ends when the iterator is released.
+/// The sequence of elements that a watch reports. Each iterator starts its own watch, which ends when the iterator is
+/// released.
 ///
 /// The sequence ends only with an error, or when its task is cancelled.
 public struct KeyWatchSequence<Element: Sendable>: AsyncSequence, Sendable {

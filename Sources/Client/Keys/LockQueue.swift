@@ -27,7 +27,7 @@ struct LockQueue: Sendable {
             try Task.checkCancellation()
             let isLate = deadline.map { client.clock.now >= $0 } ?? false
             do {
-                // One read shows that no older key is left, and that the own key did not go with them.
+                // One read shows that no older key is left, and that this contender's key still exists.
                 let (queue, revision) = try await contenders(keysOnly: true)
                 guard let place = queue.firstIndex(where: { $0.key == key }) else { throw keyLoss }
                 if place == 0 { return queue[0] }
@@ -71,7 +71,7 @@ struct LockQueue: Sendable {
             let revision = try await check()
             do {
                 try await ResumingWatch(client, .prefix(prefix), from: revision + 1).run { batch in
-                    // A look that fails ends the watch, and is repeated above.
+                    // A check that fails ends the watch, and is repeated above.
                     batch.changes.isEmpty ? true : (try? await check()) != nil
                 }
             } catch let error as ClientError where error.reason == .compacted {
@@ -112,6 +112,6 @@ extension StoredKey {
 }
 
 extension ClientError {
-    /// Whether another look at the queue may succeed.
+    /// Whether the error is transient, so that another check of the queue may succeed.
     fileprivate var isPassing: Bool { code == .unavailable || reason == .compacted }
 }

@@ -7,8 +7,8 @@ final class ResumingWatch: Sendable {
     /// Takes changes or progress, and returns whether the watch goes on.
     typealias Receiver = @Sendable (KeyChanges) async -> Bool
 
-    /// How often the client asks for its progress. Progress keeps the position of a quiet watch among the revisions
-    /// that another member still has.
+    /// How often the client requests a progress report. The reports advance a quiet watch's position, so that it can
+    /// resume on another member that has compacted older revisions.
     static let progressPeriod: Duration = .seconds(5)
 
     private let client: StrataClient
@@ -56,7 +56,7 @@ final class ResumingWatch: Sendable {
         }
     }
 
-    /// Runs one stream. Returns nil if `receive` ended it, and `unavailable` if another stream may do better.
+    /// Runs one stream. Returns nil if `receive` ended it, and `unavailable` if another stream may succeed.
     private func attempt(
         at address: String, until deadline: ClientClock.Instant, _ receive: @escaping Receiver
     ) async -> ClientError? {

@@ -1,4 +1,4 @@
-// What a read of keys asks for, and what it returns.
+// The options and the results of a read of keys.
 internal import Foundation
 internal import StrataProtocol
 

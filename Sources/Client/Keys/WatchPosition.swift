@@ -1,4 +1,5 @@
-// Where a watch stands. It turns the responses of one stream after another into changes without a gap or a repeat.
+// Tracks the position of a watch. It turns the responses of one stream after another into changes without a gap or a
+// repeat.
 internal import StrataProtocol
 
 struct WatchPosition: Sendable {
@@ -18,7 +19,7 @@ struct WatchPosition: Sendable {
         fragments = []
     }
 
-    /// Returns what the response adds; nil if it adds nothing yet.
+    /// Returns the new changes or progress in a response; nil if there are none yet.
     mutating func receive(_ response: Etcdserverpb_WatchResponse) throws(ClientError) -> KeyChanges? {
         if response.compactRevision > 0 { throw .compacted(oldestRevision: UInt64(response.compactRevision)) }
         if response.canceled {

@@ -49,7 +49,7 @@ public final class PartitionProducer: Sendable {
         /// Other producers may use the current stream.
         var isStreamShared: Bool = false
         var senders: [CheckedContinuation<Void, Never>] = []
-        /// The number of senders that were given room and have not submitted their batch yet.
+        /// The number of senders that have reserved capacity and have not submitted their batch yet.
         var reserved = 0
         /// The address of the latest stream, until a server answers on it.
         var silentAddress: String?
@@ -59,7 +59,7 @@ public final class PartitionProducer: Sendable {
         var isDoneWithStream: Bool { isDone || isStreamEnding && underWay.isEmpty }
         var isNextLarge: Bool { queue.first?.batch.count ?? 0 > PartitionProducer.writeBytesMax }
 
-        /// The seat at which the queued batches must be announced now, if any.
+        /// Returns the seat if the stream must now be told that batches are queued; otherwise nil.
         mutating func takeAnnouncement() -> ProduceStream.Seat? {
             guard !isAnnounced, !isStreamEnding, !queue.isEmpty else { return nil }
             isAnnounced = true
@@ -86,7 +86,7 @@ public final class PartitionProducer: Sendable {
             return items
         }
 
-        /// Reserves the free room for the senders that have waited longest. The caller must resume them.
+        /// Reserves the free capacity for the senders that have waited longest. The caller must resume them.
         mutating func admitSenders(batchesMax: Int) -> [CheckedContinuation<Void, Never>] {
             let admitted = Array(senders.prefix(max(batchesMax - count - reserved, 0)))
             senders.removeFirst(admitted.count)
@@ -168,12 +168,12 @@ public final class PartitionProducer: Sendable {
     }
 
     private var clock: ClientClock { client.clock }
-    /// When an attempt that begins now is given up, if its batch can be sent again.
+    /// The deadline of an attempt that begins now. It applies only to a batch that can be sent again.
     private var attemptEnd: ClientClock.Instant { clock.now + client.options.attemptTimeout }
 
     private static let finished = ClientError(.closed, "the producer is finished; make another one")
 
-    /// - Parameter isReserved: the batch uses the room that `waitForOnePlace()` reserved.
+    /// - Parameter isReserved: the batch uses the capacity that `waitForOnePlace()` reserved.
     /// - Returns: false when the producer takes no more.
     private func submit(_ item: Item, isReserved: Bool) -> Bool {
         let (isTaken, seat) = state.withLock { state -> (Bool, ProduceStream.Seat?) in
@@ -202,7 +202,7 @@ public final class PartitionProducer: Sendable {
         for sender in senders { sender.resume() }
     }
 
-    /// Waits until room for one batch is reserved, or the producer is finished.
+    /// Waits until capacity for one batch is reserved, or the producer is finished.
     private func waitForOnePlace() async {
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             let hasCapacity = state.withLock { state in
@@ -350,7 +350,8 @@ extension PartitionProducer {
         for number in state.withLock({ Array($0.underWay.keys) }) { retryOrFail(number, error) }
     }
 
-    /// Puts the batches for one write under way. The stream calls it after an announcement at `seat`.
+    /// Returns the requests for one write, and marks their batches as in flight. The stream calls it after an
+    /// announcement at `seat`.
     func beginMessages(at seat: ProduceStream.Seat) -> [Strata_V1_ProduceRequest] {
         var (hasMore, mustLeave) = (false, false)
         let items: [Item] = state.withLock { state in

@@ -1,5 +1,5 @@
 // A future for a record's outcome. All records of a batch share one object, to avoid an allocation per record. It
-// always completes, at the latest when its partition has stored nothing for the time of a request.
+// always completes, at the latest when its partition has stored nothing for one request timeout.
 internal import Synchronization
 
 /// Where a record landed.

@@ -5,14 +5,14 @@ internal import StrataProtocol
 internal import Synchronization
 
 final class ProduceStream: Sendable {
-    /// The server's window for one stream. The producers of a stream keep to it together, so that a partition that gets
-    /// no answers holds up no other. A producer that does not fit uses another stream.
+    /// The server's window for one stream. All producers of a stream share it, each with a fixed part. So a partition
+    /// that gets no answers blocks no other. A producer that does not fit uses another stream.
     static let batchesMax: Int = 1024
 
-    /// What a producer learns at its seat.
+    /// An event that the stream sends to a producer.
     enum Event: Sendable {
         case answer(Strata_V1_ProduceResponse)
-        /// The stream may be stuck. The producer should wait for its answers, and take another.
+        /// The stream may be stuck. The producer should wait for its answers, and then use another stream.
         case retired
         /// The producer's own state has changed, so that it may be done with the stream.
         case changed
@@ -29,7 +29,7 @@ final class ProduceStream: Sendable {
 
     /// A producer's use of a stream, until ``leave()``.
     final class Seat: Sendable {
-        /// At most an answer for each batch under way, and a few others.
+        /// The producer's events. It buffers at most one answer for each batch in flight, and a few other events.
         let events: AsyncStream<Event>
         fileprivate let signal: AsyncStream<Event>.Continuation
         fileprivate let producer: PartitionProducer
@@ -51,7 +51,7 @@ final class ProduceStream: Sendable {
 
     private struct State {
         var seats: [ObjectIdentifier: Seat] = [:]
-        /// How many batches all producers may have under way.
+        /// The sum of the producers' limits on batches in flight.
         var batches: Int = 0
         /// The seats that have announced batches.
         var ready: [Seat] = []
@@ -197,7 +197,8 @@ extension ProduceStream {
     }
 }
 
-/// The streams that a client's producers share. Only those of one topic do, because a refused permission ends a stream.
+/// The streams that a client's producers share. Only producers of the same topic share a stream, because a refused
+/// permission ends a stream.
 final class ProduceStreams: Sendable {
     private struct Destination: Hashable {
         let address: String

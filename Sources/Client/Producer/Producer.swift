@@ -17,7 +17,7 @@ internal import Synchronization
 /// Send from many tasks at a time, or use ``Producer/enqueue(_:to:partition:)``. A single task that awaits each record
 /// sends only one record per round trip.
 public final class Producer: Sendable {
-    /// What a lookup tells of a topic.
+    /// The result of a topic lookup.
     private struct Layout {
         /// 0 if there is no such topic.
         var partitionCount: UInt32
@@ -62,7 +62,7 @@ public final class Producer: Sendable {
     private let buffer: ProducerBuffer
     private let identities: ProducerIdentities
     private let state = Mutex(State())
-    /// Lanes that are to run.
+    /// New lanes, which `run()` must run.
     private let lanes: AsyncStream<ProducerLane>
     private let newLane: AsyncStream<ProducerLane>.Continuation
 

@@ -1,4 +1,4 @@
-// Limits the bytes that a producer holds in memory. Senders wait for room in order of arrival.
+// Limits the bytes that a producer holds in memory. Senders wait for capacity in order of arrival.
 internal import Synchronization
 
 final class ProducerBuffer: Sendable {
@@ -27,7 +27,7 @@ final class ProducerBuffer: Sendable {
         self.clock = clock
     }
 
-    /// Acquires room, waiting at most for `timeout`.
+    /// Acquires capacity, waiting at most for `timeout`.
     /// - Returns: false when there was none in time or the task is cancelled.
     func enter(bytes: Int, waitingAtMost timeout: Duration) async -> Bool {
         if enterAtOnce(bytes: bytes) { return true }
@@ -61,7 +61,7 @@ final class ProducerBuffer: Sendable {
         }
     }
 
-    /// Takes room if there is some and nobody waits for it.
+    /// Acquires capacity if there is some and nobody waits for it.
     func enterAtOnce(bytes: Int) -> Bool {
         state.withLock { state in
             guard state.waiters.isEmpty, state.hasCapacity(bytes, limit) else { return false }
@@ -70,7 +70,7 @@ final class ProducerBuffer: Sendable {
         }
     }
 
-    /// Gives room back.
+    /// Releases capacity.
     func leave(bytes: Int) {
         let woken = state.withLock { state in
             state.used -= bytes

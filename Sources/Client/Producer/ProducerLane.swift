@@ -25,10 +25,10 @@ final class ProducerLane: Sendable {
         var batchBytes: Int
     }
 
-    /// What the sending task carries from one batch to the next.
+    /// The state that the sending task carries from one batch to the next.
     private struct Progress {
         var numbers = BatchNumbers()
-        /// A request's time after the last stored batch. No batch times out in a queue that moves.
+        /// One request timeout after the last stored batch. So no batch times out while the queue makes progress.
         var deadline: ClientClock.Instant?
     }
 
@@ -75,7 +75,7 @@ final class ProducerLane: Sendable {
         state.withLock { $0.batchBytes = min(batchBytes, batchBytesMax) }
     }
 
-    /// Takes a record for which the buffer has room.
+    /// Takes a record for which the buffer has capacity.
     /// - Throws: when the lane is finished, or the transaction takes no more.
     func append(
         _ record: OutgoingRecord, timestamp: Int64, bytes: Int, in transaction: OpenTransaction?
@@ -107,7 +107,7 @@ final class ProducerLane: Sendable {
         return receipt
     }
 
-    /// Looks again whether a batch is ready.
+    /// Makes `run()` check again whether a batch is ready.
     func wake() { signal.yield() }
 
     /// No more records will come.
@@ -174,7 +174,7 @@ final class ProducerLane: Sendable {
     private func deliver(_ batch: OpenBatch, _ progress: inout Progress) async {
         var parts: BatchFate.Outcome = []
         var firstIndex: UInt64 = 0
-        // In reverse order.
+        // A stack of the parts that are not sent yet. The next part is the last.
         var unsent = [batch.records]
         while let records = unsent.popLast() {
             let limit = state.withLock { $0.batchBytes }
@@ -239,7 +239,7 @@ final class ProducerLane: Sendable {
 extension RecordBatch {
     /// An upper bound for the encoded bytes of a record's seven numeric fields.
     static let recordOverheadBytes = 40
-    /// The same for the two of a header.
+    /// An upper bound for the encoded bytes of a header's two length fields.
     static let headerOverheadBytes = 10
 
     /// Divides the records among batches of at most `bytesMax`, in order. A larger record gets its own batch.

@@ -5,7 +5,7 @@ internal import Synchronization
 
 /// How a topic is read.
 public struct ReadOptions: Hashable, Sendable {
-    /// Whether the read waits for new records at the end. A read of all partitions then looks for new ones every 5 s.
+    /// Whether the read waits for new records at the end. A read of all partitions then checks for new ones every 5 s.
     public var follows = true
     /// Whether followers may serve committed records. This takes load off the leaders, but adds a little latency.
     public var allowsFollowers = false
@@ -145,7 +145,8 @@ struct ReadPlan: Sendable {
     /// With this many partitions that start at their end, one description of the topic finds all those ends.
     private static let sharedEndsMin: Int = 8
 
-    /// Each partition would otherwise fetch that description. One that has no leader now still does.
+    /// Resolves the `latest` starts with one description of the topic. Each partition would otherwise fetch that
+    /// description itself, and a partition without a leader still does.
     private func resolvingEnds(of starts: [UInt32: ConsumeStart]) async -> [UInt32: ConsumeStart] {
         guard starts.values.count(where: { $0 == .latest }) >= Self.sharedEndsMin,
             let described = try? await client.describeTopics(
@@ -163,7 +164,7 @@ struct ReadPlan: Sendable {
     func run(into feed: RecordFeed) async {
         await withDiscardingTaskGroup { group in
             do throws(ClientError) {
-                // A read that follows finds missing partitions later. One that ends must know them all.
+                // A read with `follows` finds missing partitions later. A read that ends must know them all.
                 let mayLag = options.follows || options.allowsFollowers
                 var count = try await partitionCount(from: mayLag ? .anyNode : .controllerIfPossible)
                 let wanted = starts ?? Dictionary(uniqueKeysWithValues: (0..<count).map { ($0, start) })

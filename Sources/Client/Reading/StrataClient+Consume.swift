@@ -75,7 +75,7 @@ extension StrataClient {
         try await consumeBatches(topic: topic, partition: partition, at: ConsumePosition(start), options: options, body)
     }
 
-    /// The same for a position that the caller keeps.
+    /// Reads the raw batches of one partition from a position that the caller keeps.
     func consumeBatches(
         topic: String, partition: UInt32, at position: ConsumePosition, options: ReadOptions,
         _ body: @escaping @Sendable (IncomingBatches) async throws -> UInt64?
@@ -179,7 +179,8 @@ extension StrataClient {
             }
             if position.hasDelivered || failure.code != .offsetOutOfRange { hasDoubtedEnd = false }
             if failure.code == .offsetOutOfRange {
-                // A deposed leader takes its own end for the partition's. So read again, where the controller says.
+                // A deposed leader reports its own stale end offset. So read again from the leader that the controller
+                // names.
                 guard !hasDoubtedEnd, failure.nextOffset ?? .max < position.offset else { throw failure }
                 hasDoubtedEnd = true
                 isNearby = false

@@ -42,7 +42,7 @@ extension ClientError {
 
 extension RPCError {
     /// Whether a node refused the call for now, because of a limit. gRPC has the same code for a message that is too
-    /// long, which no retry mends.
+    /// long, which no retry can fix.
     var isRateLimit: Bool {
         let notStored = "\(Strata_V1_ErrorCode.errorNotEnoughReplicas.rawValue)"
         return code == .resourceExhausted && metadata[stringValues: StrataClient.errorKey].contains(notStored)

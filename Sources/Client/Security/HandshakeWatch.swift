@@ -1,5 +1,5 @@
 // Remembers why the last TLS connection to a server was refused, because gRPC tells a call only that there is no
-// connection. The next accepted connection clears the reason, so a mended server is used again.
+// connection. The next accepted connection clears the reason, so a repaired server is used again.
 internal import NIOCore
 internal import NIOSSL
 internal import Synchronization
@@ -14,7 +14,7 @@ final class HandshakeWatch: Sendable {
         self.address = address
     }
 
-    /// Nil unless the last handshake that came to a verdict was refused.
+    /// The refusal of the last completed handshake; nil if it was accepted, or if none has completed.
     var refusal: ClientError? { last.withLock { $0 } }
 
     /// Adds TLS to a channel that is about to connect. Call it on the channel's event loop.

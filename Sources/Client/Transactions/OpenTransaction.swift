@@ -12,18 +12,18 @@ final class OpenTransaction: Sendable {
     }
 
     private struct State {
-        /// Given by the coordinator with the first participant.
+        /// The transaction's number, which the coordinator assigns with the first participant.
         var number: UInt64?
         var added: Set<Participant> = []
         /// The participants for the next request.
         var wanted: Set<Participant> = []
-        /// The request in flight. Those who want to be added meanwhile share the next one.
+        /// The request in flight. Participants that arrive meanwhile share the next request.
         var adding: Task<Void, Never>?
         var batchCount: Int = 0
         /// No further batch begins.
         var isClosed: Bool = false
         var isAborted: Bool = false
-        /// The first one of each code and reason, in their order.
+        /// The first failure of each code and reason, in the order in which they occurred.
         var failures: [ClientError] = []
         var waiter: CheckedContinuation<Void, Never>?
         var offsets: [[UInt8]: [AssignedPartition: UInt64]] = [:]
@@ -101,7 +101,7 @@ final class OpenTransaction: Sendable {
 
     var firstFailure: ClientError? { state.withLock { $0.failures.first } }
 
-    /// Rules a commit out.
+    /// Records a failure. The transaction can't commit afterwards.
     func noteFailure(_ error: ClientError) {
         state.withLock { state -> CheckedContinuation<Void, Never>? in
             if !state.failures.contains(where: { $0.isLike(error) }) { state.failures.append(error) }
@@ -112,7 +112,7 @@ final class OpenTransaction: Sendable {
     /// Whether an error is like one that this transaction has given to a sender.
     func hasFailed(with error: ClientError) -> Bool { state.withLock { $0.failures.contains { $0.isLike(error) } } }
 
-    /// Nothing more is sent.
+    /// Marks the transaction as aborted, so that nothing more is sent.
     func giveUp() { state.withLock { ($0.isClosed, $0.isAborted) = (true, true) } }
 
     // MARK: the coordinator

@@ -112,7 +112,7 @@ public final class TransactionalProducer: Sendable {
         return OpenTransaction(client, as: state.withLock { $0.identity })
     }
 
-    /// Also aborts what is open.
+    /// Gets a new epoch from the coordinator, which also aborts an open transaction.
     private func raiseEpoch() async throws(ClientError) {
         let former = state.withLock { $0.identity }
         do throws(ClientError) {
@@ -165,7 +165,7 @@ public final class TransactionalProducer: Sendable {
         }
     }
 
-    /// If the coordinator can't be reached, the next transaction or the timeout aborts.
+    /// Aborts a transaction. If the coordinator can't be reached, the next transaction or the timeout aborts it.
     private func abort(_ transaction: OpenTransaction) async {
         if transaction.isSettled, (try? await transaction.end(commits: false, until: client.newDeadline)) != nil {
             if transaction.isInDoubt { state.withLock { $0.needsNewEpoch = true } }

@@ -6,7 +6,7 @@ internal import Synchronization
 public typealias MemoryPiece = MemoryAllocation
 
 extension Arena {
-    /// Allocates while other threads do the same, but not beside ``allocate(bytes:)``. Returns 0 if there is no room.
+    /// Allocates while other threads do the same, but not beside ``allocate(bytes:)``. Returns 0 if the arena is full.
     @available(*, deprecated, message: "an arena has one writer at a time; call allocate(bytes:)")
     public func allocateConcurrently(bytes: Int) -> UInt32 {
         while true {

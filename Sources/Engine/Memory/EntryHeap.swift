@@ -33,7 +33,7 @@ package struct EntryHeap {
         let capacity: Int
         let heldBytes: Atomic<Int> = Atomic(0)
         var requestedBytes: Int = 0
-        /// What ``MemoryStatistics`` has been told.
+        /// The totals that were last reported to ``MemoryStatistics``.
         var reported: (requested: Int, held: Int) = (0, 0)
     }
 

@@ -22,7 +22,7 @@ public struct RecordHeader: Hashable, Sendable {
 ///     batch.append(key: nil, value: Array("Hello".utf8), timestamp: 1_700_000_000_000)
 ///     let bytes = batch.encoded()
 public struct RecordBatch: Sendable {
-    /// The header's room, then the encoded records.
+    /// Space for the header, then the encoded records.
     private var bytes: [UInt8]
     private var baseTimestamp: Int64 = 0
     private var maxTimestamp: Int64 = .min
@@ -111,7 +111,7 @@ public struct RecordBatch: Sendable {
         encoded(producer: producer, codec: codec, isTransactional: false)
     }
 
-    /// The same, for a batch that may belong to its producer's transaction.
+    /// Like `encoded(producer:codec:)`, for a batch that may belong to its producer's transaction.
     package func encoded(producer: Producer, codec: RecordCodec, isTransactional: Bool) -> [UInt8] {
         precondition(count > 0, "a record batch needs at least one record")
         let compressed = bytes.withUnsafeBytes { raw in

@@ -1,5 +1,5 @@
 // A finished record batch: its framing, its header, and stamping by the leader. Checking its records is in
-// RecordCheck.swift, reading them in RecordReader.swift. It must never look beyond the bytes that the batch has.
+// RecordCheck.swift, reading them in RecordReader.swift. It must never read beyond the bytes that the batch has.
 import CEngine
 
 /// One record. Its key and value share the memory of the batch, or of its decompressed records.
@@ -58,7 +58,7 @@ public struct RecordBatchView: Sendable {
     public var endOffset: UInt64 { UInt64(bitPattern: baseOffset) &+ UInt64(count) }
 
     /// Checks exactly one batch: version 2, length, CRC-32C, count = last offset delta + 1.
-    /// - Complexity: O(bytes), one pass of CRC-32C; records are not looked at.
+    /// - Complexity: O(bytes), one pass of CRC-32C; records are not checked.
     public init(validating bytes: [UInt8]) throws(RecordsError) {
         try self.init(validating: bytes[...])
     }
@@ -98,7 +98,7 @@ public struct RecordBatchView: Sendable {
         return (result, nil)
     }
 
-    /// What the fixed header says, after it was checked.
+    /// The checked fields of the fixed header.
     private struct Header {
         var byteCount: Int
         var baseOffset: Int64
@@ -171,7 +171,7 @@ public struct RecordBatchView: Sendable {
         bytes.withUnsafeMutableBytes { stamp($0, baseOffset: baseOffset, leaderEpoch: leaderEpoch) }
     }
 
-    /// The same for a batch that lies in a larger buffer.
+    /// Writes the base offset and the leader epoch into a checked batch that lies in a larger buffer.
     package static func stamp(_ raw: UnsafeMutableRawBufferPointer, baseOffset: Int64, leaderEpoch: Int32) {
         precondition(raw.count >= BatchField.headerBytes, "only a checked batch may be stamped")
         raw.putBigEndian(baseOffset, at: BatchField.baseOffset)

@@ -2,19 +2,20 @@
 // Decompressed bytes arrive in chunks. It must never accept records that `RecordReader` can't read. Every produced
 // batch passes through it, so it may cost only a few nanoseconds per record.
 
-/// How many records and headers a batch may have. A header of two bytes takes dozens in memory.
+/// How many records and headers a batch may have. A header that is encoded in two bytes takes dozens of bytes in
+/// memory.
 struct ElementLimits {
     var records: Int = .max
     var headers: Int = .max
     var headersPerRecord: Int = .max
-    /// 0 if every record needs a key; -1 is the length of none.
+    /// 0 if every record needs a key. Otherwise -1, which is the encoded length of a missing key.
     var keyLengthMin: Int = -1
 
-    /// For a walk that builds nothing.
+    /// No limits, for a check that keeps no records in memory.
     static var unlimited: ElementLimits { ElementLimits() }
-    /// For a reader, which holds the headers of one record at a time.
+    /// The limits for a reader, which holds the headers of one record at a time.
     static var reading: ElementLimits { ElementLimits(headersPerRecord: RecordLimits.readableHeadersMax) }
-    /// For a new batch.
+    /// The limits for a newly produced batch.
     static var admission: ElementLimits {
         ElementLimits(
             records: RecordLimits.recordsPerBatchMax, headers: RecordLimits.headersPerBatchMax,
@@ -256,7 +257,7 @@ extension RecordBatchView {
         try admitting(bytes, needsKeys: false)
     }
 
-    /// The same for a topic that may take only records with keys.
+    /// Like `admitting(_:)`. With `needsKeys`, it also rejects a record without a key.
     package static func admitting(_ bytes: [UInt8], needsKeys: Bool) throws(RecordsError) -> RecordBatchView {
         let view = try RecordBatchView(validating: bytes)
         try view.checkAttributes()

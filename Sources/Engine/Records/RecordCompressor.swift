@@ -59,7 +59,7 @@ extension RecordCodec {
         // Kafka's Java client reads only independent blocks.
         preferences.frameInfo.blockMode = LZ4F_blockIndependent
         preferences.frameInfo.blockSizeID = LZ4F_max64KB
-        // The call wants room for the worst case.
+        // LZ4 needs an output buffer that is large enough for the worst case.
         let scratch = UnsafeMutableRawBufferPointer.allocate(
             byteCount: LZ4F_compressFrameBound(input.count, &preferences), alignment: 16)
         defer { scratch.deallocate() }
@@ -112,7 +112,7 @@ private enum SnappyWriter {
         return writer.isFull ? 0 : writer.count
     }
 
-    /// Bytes that are written as long as there is room.
+    /// An output buffer that takes bytes until it is full.
     private struct Output {
         let bytes: UnsafeMutableRawBufferPointer
         private(set) var count = 0

@@ -1,5 +1,5 @@
-// Kafka's control batch that ends a transaction in one partition. Its value goes on behind Kafka's fields, which is
-// all that clients read; see Docs/Formats/record-batch.md.
+// Kafka's control batch that ends a transaction in one partition. Its value has Strata's own fields after Kafka's, and
+// clients read only Kafka's; see Docs/Formats/record-batch.md.
 
 /// The end of a transaction.
 package struct TransactionMarker: Hashable, Sendable {
@@ -7,7 +7,7 @@ package struct TransactionMarker: Hashable, Sendable {
     package enum Scope: Hashable, Sendable {
         /// The producer's transaction with this number.
         case number(UInt64)
-        /// The one that begins at this offset, and that its coordinator does not know.
+        /// The transaction that begins at this offset, and that its coordinator does not know.
         case orphan(firstOffset: UInt64)
     }
 
@@ -82,7 +82,7 @@ package struct TransactionMarker: Hashable, Sendable {
     }
 }
 
-/// What a batch has to do with transactions.
+/// The role of a batch in transactions.
 package enum BatchRole: Hashable, Sendable {
     case plain
     case transactional

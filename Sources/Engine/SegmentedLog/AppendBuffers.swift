@@ -40,7 +40,7 @@ struct SyncMarkers: Sendable {
 struct WriteBuffers: @unchecked Sendable {
     private(set) var buffers: [UnsafeRawBufferPointer] = []
 
-    /// Puts the buffers that are not empty in place of the last ones.
+    /// Replaces the listed buffers with the given ones, and leaves out those that are empty.
     mutating func list(
         _ first: UnsafeRawBufferPointer, _ second: UnsafeRawBufferPointer = .init(start: nil, count: 0),
         _ third: UnsafeRawBufferPointer = .init(start: nil, count: 0)

@@ -58,7 +58,7 @@ public struct FrameBatch: Sendable {
 
     /// The size of the encoded frames, headers included.
     @inlinable public var byteCount: Int { bytes.count }
-    /// About the memory that it takes. It is computed from counts, so that it is the same with every allocator.
+    /// An estimate of the batch's memory. It is computed from counts, so that it is the same with every allocator.
     package var memoryBytes: Int { isEmpty ? 0 : bytes.count + count * (MemoryLayout<FrameHeader>.stride + 8) + 3 * 48 }
     /// Whether the batch has no frames.
     @inlinable public var isEmpty: Bool { bytes.isEmpty }

@@ -5,7 +5,7 @@ import CEngine
 public import FileIO
 import Synchronization
 
-/// A lower bound for the durable part of a log, stored outside the log.
+/// A log's durable end: the last entry that is known to be on disk. It is stored outside the log.
 public struct LogFloor: Sendable, Hashable {
     /// The index of a durable entry; 0 if none is known.
     public var index: UInt64
@@ -14,14 +14,14 @@ public struct LogFloor: Sendable, Hashable {
     /// The index of an entry after which a segment begins.
     public var head: UInt64
 
-    /// Creates a floor. The defaults say nothing about the log.
+    /// Creates a durable end. The defaults say nothing about the log.
     public init(index: UInt64 = 0, term: UInt64 = 0, head: UInt64 = 0) {
         self.index = index
         self.term = term
         self.head = head
     }
 
-    /// A floor that says nothing about the log.
+    /// A durable end that says nothing about the log.
     public static let none = LogFloor()
 }
 
@@ -35,7 +35,7 @@ public struct HardStateRecord: Sendable, Hashable {
     public var commit: UInt64
     /// Whether the replica lost part of its log. Such a replica does not vote until it has caught up.
     public var isRecovering: Bool
-    /// The lower bound for the durable part of the log.
+    /// The log's durable end when this record was written. The log is durable at least up to that entry.
     public var floor: LogFloor
     /// The `FileSystem.powerCycle` of the log's last unsynced write; 0 if everything is synced.
     public var unsyncedIn: UInt64 = 0
@@ -141,7 +141,8 @@ public final class HardStateFile: Sendable {
         return try newest(of: bytes, path).slot.record
     }
 
-    /// Whether the file was written by a version that keeps commit index and floor; false when it can't be read.
+    /// Whether the file was written by a version that stores the commit index and the log's durable end; false when
+    /// it can't be read.
     public static func keepsFloor(path: String, fileSystem: any FileSystem) -> Bool {
         guard let bytes = try? readSlots(path, fileSystem) else { return false }
         for start in [0, slotBytes] where start + slotBytes <= bytes.count {
@@ -355,7 +356,7 @@ public final class HardStateFile: Sendable {
             var record = HardStateRecord(term: word(16), vote: word(24))
             switch half(4) {
             case 1:
-                // Written before the commit index and the floor were kept.
+                // Written before the commit index and the durable end were stored.
                 guard half(32) == strata_crc32c(0, raw.baseAddress, 32), raw[36...].allSatisfy({ $0 == 0 }) else {
                     return nil
                 }

@@ -1,6 +1,6 @@
-// Where a damaged log ended. A replica that is rebuilt keeps this in the file `lost` of its new log's folder, so that
-// it can still vote safely. The end must never be lower than an entry that the old log had: if in doubt, it is unknown.
-// Blocks.
+// Records where a damaged log ended. A replica that is rebuilt keeps this in the file `lost` of its new log's folder,
+// so that it can still vote safely. The end must never be lower than an entry that the old log had: if in doubt, it is
+// unknown. All calls block on the disk.
 import Base
 package import FileIO
 
@@ -11,7 +11,7 @@ package enum LostLog {
     private static let chunkBytes: Int = 1 << 20
 
     /// Finds the last entry of a log that is damaged before its end. Returns nil if the end itself may be gone.
-    /// - Parameter floor: what the log was known to hold.
+    /// - Parameter floor: the log's durable end, as it was recorded.
     package static func findEnd(in directory: String, floor: LogFloor, fileSystem: any FileSystem) -> LogFloor? {
         // A file that can't be read leaves the end unknown.
         guard let stem = LogOpening.stems((try? fileSystem.list(directory)) ?? [], suffix: ".log").last,

@@ -45,7 +45,7 @@ final class SegmentFile: File {
         }
     }
 
-    /// Writes what waits, and returns the backend's own file, which an I/O batch needs.
+    /// Writes the waiting bytes, and returns the backend's own file, which an I/O batch needs.
     func flushed() throws(FileIOError) -> any File {
         try flush()
         return file

@@ -1,5 +1,5 @@
-// What a log holds: its segments, the first entry of each term, and how far it is durable. Readers and the writer share
-// this value under one lock. It does no I/O, so nobody waits for the disk while holding that lock.
+// Describes a log's content: its segments, the first entry of each term, and how far it is durable. Readers and the
+// writer share this value under one lock. It does no I/O, so nobody waits for the disk while holding that lock.
 import Base
 
 /// The segments of one log. There is always at least one, each begins where the one before it ends, and only the last

@@ -8,7 +8,7 @@ struct SegmentScanner {
         case frame(FrameHeader)
         /// The previous frame ended exactly at `end`.
         case end
-        /// The frame at `position` has more bytes than asked for; its payload was not looked at.
+        /// The frame at `position` has more bytes than asked for; its payload was not checked.
         case tooLarge
         /// No valid frame begins at `position`. `isUnknown`: the checksum matches, but a newer version wrote the frame.
         case bad(String, isUnknown: Bool)

@@ -1,4 +1,4 @@
-// What the writer knows about the end of the active segment's file, beyond the frames that readers see:
+// The writer's view of the end of the active segment's file, beyond the frames that readers see:
 //
 //     | frames and sync markers | zeros written ahead | reserved space |
 //                                                     filledEnd        fileEnd

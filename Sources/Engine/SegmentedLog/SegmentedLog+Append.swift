@@ -64,7 +64,7 @@ extension SegmentedLog {
         let start = state.withLock { Start($0) }
         assert(writer.markedIndex <= start.durableIndex, "a sync marker covers entries that are not durable")
         assert(start.position <= writer.filledEnd, "readers see bytes that were not written")
-        // Leave room for a sync marker before the batch and one after it.
+        // Leave space for a sync marker before the batch and one after it.
         try reserve(&writer, start, adding: UInt64(batch.byteCount + 2 * FrameHeader.byteCount))
         var append = BegunAppend(start: start, completion: .cachedWrite)
         if durability == .power {
@@ -126,7 +126,7 @@ extension SegmentedLog {
     ///
     /// With `.power` it costs a durable write, so call it when the log is idle and before the process ends.
     /// - Parameter durability: applies to the marker. With `.process`, damage may go unnoticed after a power cut.
-    /// - Returns: false if no marker was written: one covers the end already, or the segment has no room.
+    /// - Returns: false if no marker was written: one covers the end already, or the segment is full.
     /// - Complexity: one write of 48 bytes, a sync before it when entries are not durable yet.
     @discardableResult
     public func markEnd(durability: WriteDurability = .power) throws(SegmentedLogError) -> Bool {
@@ -135,7 +135,7 @@ extension SegmentedLog {
                 try state.checkHealth()
                 return (state.end.lastIndex, state.activeFile)
             }
-            // An idle log is whole in its own file.
+            // An idle log must not depend on the journal, so sync its own file.
             try onDisk { () throws(FileIOError) in try writer.leaveJournal(file) }
             journal?.noteSynced(directory)
             guard writer.markedIndex < end else { return false }

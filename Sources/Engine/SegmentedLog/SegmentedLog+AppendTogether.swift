@@ -29,7 +29,8 @@ public struct LogAppend: Sendable {
         log.journal === journal && durability == .power && isPending && batch.byteCount <= bytesMax
     }
 
-    // The steps of an append are calls on its place in the array, which lend its log and its batch.
+    // The steps of an append are methods that run in place in the array, so that they borrow its log and its batch
+    // without a copy.
 
     @inline(never) fileprivate mutating func performAlone() {
         do throws(SegmentedLogError) { try log.append(batch, durability: durability) } catch { failure = error }
@@ -39,7 +40,7 @@ public struct LogAppend: Sendable {
         do throws(SegmentedLogError) { record = try log.appendBehind(batch) } catch { failure = error }
     }
 
-    /// Ends an append that has a record. The log syncs its own file if the journal had no room.
+    /// Ends an append that has a record. The log syncs its own file if the journal was full.
     @inline(never) fileprivate mutating func finish(isJournaled: Bool) {
         self.isJournaled = isJournaled
         guard !isJournaled else { return log.noteDurable(through: batch.lastIndex) }

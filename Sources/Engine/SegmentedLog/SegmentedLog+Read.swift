@@ -46,7 +46,7 @@ extension SegmentedLog {
         try readOffsets(from: offset, belowOffset: belowOffset, maxBytes: maxBytes, window: nil)
     }
 
-    /// The same, beginning with bytes from ``windows(for:bytesMax:)``.
+    /// Like `readOffsets(from:belowOffset:maxBytes:)`, but begins with bytes that ``windows(for:bytesMax:)`` has read.
     package func readOffsets(
         from offset: UInt64, belowOffset: UInt64, maxBytes: Int, window: ReadWindow?
     ) throws(SegmentedLogError) -> FrameBatch {
@@ -108,7 +108,7 @@ extension SegmentedLog {
                 return ReadPlan(
                     state, position, isFirst ? nil : state.segments[position].index.lastEntry(upToIndex: index))
             }
-            // With nothing collected, any damage is thrown.
+            // `collect` throws for any damage as long as its batch is empty, so keep the batch empty.
             var nothing = FrameBatch()
             (next, byteCount) = (index, 0)
             _ = try collect(plan, into: &nothing, maxBytes: bytesMax) { header in

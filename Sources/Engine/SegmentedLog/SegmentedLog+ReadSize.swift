@@ -2,7 +2,8 @@
 import Base
 import Synchronization
 
-/// About the bytes that a read would find. An index is sparse, so both may be too low by one of its intervals.
+/// An estimate of the bytes that a read would return. The index is sparse, so both sizes may be too low by one index
+/// interval.
 package struct ReadSize: Hashable, Sendable {
     /// The first batch, which a read returns whatever its limit. A small one may count as the large one behind it.
     package var firstBytes: Int

@@ -6,13 +6,13 @@ import Synchronization
 package struct ReadWindow: Sendable {
     let path: String
     let start: UInt64
-    /// The log's count before the bytes were read. They are void once it has changed.
+    /// The log's count of truncations before the bytes were read. The bytes are invalid once the count has changed.
     let truncations: UInt64
     var bytes: [UInt8] = []
 }
 
 extension SegmentedLog {
-    /// What a caller is about to pass to ``readOffsets(from:belowOffset:maxBytes:)``.
+    /// The arguments that a caller is about to pass to ``readOffsets(from:belowOffset:maxBytes:)``.
     package struct OffsetRead {
         let log: SegmentedLog
         let offset: UInt64

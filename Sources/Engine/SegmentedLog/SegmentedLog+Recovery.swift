@@ -13,9 +13,9 @@ struct RecoveredLog {
 extension SegmentedLog {
     /// Opens the log in a directory. All recovered entries are durable on return.
     ///
-    /// Without a `floor`, a missing log is created, and a sync marker is written at the end. With a `floor`, the log
-    /// must exist and hold at least that entry.
-    /// - Throws: ``SegmentedLogError/Code/incomplete`` if the log is missing, empty, shorter than the floor, or has
+    /// `floor` names an entry that was recorded as durable. Without it, a missing log is created, and a sync marker is
+    /// written at the end. With it, the log must exist and hold at least that entry.
+    /// - Throws: ``SegmentedLogError/Code/incomplete`` if the log is missing or empty, ends before that entry, or has
     ///   another entry there. The segment files are then left as they are.
     /// - Complexity: O(bytes of the last segment + segments).
     public static func open(
@@ -64,7 +64,7 @@ struct LogOpening {
     let directory: String
     let fileSystem: any FileSystem
     let options: SegmentedLog.Options
-    /// What the log must hold; nil when it may be new.
+    /// The recorded durable end, which the log must reach; nil if the log may be new.
     var floor: LogFloor?
 
     private static let remedy = "restore the file or let this node fetch the log from its peers; nothing was changed"
@@ -107,7 +107,7 @@ struct LogOpening {
         return finish(segments + [active.segment], active.file, active.writer, torn: active.torn)
     }
 
-    /// Throws if the segments do not reach the floor.
+    /// Throws if the segments do not reach the recorded durable end.
     /// - Parameter bad: why the scan of the last segment stopped, if invalid bytes follow its frames.
     private func checkDurableEnd(
         of segments: [SegmentedLog.Segment], bad: String? = nil
@@ -241,7 +241,7 @@ struct LogOpening {
             // A killed process may have left its writes in the page cache only.
             try file.sync()
             try fileSystem.syncDirectory(directory)
-            // A caller that keeps a floor now moves it to the end, which is cheaper than a marker.
+            // A caller that records the durable end advances it to the last entry, which is cheaper than a marker.
             guard floor == nil, scan.markedIndex < segment.end.lastIndex, let marker = segment.endMarker else { return }
             // From here on a damaged end can't look like an interrupted write.
             try file.write(bytes: marker, at: end, durability: .power)
@@ -371,7 +371,7 @@ extension SegmentedLog.Segment {
         return self.index.lastEntry(upToIndex: index)?.term
     }
 
-    /// The encoded sync marker that covers the whole segment; nil if there is no room for one.
+    /// The encoded sync marker that covers the whole segment; nil if it does not fit.
     var endMarker: [UInt8]? {
         guard byteCount + UInt64(FrameHeader.byteCount) <= UInt64(UInt32.max) else { return nil }
         return SegmentedLog.marker(end: end, durableIndex: end.lastIndex, position: byteCount).encoded

@@ -1,6 +1,6 @@
-// Makes room for the next append: reserves space, writes zeros ahead, and rolls a full segment. A segment is durable
-// before its successor exists, so recovery can tell a torn tail from damage. An append that gets no space changes
-// nothing that readers or recovery see.
+// Prepares the file for the next append: reserves space, writes zeros ahead, and rolls a full segment. A segment is
+// durable before its successor exists, so recovery can tell a torn tail from damage. An append that gets no space
+// changes nothing that readers or recovery see.
 import FileIO
 import Synchronization
 
@@ -95,7 +95,7 @@ extension SegmentedLog {
             }
             guard let (head, file) = found else { return nil }
             let marker = Self.marker(end: head, durableIndex: head.lastIndex, position: 0).encoded
-            // A sector that can't be read is mended by the write too.
+            // The write also repairs a sector that can't be read.
             guard (try? file.read(count: marker.count, at: 0)) != marker else { return nil }
             try onDisk { () throws(FileIOError) in try file.write(bytes: marker, at: 0, durability: .power) }
             return file.path

@@ -174,7 +174,7 @@ extension SegmentedLog {
         }
     }
 
-    /// Returns the index to trim before so that at most `bytes` remain. It may lie behind the active segment.
+    /// Returns the index to trim before so that at most `bytes` remain. It may be one past the log's last entry.
     package func index(leavingAtMost bytes: UInt64) -> UInt64 {
         state.withLock { state in
             var sum: UInt64 = 0

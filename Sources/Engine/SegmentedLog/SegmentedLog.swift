@@ -177,7 +177,7 @@ public final class SegmentedLog: Sendable {
     /// Index of the entry before the newest segment: everything up to it is durable.
     public var sealedIndex: UInt64 { state.withLock { $0.segments[$0.segments.count - 1].index.head.lastIndex } }
 
-    /// Returns the floor that remains valid after the entries from `index` on are dropped.
+    /// Returns the durable end that remains valid after the entries from `index` on are dropped.
     public func durableEnd(truncatingFrom index: UInt64) -> LogFloor {
         state.withLock { state in
             guard index > state.firstIndex, index <= state.end.lastIndex else {

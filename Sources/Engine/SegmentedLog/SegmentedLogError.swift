@@ -69,7 +69,7 @@ package func onDisk<Result>(_ operation: () throws(FileIOError) -> Result) throw
     }
 }
 
-/// Runs an operation that makes room before a write. If the disk is full, the error is repeatable.
+/// Runs an operation that allocates disk space before a write. If the disk is full, the error is repeatable.
 func makingSpace<Result>(_ operation: () throws(FileIOError) -> Result) throws(SegmentedLogError) -> Result {
     do throws(SegmentedLogError) {
         return try onDisk(operation)

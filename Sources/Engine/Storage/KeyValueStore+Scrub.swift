@@ -1,5 +1,5 @@
 // Reads a store's files in small steps and checks their checksums, so that damage is found before a read needs the
-// data. It delays neither readers nor writers. Blocks.
+// data. It delays neither readers nor writers. Its calls block on the disk.
 package import Base
 internal import FileIO
 internal import Synchronization
@@ -13,7 +13,8 @@ extension KeyValueStore {
         return try (store as? HashLogStore)?.scrubDataFile(&position, bytesMax: bytesMax)
     }
 
-    /// Checks the files that list the others, and writes them anew from memory if one is damaged. Returns that one.
+    /// Checks the metadata files (manifest or checkpoint), and rewrites them from memory if one is damaged. Returns the
+    /// damaged file.
     package func mendMetadata() throws(StorageError) -> String? {
         let store: any KeyValueStore = (self as? SwitchableStore)?.current ?? self
         if let store = store as? LSMStore { return try store.versions.mendManifest() }
@@ -39,7 +40,7 @@ extension LSMStore {
         return count
     }
 
-    /// A table that someone has deleted stays readable until the next start.
+    /// Throws if a live table's file was deleted. An open file stays readable, so only the next start would notice.
     private func checkName(of table: Table) throws(StorageError) {
         let folder = versions.space.folder
         let path = folder.path(StoreFile.table(table.metadata.number).name)

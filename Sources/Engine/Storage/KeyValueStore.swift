@@ -1,5 +1,5 @@
-// What a key-value state machine needs from a storage engine, and nothing about how the engine does it. The log that
-// feeds it is elsewhere (the Raft log is the write-ahead log), so the store never syncs on apply.
+// The interface between a key-value state machine and a storage engine. The log that feeds the store is elsewhere (the
+// Raft log is the write-ahead log), so the store never syncs on apply.
 
 /// The position of an entry in the replicated log.
 public struct LogPosition: Hashable, Sendable {

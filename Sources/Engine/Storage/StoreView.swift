@@ -22,7 +22,7 @@ package protocol StoreView: Sendable {
 /// The keys that a store's owner keeps for its own rows. Every engine can walk them in order.
 package enum ReservedKeys {
     package static let prefix: [UInt8] = [0x00, 0xFF] + Array("strata".utf8) + [0x00]
-    /// The first key behind them.
+    /// The first key after the reserved keys.
     package static let end: [UInt8] = prefix.dropLast() + [0x01]
 
     package static func contains(_ key: UnsafeRawBufferPointer) -> Bool {
@@ -33,7 +33,7 @@ package enum ReservedKeys {
 extension KeyValueStore {
     /// Returns a view of the applied state. Any thread may call it.
     ///
-    /// A store from outside this module can't hold a moment, so each read of its view sees the newest state.
+    /// A store from outside this module can't pin a state, so each read of its view sees the newest state.
     package func view() -> any StoreView {
         if let store = self as? SwitchableStore { return store.current.view() }
         if let store = self as? LSMStore { return LSMView(store) }

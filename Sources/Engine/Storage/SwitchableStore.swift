@@ -42,7 +42,7 @@ public final class SwitchableStore: KeyValueStore {
         state.withLock { $0 = State(current: new, isHidden: $0.isHidden, observer: $0.observer) }
     }
 
-    /// The current store, for a reader of a client; nil from ``discard()`` until ``reveal()``.
+    /// The current store, for reads that serve a client; nil from ``discard()`` until ``reveal()``.
     package var readable: (any KeyValueStore)? { state.withLock { $0.isHidden ? nil : $0.current } }
 
     /// Closes the current store, because an empty one is to replace it. That one must not be read before it has caught

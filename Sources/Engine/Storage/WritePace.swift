@@ -21,7 +21,7 @@ struct WritePace: Sendable {
         return true
     }
 
-    /// True for every 16th idle call, which looks at the disk's free space.
+    /// True for every 16th idle call, which checks the disk's free space.
     var isSpaceCheckDue: Bool { calls % 16 == 0 }
 
     /// Whether the last period was quiet, and no load has begun since.

@@ -15,7 +15,8 @@ struct DiskControl: Sendable {
 
     let path: String
 
-    /// Blocks while the file says `stall`, then returns its order. Costs one failing open(2) if the file is missing.
+    /// Blocks while the file says `stall`, then returns the fault that it selects. Costs one failing open(2) if the
+    /// file is missing.
     func obey() -> Order {
         while true {
             switch word() {

@@ -10,7 +10,8 @@ extension DiskSpace {
     /// Whether the reserve is near, so that dead data is worth removing at almost any cost.
     package var isTight: Bool { freeBytes < 2 * reserveBytes }
 
-    /// The most bytes of one file that is written to free others. The rest stays for logs, whose writes must not fail.
+    /// The size limit of a file that is written in order to free other files. The remaining space is kept for logs,
+    /// whose writes must not fail.
     package var scratchBytes: UInt64 { freeBytes(beyond: reserveBytes / 8) }
 
     /// The free bytes that remain after `bytes` more are used.
@@ -22,7 +23,7 @@ extension DiskSpace {
     }
 }
 
-/// Hears of the free space that a background writer finds, on that writer's thread. Options can hold it, as it compares
+/// Is told the free space that a background writer finds, on that writer's thread. Options can hold it, as it compares
 /// by identity.
 package final class DiskSpaceObserver: Sendable, Hashable {
     package let note: @Sendable (DiskSpace) -> Void

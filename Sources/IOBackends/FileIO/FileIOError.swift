@@ -43,7 +43,7 @@ public struct FileIOError: Error, Sendable, Hashable, CustomStringConvertible {
     public var reason: Reason
     /// The errno of the failed call, 0 when the backend made the error itself.
     public var errno: Int32
-    /// The kernel's sentence, such as "No space left on device".
+    /// The kernel's message, such as "No space left on device".
     public var detail: String
 
     /// Creates an error from its fields.

@@ -62,7 +62,7 @@ public protocol DirectoryLock: AnyObject, Sendable {
     func release()
 }
 
-/// The room on a disk, in bytes.
+/// The free and total space of a disk, in bytes.
 public struct DiskSpace: Hashable, Sendable {
     /// The space that can still be used.
     public var freeBytes: UInt64

@@ -79,7 +79,7 @@ final class UringRing {
             }
             let isLast = fresh == requests.count && again.isEmpty
             let hasCapacity = inFlight < options.inFlightMax && !isLast
-            // Submit more as soon as a completion makes room: the device must not wait for this thread.
+            // Submit more as soon as a completion frees an entry: the device must not wait for this thread.
             enter(isLast ? inFlight : hasCapacity || io_uring_cq_ready(ring) > 0 ? 0 : 1)
             enters += 1
             submissions += prepared

@@ -1,7 +1,7 @@
-// Counts the idle things that this process has dropped at a bound, to make room for new ones. Only metrics read it.
+// Counts the idle items that this process has evicted at a limit, so that new ones fit. Only metrics read it.
 import Synchronization
 
-/// What a bound evicts. The raw value is the label of its metric.
+/// The kinds of item that a limit evicts. The raw value is the label of its metric.
 package enum Eviction: String, CaseIterable, Sendable {
     case transactionalID = "transactional_id"
     case consumerGroup = "consumer_group"

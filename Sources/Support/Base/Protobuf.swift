@@ -86,11 +86,11 @@ package struct ProtobufReader {
     @usableFromInline package var position: Int
     /// Whether the walk has ended at bytes that are no field.
     @usableFromInline package var isMalformed: Bool = false
-    /// Of the current field.
+    /// The wire type of the current field.
     @usableFromInline package var type: WireType = .varint
-    /// Its value if it is a varint, else 0.
+    /// The current field's value if it is a varint, else 0.
     @usableFromInline package var number: UInt64 = 0
-    /// Its value if it is bytes or a message, else empty.
+    /// The current field's value if it is bytes or a message, else empty.
     @usableFromInline package var content: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
 
     @inlinable

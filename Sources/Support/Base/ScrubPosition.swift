@@ -7,7 +7,7 @@ package struct ScrubPosition: Sendable {
     private var lastFile: UInt64?
     /// The bytes of the current file that were read.
     package var offset: UInt64 = 0
-    /// Their CRC-32C.
+    /// The CRC-32C of those bytes.
     private var checksum: UInt32 = 0
 
     package init() {}

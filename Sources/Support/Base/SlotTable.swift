@@ -1,4 +1,4 @@
-// Values that wait under a number, without hashing and without an allocation for each.
+// Stores pending values under numbers, without hashing and without an allocation for each value.
 
 /// A table that reuses the places of removed values. A number is never given twice, so a late answer finds nothing.
 @usableFromInline

@@ -7,6 +7,6 @@ package enum StrataVersion {
     package static let number = String(cString: strata_version())
     /// The first twelve digits of the build's commit, with '+' if the build may have later changes; empty if unknown.
     package static let commit = String(cString: strata_build_commit())
-    /// What `Server --version` prints.
+    /// The text that `Server --version` prints.
     package static let message = "strata \(number)" + (commit.isEmpty ? "" : " (commit \(commit))")
 }

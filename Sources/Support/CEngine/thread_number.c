@@ -1,4 +1,4 @@
-// Numbers the threads that ask, in the order of their first question.
+// Numbers threads in the order in which they first ask for a number.
 #include "CEngine.h"
 #include <stdatomic.h>
 

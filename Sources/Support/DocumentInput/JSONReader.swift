@@ -13,14 +13,14 @@ package struct JSONFailure: Error, Hashable, Sendable, CustomStringConvertible {
         case size
     }
 
-    /// What is wrong there.
+    /// A description of the problem.
     package var what: String
     package var line: Int
     /// Bytes into the line, from 1.
     var column: Int
     package var kind: Kind = .syntax
 
-    /// What to say of the document, such as "is not JSON".
+    /// A phrase that describes the document, such as "is not JSON".
     package var verdict: String {
         switch kind {
         case .syntax: "is not JSON"

@@ -1,13 +1,14 @@
-// What the kernel's scheduler has counted: for the threads of this process, and for the processors that it may use.
+// The times that the kernel's scheduler has counted for the threads of this process, and for the processors that it may
+// use.
 import Foundation
 
 /// The times of one thread since its start.
 package struct ThreadTime: Hashable, Sendable {
     package let id: Int32
     package let name: String
-    /// On a processor.
+    /// The time on a processor.
     package let runningSeconds: Double
-    /// Ready to run, and waiting for a processor.
+    /// The time that the thread was ready to run, and waited for a processor.
     package let runnableSeconds: Double
 
     /// The threads of this process; empty if the kernel keeps no such statistics.

@@ -2,7 +2,7 @@
 // count, in version 1 and 2 (cgroups(7)). A file that is missing or can't be understood means "no limit".
 import Foundation
 
-/// What a process may use of its machine.
+/// The memory and processors that a process may use.
 package struct ResourceLimits: Sendable {
     /// The lowest limit of the control groups; nil if none is below the machine's memory.
     package let memoryLimitBytes: UInt64?

@@ -1,5 +1,5 @@
-// What signals do from a program's start, until a command takes them over. The kernel drops a signal for which
-// process 1, such as a container's program, has no handler. The handlers call only what is safe inside a handler.
+// Handles signals from a program's start, until a command takes them over. The kernel drops a signal for which process
+// 1, such as a container's program, has no handler. The handlers call only what is safe inside a handler.
 import Glibc
 import Synchronization
 
@@ -22,7 +22,7 @@ package enum EarlySignals {
     /// Whether SIGHUP has come since ``holdHangup()`` or the last call.
     package static func takeHangup() -> Bool { hasHangup.exchange(false, ordering: .relaxed) }
 
-    /// Lets SIGHUP end the program again, and one that was noted too.
+    /// Lets SIGHUP end the program again. A SIGHUP that was noted meanwhile ends it now.
     package static func releaseHangup() {
         handle(SIGHUP, by: nil)
         endProcessOne()

@@ -1,4 +1,4 @@
-// The error of this module. Callers put the name of the flag, the variable or the key before its sentence.
+// The error of this module. Callers put the name of the flag, the variable or the key before its message.
 
 /// Why a typed value or a saved file can't be read.
 package struct InputError: Error, Hashable, Sendable, CustomStringConvertible {

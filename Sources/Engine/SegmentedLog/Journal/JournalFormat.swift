@@ -3,7 +3,7 @@
 import CEngine
 import FileIO
 
-/// What begins a batch or a checkpoint block.
+/// The header of a batch or a checkpoint block.
 struct JournalHeader: Hashable {
     static let byteCount: Int = 36
     static let currentVersion: UInt32 = 1
@@ -184,7 +184,7 @@ struct JournalRing: Sendable {
     init(fileBytes: Int) { capacity = UInt64(fileBytes - JournalHeader.ringStart) }
 
     var isEmpty: Bool { head.sequence == tail.sequence }
-    /// The part of the ring that a crash would need, from 0 to 1.
+    /// The share of the ring that recovery would need after a crash, from 0 to 1.
     var usedShare: Double { Double(head.position - tail.position) / Double(capacity) }
 
     /// Where in the file the next batch goes; nil if it would overwrite one that is still needed.

@@ -4,7 +4,7 @@
 package import FileIO
 
 extension LogJournal {
-    /// Brings the logs of a data folder up to its journal, if it has one, and removes that. No node may run there.
+    /// Replays a data folder's journal, if it has one, into its logs, and removes the journal. No node may run there.
     /// - Throws: an error that ``SegmentedLogError/isDamage`` if the journal is missing or damaged. Nothing is changed
     ///   then, and any log may lack entries that were acknowledged.
     /// - Complexity: reads the whole journal, and syncs each file that it names.
@@ -56,7 +56,8 @@ private struct JournalReader {
     private let file: any File
     private let fileSystem: any FileSystem
 
-    /// What belongs into which segment, sorted by path. A segment that is gone held entries that were deleted.
+    /// Returns the bytes to write to each segment, sorted by path. A segment that is gone held entries that were
+    /// deleted.
     static func writes(
         at paths: JournalPaths, _ fileSystem: any FileSystem
     ) throws(SegmentedLogError) -> [(path: String, runs: [Run])] {
@@ -95,7 +96,7 @@ private struct JournalReader {
                 return true
             }
             guard let isWhole else { throw damage("batch \(expected) has a malformed record", at: batch.position) }
-            // Batches are written one at a time, so only the last can be torn. Nobody was told of that one.
+            // Batches are written one at a time, so only the last can be torn. That batch was never acknowledged.
             guard isWhole || number == batches.count - 1 else {
                 throw damage("batch \(expected) is damaged, yet a later one is there", at: batch.position)
             }

@@ -28,7 +28,7 @@ package final class LogJournal: Sendable {
         package var checkpoints: UInt64 = 0
     }
 
-    /// Where a log's file has taken an append that it has not synced.
+    /// Describes an append that a log's file has accepted but not synced.
     struct Record: Sendable {
         let file: SegmentFile
         /// The file positions of its sync markers and frames.
@@ -77,7 +77,7 @@ package final class LogJournal: Sendable {
         var statistics: Statistics = Statistics()
     }
 
-    /// The largest append that counts as small. The journal takes those as long as it has room.
+    /// The largest append that counts as small. The journal takes those as long as it has free space.
     package static let appendBytesMax: Int = 64 * 1024
     /// Appends up to this size use the journal if they come together with others. A larger one syncs its own file,
     /// because writing it twice would cost more.
@@ -92,7 +92,8 @@ package final class LogJournal: Sendable {
     /// Pages between the steps of logs whose numbers follow each other. It is the golden section of a step's 64 pages,
     /// which spreads any number of logs evenly.
     private static let stepShiftPages: UInt64 = 39
-    /// Nanoseconds between the logs of a checkpoint that has time, and between the writes that make the file.
+    /// The pause in nanoseconds between the logs of a checkpoint that is not urgent, and between the writes that make
+    /// the file.
     private static let checkpointPause: UInt64 = 4_000_000
     private static let creationPause: UInt64 = 6_000_000
 
@@ -195,11 +196,11 @@ package final class LogJournal: Sendable {
         }
     }
 
-    /// Makes the appends durable that have a record, as far as the journal has room.
-    /// - Returns: the position of the first one that it has no room for, or the count.
+    /// Makes the appends durable that have a record, as far as the journal has free space.
+    /// - Returns: the position of the first one that does not fit, or the count.
     /// - Complexity: one durable write for each 512 KiB.
     func commit(_ appends: inout [LogAppend]) throws(FileIOError) -> Int {
-        // The appends don't change. They are passed by address, because a copy of one counts five references.
+        // The appends don't change. They are passed by address, because copying one would retain five references.
         var done = 0
         while done < appends.count {
             var end = done
@@ -341,7 +342,8 @@ package final class LogJournal: Sendable {
         }
     }
 
-    /// Syncs the logs that have records, and then voids those. Appends go on meanwhile. The caller holds `maintenance`.
+    /// Syncs the logs that have records, and then voids those records. Appends go on meanwhile. The caller holds
+    /// `maintenance`.
     private func checkpoint(isUrgent: Bool) throws(FileIOError) {
         try checkHealth()
         let (journal, ring, entries) = state.withLock { state in
@@ -379,7 +381,8 @@ package final class LogJournal: Sendable {
     private func sync(_ entry: Entry) throws(FileIOError) {
         guard let file = entry.file else { return }
         try failingForGood { () throws(FileIOError) in try file.sync() }
-        // A write of the log itself may have got this sync's error. It has reported that when it unlocks.
+        // A write of the log itself may have got this sync's error. Wait for the log's lock: the log reports the error
+        // before it unlocks.
         entry.writer.withLock { _ in }
     }
 

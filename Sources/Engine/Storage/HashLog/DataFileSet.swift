@@ -2,7 +2,7 @@
 // merges can choose the files that are mostly dead.
 internal import FileIO
 
-/// What is known of one data file.
+/// The state of one data file.
 struct FileState: Sendable {
     enum Phase: Sendable {
         /// Writes are appended to the file.
@@ -104,7 +104,7 @@ struct DataFileSet: Sendable {
     mutating func makeSpace(firstSequence: UInt64, _ options: HashLogOptions) throws(StorageError) {
         if buffer.count >= options.writeBufferBytes { try drain() }
         if let file = active {
-            // The timestamp tells sequences apart over 2^32 operations; half of that leaves room for any batch.
+            // The timestamp tells sequences apart over 2^32 operations; half of that leaves enough for any batch.
             let span = firstSequence - file.data.baseSequence
             if file.bytes < UInt64(options.fileBytes), span < 1 << 31 { return }
             try sealActive()
@@ -231,7 +231,7 @@ struct DataFileSet: Sendable {
         DataFileSet(folder: folder, store: store, nextNumber: try allocateNumber())
     }
 
-    /// Takes the place of the set that made this one, and drops all files of that.
+    /// Replaces `old`, the set that made this one, and drops all files of `old`.
     mutating func succeed(_ old: DataFileSet) {
         assert(others.isEmpty && nextNumber <= old.nextNumber, "a successor creates at most one file")
         (nextNumber, failure) = (old.nextNumber, old.failure)

@@ -124,7 +124,8 @@ struct HashLogMaintenance: ~Copyable, Sendable {
         !currentPolicy().victims(among: log.state.withLock { $0.files.all }).isEmpty || fileToPurge() != nil
     }
 
-    /// The next file to merge for its deletes, if the disk has space for its copy: that may free nothing at first.
+    /// The next file to merge in order to drop deletes. Nil unless the disk has space for its copy, because such a
+    /// merge may free nothing at first.
     func fileToPurge() -> UInt32? {
         guard let file = MergePolicy.fileToPurge(among: log.state.withLock { $0.files.all }) else { return nil }
         return file.liveBytes + file.tombstoneBytes <= folder.diskSpace?.scratchBytes ?? .max ? file.number : nil

@@ -2,7 +2,7 @@
 // meanwhile stays readable, because the reader holds it open.
 internal import FileIO
 
-/// Where a read has to look.
+/// The location of a key's record.
 enum RecordPlace: Sendable {
     case absent
     case value([UInt8])
@@ -30,7 +30,7 @@ enum RecordPlace: Sendable {
     }
 }
 
-/// All keys of one moment: a copy of the index's slots, and the files that they point to.
+/// All keys at one point in time: a copy of the index's slots, and the files that they point to.
 struct HashLogSnapshot: StoreSnapshot {
     let slots: [KeySlot]
     let files: DataFileSet

@@ -91,7 +91,7 @@ struct HashLogState: ~Copyable, Sendable {
 
     /// Applies a log entry that has passed ``checkWrite(at:)``, and returns the sequence of its first operation.
     /// - Parameters:
-    ///   - rows: the puts and deletes of single keys that the entry comes to.
+    ///   - rows: the puts and deletes of single keys into which the entry expands.
     ///   - offsets: each row's sequence, relative to the first; nil if the sequences are consecutive.
     ///   - count: the number of sequences that the entry takes.
     mutating func apply(

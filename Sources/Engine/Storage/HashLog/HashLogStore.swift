@@ -183,7 +183,7 @@ public final class HashLogStore: KeyValueStore {
     /// Checkpoints newly sealed files, or runs one step of a merge or of shrinking the index; returns false if there
     /// was nothing to do.
     ///
-    /// Keep calling it while the store is idle: every 128th call without work looks for deletes in the active file.
+    /// Keep calling it while the store is idle: every 128th call without work checks for deletes in the active file.
     public func performMaintenance() throws(StorageError) -> Bool {
         try maintenance.withLock { (maintenance) throws(StorageError) in
             try maintenance.step(isMergePutOff: isMergePutOff.load(ordering: .relaxed))

@@ -83,7 +83,8 @@ final class HashLogView: StoreView {
     private func readAllKeys() throws(StorageError) -> [[UInt8]] {
         if let known = allKeys.withLock({ $0 }) { return known }
         let snapshot = withState { $0.snapshot() }
-        // Read after the slots, so that it has every key that was deleted before them.
+        // Read the changed keys after the slots, so that they include every key that was deleted before the slots were
+        // copied.
         let changed = withState { $0.changedKeys(since: number) }
         let keys = union(try snapshot.sortedKeys(where: { _ in true }).map { $0.key }, changed)
         allKeys.withLock { $0 = keys }

@@ -127,7 +127,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     /// Bytes of memory held.
     var memoryBytes: Int { (table.capacity + (rehash.table?.capacity ?? 0)) * KeySlot.bytes }
 
-    /// Makes room for `added` more keys, with one bounded rehash step per key, and more if they would not fit.
+    /// Reserves capacity for `added` more keys, with one bounded rehash step per key, and more if they would not fit.
     mutating func reserve(_ added: Int) throws(StorageError) {
         for _ in 0..<added { try advance() }
         // This loop runs only for a batch that is large relative to the table.
@@ -139,7 +139,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     mutating func shrink() throws(StorageError) -> Bool {
         let isSparse = count * 16 <= table.capacity && table.capacity / 4 >= Self.capacityMin
         guard isSparse || (old?.capacity ?? 0) > table.capacity else { return false }
-        // A quarter of the size has room for the keys that writers can add before all are moved.
+        // A quarter of the size has capacity for the keys that writers can add before all are moved.
         if case .idle = rehash { rehash = .clearing(try SlotTable(capacity: table.capacity / 4, source: source)) }
         for _ in 0..<Self.shrinkSteps where rehash.table != nil { try advance() }
         return true

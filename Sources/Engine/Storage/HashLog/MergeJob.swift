@@ -4,7 +4,7 @@
 internal import FileIO
 internal import Synchronization
 
-/// What one step of a merge has copied from one file to another.
+/// The records that one step of a merge has copied from one file to another.
 struct MergedChunk: Sendable {
     let input: UInt32
     let output: UInt32

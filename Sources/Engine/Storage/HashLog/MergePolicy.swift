@@ -68,7 +68,8 @@ struct MergePolicy {
 
     /// The next file to merge so that deletes can be dropped; nil if they are too few.
     ///
-    /// The goal is the file with the most deletes. Each file that may hold what they hide is merged first, once.
+    /// The goal is the file with the most deletes. Each file that may hold records that these deletes hide is merged
+    /// first, once.
     static func fileToPurge(among files: [FileState]) -> FileState? {
         let settled = files.filter { $0.phase == .settled }
         let deletes = settled.reduce(0) { $0 + $1.tombstoneBytes }

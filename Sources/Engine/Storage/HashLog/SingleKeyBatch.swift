@@ -52,7 +52,7 @@ struct SingleKeyBatch {
         else { return nil }
         var rows: [[UInt8]: [UInt8]] = [:]
         var bytes = 0
-        // Only the thread that applies changes the rows, so they are of one moment.
+        // Only the thread that applies changes the rows, so these reads are consistent.
         let reserved = store.reservedKeys
         var start = ReservedKeys.prefix
         while let key = reserved.keys(from: start, limit: 1).first {

@@ -43,7 +43,7 @@ final class Flusher: Sendable {
             if active.counts.deletes > 0 { _ = tree.sealEarly(active.table) }
             memtables = tree.current.sealed
         }
-        // Nothing is freed before its deletes are flushed, so a flush may always take half of what is left.
+        // Nothing is freed before its deletes are flushed, so a flush may always take half of the free space.
         let space = tree.options.leavesSpaceForLogs ? versions.space.folder.diskSpace : nil
         let bytesMax = space.map { max($0.freeBytes(beyond: $0.reserveBytes / 4), $0.freeBytes / 2) } ?? .max
         defer { tree.throttle.noteFlush(writtenBytes: 0) }

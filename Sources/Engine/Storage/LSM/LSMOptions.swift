@@ -48,7 +48,7 @@ public struct LSMOptions: Sendable, Hashable {
     /// Whether the store shares its disk with logs that must not run out of space. If so, applied entries wait in
     /// memory instead of taking the last free bytes.
     package var leavesSpaceForLogs: Bool = false
-    /// Hears before each step of a flush, purge or compaction what space is left for those logs.
+    /// Is told before each step of a flush, purge or compaction how much space is left for those logs.
     package var spaceObserver: DiskSpaceObserver?
     /// The bytes of the next memtable that writers may fill during a flush, on top of the usual allowance.
     package var overlapBytes: Int = 0

@@ -15,7 +15,7 @@ extension KeyValueStore {
     }
 }
 
-/// The data block that is the first to ask about a key if no memtable knows it.
+/// The first data block that a read of a key searches if no memtable holds the key.
 private struct FirstBlock {
     /// Unsafe: the super version keeps the table alive.
     let table: Unmanaged<Table>
@@ -23,7 +23,7 @@ private struct FirstBlock {
 }
 
 extension SuperVersion {
-    /// More keys would push the first ones' memory out of the nearest cache.
+    /// The most keys that are prefetched together. More would push the first ones' memory out of the nearest cache.
     private static var groupMax: Int { 16 }
 
     fileprivate func readTogether(
@@ -45,7 +45,7 @@ extension SuperVersion {
         }
     }
 
-    /// Brings what the reads of the keys will need into the processor's caches.
+    /// Prefetches the memory that the reads of these keys will need.
     private func prefetchReads(
         _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, noting blocks: UnsafeMutableBufferPointer<FirstBlock?>
     ) {

@@ -116,7 +116,7 @@ public final class LSMStore: KeyValueStore {
 
     /// Flushes one sealed memtable or runs one compaction step; returns false if there is nothing to do now.
     ///
-    /// Keep calling it while the store is idle: every 128th call without work looks for deletes in the memtable.
+    /// Keep calling it while the store is idle: every 128th call without work checks for deletes in the memtable.
     public func performMaintenance() throws(StorageError) -> Bool {
         if try performFlush() { return true }
         return try compactor.withLock { (compactor) throws(StorageError) in try compactor.step(defersLevel0: false) }

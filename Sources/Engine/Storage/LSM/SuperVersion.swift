@@ -1,6 +1,6 @@
-// What a read sees: the memtable being filled, the sealed ones, and the tables. Immutable, replaced as a whole;
-// SuperVersions keeps it alive for short reads, references for long ones. Every reader takes the super version first
-// and the sequence second: then everything acknowledged before the read is in it.
+// The data that a read uses: the memtable being filled, the sealed ones, and the tables. Immutable, replaced as a
+// whole; SuperVersions keeps it alive for short reads, references for long ones. Every reader takes the super version
+// first and the sequence second: then everything acknowledged before the read is in it.
 
 final class SuperVersion: @unchecked Sendable {
     // @unchecked: `searched` is written once, by init.
@@ -38,7 +38,7 @@ final class SuperVersion: @unchecked Sendable {
         return found
     }
 
-    /// What the memtables know about a key.
+    /// The result of a lookup in the memtables.
     enum Recent {
         case absent
         case deleted

@@ -3,7 +3,8 @@
 internal import Glibc
 internal import Synchronization
 
-/// Knows how far flushes and compactions are behind, and so whether writers must wait or compaction may.
+/// Tracks how far flushes and compactions are behind. It decides whether writers must wait, and whether compaction may
+/// be postponed.
 struct WriteThrottle: ~Copyable, Sendable {
     private let options: LSMOptions
     private let sealedCount: Atomic<Int> = Atomic(0)
@@ -79,8 +80,8 @@ struct WriteThrottle: ~Copyable, Sendable {
         overlapDelayPerByte.store(perByte << Self.delayFraction, ordering: .relaxed)
     }
 
-    /// Limits the delay per byte. A flush that is late or slow must not stall a moderate load while there is room, so
-    /// the limit is low until the active memtable is half full, and then rises with it.
+    /// Limits the delay per byte. A flush that is late or slow must not stall a moderate load while the memtable has
+    /// capacity, so the limit is low until the active memtable is half full, and then rises with it.
     private static func overlapDelayLimit(filled: Int, of capacity: Int) -> UInt64 {
         let half = max(1, capacity / 2)
         let beyond = UInt64(min(half, max(0, filled - half)))

@@ -27,7 +27,7 @@ struct WALFrame {
     /// No frame crosses a multiple of this size.
     static let blockBytes = 32 << 10
 
-    /// The first position from `position` on where a frame may begin. It needs room for 8 bytes of payload.
+    /// The first position from `position` on where a frame may begin. It needs space for 8 bytes of payload.
     static func start(from position: Int) -> Int {
         let left = blockBytes - position % blockBytes
         return left < headerBytes + 8 ? position + left : position

@@ -1,4 +1,4 @@
-// What the package manager knew of the sources when it built them.
+// The version and the commit of the sources, as the package manager found them at build time.
 #pragma once
 
 /// The commit as 12 digits; with '+' behind it when the build may have later changes as well; empty when unknown.

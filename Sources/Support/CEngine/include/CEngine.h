@@ -38,7 +38,7 @@ static inline uint32_t strata_thread_number(void) {
 void strata_name_this_thread(const char *name);
 
 // Sleeps while the 32-bit word is `expected`, until somebody wakes it or the monotonic clock (CLOCK_MONOTONIC) has
-// reached the deadline. May return early; the caller looks again. Never counts on the wall clock.
+// reached the deadline. May return early; the caller checks again. Never counts on the wall clock.
 void strata_wait_while(const void *word, uint32_t expected, uint64_t deadline_nanoseconds);
 
 // Wakes all who sleep on the word. Change the word before.

@@ -106,7 +106,7 @@ final class BlockCache: @unchecked Sendable {
         let set = self.set(table, offset)
         for way in 0..<Self.ways {
             let slot = set + way &* Slot.bytes
-            // A racy look first: most slots hold other blocks.
+            // Check without a pin first: most slots hold other blocks.
             guard Self.field(slot, Slot.offset).pointee.load(ordering: .relaxed) == offset else { continue }
             var seen = Self.field(slot, Slot.state).pointee.load(ordering: .acquiring)
             while seen & State.visible != 0, Self.field(slot, Slot.table).pointee.load(ordering: .relaxed) == table,
@@ -126,7 +126,7 @@ final class BlockCache: @unchecked Sendable {
         return nil
     }
 
-    /// Starts to load the slots that ``pin(table:offset:)`` looks at into the processor's caches.
+    /// Starts to load the slots that ``pin(table:offset:)`` reads into the processor's caches.
     func prefetchSlots(table: UInt64, offset: UInt64) {
         let set = self.set(table, offset)
         for way in 0..<Self.ways { strata_prefetch(set + way &* Slot.bytes) }
@@ -149,7 +149,7 @@ final class BlockCache: @unchecked Sendable {
         state & State.high != 0 ? State.clock : State.clockStep
     }
 
-    /// Adopts a block's memory and pins it. If there is no room, the returned pin owns the memory.
+    /// Adopts a block's memory and pins it. If no slot is free, the returned pin owns the memory.
     /// - Parameter isHigh: keeps the block longer; for blocks that many reads need, such as index partitions.
     func insert(
         _ bytes: UnsafeRawBufferPointer, table: UInt64, offset: UInt64, isHigh: Bool = false

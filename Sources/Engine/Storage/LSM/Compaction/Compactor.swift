@@ -34,7 +34,7 @@ struct Compactor: ~Copyable, Sendable {
     private static var compactionPauseCalls: Int { 100 }
     /// A table is purged if more than one in this many of its bytes is dead.
     private static var deadPartMin: UInt64 { 64 }
-    /// The free space is checked only between steps, so one step may write this part of the disk's reserve.
+    /// The free space is checked only between steps, so one step may write at most the disk's reserve divided by this.
     private static let stepsInReserve: UInt64 = 8
 
     init(flusher: Flusher, versions: VersionSet, tree: LSMTree) {
@@ -92,7 +92,7 @@ struct Compactor: ~Copyable, Sendable {
             try begin(plan, version)
             return true
         }
-        // Calls with work don't advance the pace, so the check stays due until a purge has ended.
+        // Only idle calls advance `pace`, so the check stays due until a purge has ended.
         if pace.isSpaceCheckDue {
             let isTight = spaceAfterFlushes?.isTight == true
             if isTight || fits == false, try purgeStep() { return true }

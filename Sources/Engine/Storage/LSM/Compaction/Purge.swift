@@ -63,7 +63,7 @@ struct Purge {
         for table in inputs where newer.tableCount > 0 || table.metadata.deletes > 0 || !ownRanges.isEmpty {
             var shares: [Int: Double] = [:]
             for sample in 1...Self.sampleCount {
-                // Steps of the golden ratio fall in with no regular pattern of deleted keys.
+                // Steps of the golden ratio avoid aliasing with any regular pattern of deleted keys.
                 let block = try table.block(atShare: (Double(sample) * 0.618_034).truncatingRemainder(dividingBy: 1))
                 if shares[block] == nil { shares[block] = try deadShare(of: table, block: block) }
                 dead += shares[block, default: 0] * Double(table.metadata.fileSize) / Double(Self.sampleCount)
@@ -122,7 +122,7 @@ struct PurgeRound: Sendable {
     private var tables: [UInt64] = []
     /// The tables' newest sequence when the round began.
     private var sequence: UInt64?
-    /// The least space that would do for a purge that did not fit.
+    /// The least free space that a postponed purge needs.
     private var bytesWanted: UInt64?
     private var hasSealed: Bool = false
 

@@ -15,7 +15,7 @@ final class KeyGaps: Sendable {
         /// No key from `from` up to here has had a value at any sequence from `since` on.
         var end: [UInt8]
         var since: UInt64
-        /// A walk sees an older moment than the writer. What it has found still holds below `leastPut`, which is the
+        /// A walk reads an older sequence than the writer's. Its result still holds below `leastPut`, which is the
         /// least key from `from` on that was put after `watchedSince`.
         var watchedSince: UInt64
         var leastPut: [UInt8]?

@@ -14,7 +14,7 @@ package struct IndexedSkipList {
     /// False after the index has given up; reads then search the list.
     package var hasWorkingIndex: Bool { table.hasWorkingIndex }
 
-    /// Adds a batch as the store does; returns false when there is no room.
+    /// Adds a batch as the store does; returns false when the list is full.
     package func insert(_ batch: WriteBatch, firstSequence: UInt64) -> Bool {
         batch.lend { batch in
             guard table.list.freeBytes >= MemTable.bytesNeeded(for: batch),

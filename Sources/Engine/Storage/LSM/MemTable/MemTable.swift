@@ -39,9 +39,10 @@ final class MemTable: Sendable {
         }
     }
 
-    /// Adds the operations of a batch, for which there must be room.
+    /// Adds the operations of a batch, which must fit.
     ///
-    /// Puts of an empty value that the key has already are left out. Rows that mark a deadline are repeated so.
+    /// Skips a put of an empty value if the key already has an empty value. Rows that mark a deadline often repeat in
+    /// this way.
     /// - Returns: the number of deletes in the batch.
     func insert(_ batch: BorrowedBatch, firstSequence: UInt64) -> UInt64 {
         var deleteCount: UInt64 = 0
@@ -116,7 +117,7 @@ final class MemTable: Sendable {
     }
 
     /// Adds one version of a key.
-    /// - Returns: false when there is no room.
+    /// - Returns: false when the memtable is full.
     func insert(
         key: UnsafeRawBufferPointer, sequence: UInt64, kind: OperationKind, value: UnsafeRawBufferPointer
     ) -> Bool {
@@ -147,7 +148,7 @@ final class MemTable: Sendable {
         return count
     }
 
-    /// What the memtable knows about a key: a node of ``list``, or that it is deleted.
+    /// The result of a lookup in the memtable: a node of ``list``, or that it is deleted.
     enum Answer {
         case absent
         case deleted

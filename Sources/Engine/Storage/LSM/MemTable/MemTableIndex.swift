@@ -126,7 +126,7 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
         }
     }
 
-    /// What the index knows about a key.
+    /// The result of a lookup in the index.
     enum Answer {
         /// The newest version's node, or 0 when the key is not in the memtable.
         case node(SkipListNode)
@@ -200,7 +200,7 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
                 let count = count &+ 1
                 assert(count <= slots.mask, "an empty slot ends every search")
                 state.storeBytes(of: count, toByteOffset: Field.count, as: Int.self)
-                // Five eighths full: a miss looks at four slots on average, one cache line.
+                // Five eighths full: a miss probes four slots on average, one cache line.
                 if count &* 8 > slots.mask &* 5 { grow(table) }
                 return
             }

@@ -6,7 +6,7 @@ internal import Memory
 protocol NodePlacement {
     func address(_ node: SkipListNode, in list: borrowing SkipList) -> UnsafeMutableRawPointer
 
-    /// Returns a node of undefined content and its height. The node is 0 when there is no room.
+    /// Returns a node of undefined content and its height. The node is 0 if it can't be allocated.
     func allocateNode(keyBytes: Int, valueBytes: Int, in list: borrowing SkipList) -> (node: SkipListNode, levels: Int)
 }
 

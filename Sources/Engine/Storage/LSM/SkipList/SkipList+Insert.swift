@@ -16,7 +16,7 @@ extension SkipList {
         insertNode(key: key, sequence: sequence, kind: kind, value: value) != 0
     }
 
-    /// As ``insert(key:sequence:kind:value:)``; returns the node, or 0 when there is no room.
+    /// As ``insert(key:sequence:kind:value:)``; returns the node, or 0 if it can't be allocated.
     /// - Parameter hint: the node that will probably follow the new one, or 0. A wrong hint only costs the search.
     @inline(__always)  // only chooses the placement
     func insertNode(

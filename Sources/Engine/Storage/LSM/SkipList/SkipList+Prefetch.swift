@@ -15,7 +15,7 @@ struct SkipListWalks: ~Copyable, @unchecked Sendable {
         /// The node that the next round compares, and its prefetched memory. The head's memory stands in for node 0.
         var following: SkipListNode
         var memory: UnsafeMutableRawPointer
-        /// Below 0 at the end.
+        /// The level that is being searched; negative once the search has ended.
         var level: Int
     }
 
@@ -38,9 +38,9 @@ struct SkipListWalks: ~Copyable, @unchecked Sendable {
 }
 
 extension SkipList {
-    /// Keys whose searches run side by side. Each has a bit in a `UInt32`.
+    /// The most keys whose searches are interleaved. Each has a bit in a `UInt32`.
     static var prefetchKeysMax: Int { 32 }
-    /// A smaller list stays in the caches by itself.
+    /// The least size of a list for which prefetching pays. A smaller list stays in the processor's caches.
     private static var prefetchBytesMin: Int { 1 << 20 }
 
     /// Whether searches miss the caches: the list is large, and the last keys were not near each other.

@@ -241,7 +241,7 @@ extension SkipList {
     var splice: SkipListSplice { SkipListSplice(state + StateField.splice) }
 }
 
-// What a node holds.
+// Access to a node's content.
 extension SkipList {
     /// The key of a node. Valid as long as the list.
     public func key(of node: SkipListNode) -> UnsafeRawBufferPointer { fields(node).key }

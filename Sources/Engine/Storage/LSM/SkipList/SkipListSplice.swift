@@ -54,7 +54,7 @@ struct SkipListSplice {
         nonmutating set { memory.storeBytes(of: newValue, toByteOffset: Self.reservedField, as: UInt32.self) }
     }
 
-    /// The state from which the next heights follow.
+    /// The random state for the heights of the next nodes.
     @inline(__always)
     var random: UInt64 {
         get { memory.load(fromByteOffset: Self.randomField, as: UInt64.self) }

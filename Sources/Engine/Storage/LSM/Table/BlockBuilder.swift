@@ -95,7 +95,7 @@ struct BlockBuilder: ~Copyable {
         removeAll()
     }
 
-    /// Length of the prefix that all keys share: the keys are sorted, so that of the first and the last.
+    /// The length of the prefix that all keys share. The keys are sorted, so it compares only the first and the last.
     private func sharedPrefix() -> Int {
         let keys = keys.bytes
         let lastStart = count > 1 ? Int(keyEnds.value(count - 2, as: UInt32.self)) : 0

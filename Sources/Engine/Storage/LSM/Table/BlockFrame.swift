@@ -29,7 +29,7 @@ struct BlockHandle: Hashable, Sendable {
     }
 }
 
-/// What a block holds; stored in its trailer, so that one kind is never read as another.
+/// The kind of a block. It is stored in its trailer, so that one kind is never read as another.
 enum BlockKind: UInt8 {
     case data = 1
     case index = 2

@@ -17,7 +17,7 @@ struct BlockView {
     private let values: UnsafeRawPointer
 
     /// Nil when the columns contradict each other or the buffer's size.
-    /// - Parameter isKnown: the same bytes passed before, so the columns need no second look.
+    /// - Parameter isKnown: the same bytes passed before, so the columns are not checked again.
     /// - Complexity: O(entries); O(1) when the bytes are known.
     init?(_ buffer: UnsafeRawBufferPointer, isKnown: Bool = false) {
         guard buffer.count > BlockField.columns, let base = buffer.baseAddress else { return nil }

@@ -1,4 +1,4 @@
-// Says which keys are certainly not in a table. All bits of a key lie in one 64-byte line, so that a look costs one
+// Says which keys are certainly not in a table. All bits of a key lie in one 64-byte line, so that a lookup costs one
 // cache miss ("Cache-, Hash- and Space-Efficient Bloom Filters", Putze, Sanders, Singler, 2007). It must never say no
 // to a key that was added.
 import Base

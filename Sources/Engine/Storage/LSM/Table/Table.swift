@@ -298,7 +298,7 @@ final class Table: Sendable {
 
     func prefetchCachedBlock(at offset: UInt64) { cache?.prefetchBlock(table: identity.number, offset: offset) }
 
-    /// Where the index sends a key.
+    /// The data block that the index names for a key.
     enum BlockPlace {
         case at(offset: UInt64)
         case pastTheEnd
@@ -356,7 +356,7 @@ final class Table: Sendable {
     }
 }
 
-/// What one source knows about a key.
+/// The result of a lookup in one source.
 enum Lookup<Value> {
     case absent
     case deleted

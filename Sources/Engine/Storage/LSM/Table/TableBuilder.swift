@@ -190,7 +190,7 @@ struct TableBuilder: ~Copyable {
     }
 }
 
-/// What `finish` says about a table.
+/// The description of a finished table, which `finish` returns.
 struct TableSummary {
     var properties: TableProperties
     var fileSize: UInt64

@@ -31,7 +31,7 @@ final class TableFence: @unchecked Sendable {
 
 /// Sorted runs of tables, in the order in which a read asks them.
 struct TableFences: Sendable {
-    /// They keep `bounds` valid.
+    /// The tables keep `bounds` valid.
     private let tables: [Table]
     private let bounds: [TableFence.Bounds]
     /// Each run's places in both arrays.

@@ -1,4 +1,4 @@
-// What the manifest says about one table: enough to decide without opening it whether it can hold a key.
+// The manifest's entry for one table: enough to decide without opening it whether it can hold a key.
 import Base
 
 struct TableMetadata: Hashable, Sendable {
