@@ -109,7 +109,7 @@ package final class EtcdCalls {
         if case .watching(let watches) = call.stage { watches.close() }
     }
 
-    /// Goes on with what has waited for room in the transport.
+    /// Resumes the reads and streams that have waited for capacity in the transport.
     package func resume() {
         requests.resume(self)
         for call in Array(streams.values) {
@@ -253,7 +253,7 @@ extension EtcdCalls: KeyClient {
         procedure(steps)
     }
 
-    /// Counts a large request, which may wait long: for room, for a reader or for a leader.
+    /// Counts a large request, which may wait long: for capacity, for a reader or for a leader.
     private func admit(_ operation: KeyOperation, of call: EtcdCall) throws(RPCError) {
         // The parts of a transaction take more memory than their text.
         let bytes = call.method == .txn ? max(call.receivedBytes, operation.byteCount) : call.receivedBytes
@@ -269,7 +269,7 @@ extension EtcdCalls: KeyClient {
         call.noteSubmitted(MemoryGrant(bytes, for: .requests, in: service.output.memory))
     }
 
-    /// A read waits for room also after its call has gone. Resuming the reads drops it.
+    /// A read waits for capacity also after its call has gone. Resuming the reads drops it.
     private func releaseRequest(ofCancelled call: EtcdCall) {
         let bytes = call.drainSubmittedBytes()
         submittedBytes -= bytes
@@ -395,7 +395,7 @@ extension EtcdCalls: KeyClient {
 extension EtcdCalls {
     private func isOpen(_ call: EtcdCall) -> Bool { calls[call.id] === call }
 
-    /// Runs `body` in a later turn of the loop, unless the call has ended by then.
+    /// Runs `body` in a later task of the event loop, unless the call has ended by then.
     private func later(_ call: EtcdCall, in nanoseconds: Int64, _ body: @escaping (EtcdCalls) -> Void) {
         loop.assumeIsolated().scheduleTask(in: .nanoseconds(nanoseconds)) {
             guard self.isOpen(call) else { return }

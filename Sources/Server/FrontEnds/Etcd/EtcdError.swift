@@ -1,5 +1,5 @@
-// How a failed call looks. etcd's clients compare the texts of errors (its package `rpctypes`), so those must stay
-// exactly as they are, without advice. A failure that etcd does not have keeps Strata's own sentence.
+// The errors of etcd's API. etcd's clients compare the texts of errors (its package `rpctypes`), so those must stay
+// exactly as they are, without advice. A failure that etcd does not have keeps Strata's own message.
 import Cluster
 import FrontEndKit
 import GRPCCore
@@ -144,7 +144,8 @@ extension RequestError {
         }
     }
 
-    /// Only the sentence tells the reason, also between nodes.
+    /// Whether a full disk has caused the failure. Only the end of the message tells this, also between nodes, so the
+    /// engine must keep those words.
     fileprivate var isForLackOfSpace: Bool {
         if case .unavailable(let why) = self { why.hasSuffix("once there is room") } else { false }
     }

@@ -53,7 +53,7 @@ package final class EtcdService: Sendable {
     }
 
     /// The bound of a connection's large unanswered requests. Reads wait for a client that does not read, so one
-    /// connection's must leave room for the requests of others.
+    /// connection's reads must leave memory for the requests of others.
     func submittedBytesMax(canWrite: Bool) -> Int {
         canWrite
             ? min(EtcdLimits.submittedBytesMax / 2, output.memory.ceilingBytes(of: .requests)) * 2
@@ -65,7 +65,7 @@ package final class EtcdService: Sendable {
         method == .authenticate ? EtcdLimits.signInBytesMax : settings.messageBytesMax
     }
 
-    /// Where a call counts that the request layer does not see.
+    /// The metrics for a call that the request layer does not see.
     func metrics(of method: EtcdMethod) -> OperationMetrics {
         switch method {
         case .range, .leader: operations.range

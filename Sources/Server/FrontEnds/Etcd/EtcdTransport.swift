@@ -1,5 +1,5 @@
-// What carries the calls of etcd's API: a gRPC connection, or a request of the JSON gateway. Both exchange
-// protobuf messages with ``EtcdCalls``, on the connection's event loop.
+// The transport of the calls of etcd's API: a gRPC connection, or a request of the JSON gateway. Both exchange protobuf
+// messages with ``EtcdCalls``, on the connection's event loop.
 package import FrontEndKit
 package import GRPCCore
 
@@ -19,20 +19,21 @@ package enum AnswerPart {
 /// The way out for a connection's calls. No method may call back into ``EtcdCalls``; each ignores an ended call.
 package protocol EtcdTransport: AnyObject {
     /// Whether the call's client reads what it is sent. After `.full`, the transport calls ``EtcdCalls/resume()`` when
-    /// there is room again, or when the call has gone.
+    /// it has capacity again, or when the call has gone.
     func capacity(forCall call: EtcdCallID) -> AnswerCapacity
 
     /// Queues one message, which is `head` followed by `body`. Many watches can share one `body`.
     func send(_ head: [UInt8], _ body: [UInt8], on call: EtcdCallID)
 
-    /// Queues a part of a call's only message. From the first part on, the call has room of its own, as a stream has.
-    /// A failure before the last part leaves the message unfinished.
+    /// Queues a part of a call's only message. From the first part on, the call has its own limit of unsent bytes, as a
+    /// stream has. A failure before the last part leaves the message unfinished.
     func send(_ bytes: [UInt8], as part: AnswerPart, on call: EtcdCallID)
 
     /// Ends a call after its queued messages; nil means success. A failure may drop what a full stream still holds.
     func finish(_ call: EtcdCallID, with failure: RPCError?)
 
-    /// Says that ``EtcdCalls/wantsMessage(on:)`` has become true. The transport delivers in a later turn of the loop.
+    /// Says that ``EtcdCalls/wantsMessage(on:)`` has become true. The transport delivers in a later task of the event
+    /// loop.
     func resumeInput(of call: EtcdCallID)
 
     /// Writes what is queued to the socket. Inside a call from the transport it is not needed.

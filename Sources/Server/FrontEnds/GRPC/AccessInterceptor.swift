@@ -139,7 +139,7 @@ extension Caller {
     }
 }
 
-/// Asks before each write.
+/// A writer that passes each write through `admit` first.
 private struct WatchedWriter<Element: Sendable>: RPCWriterProtocol {
     let writer: RPCWriter<Element>
     let admit: @Sendable ([Element]) async throws -> Void
@@ -153,7 +153,7 @@ private struct WatchedWriter<Element: Sendable>: RPCWriterProtocol {
     }
 }
 
-/// Keeps what a unary method answers.
+/// Holds the answer of a unary method back.
 private final class HeldAnswers<Element: Sendable>: RPCWriterProtocol {
     private let held = Mutex<[Element]>([])
 

@@ -69,7 +69,7 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
         return .with { $0.isNeeded = isNeeded }
     }
 
-    /// Waits until the connection and the node have room for a chunk, and for the two copies that encoding makes.
+    /// Waits until the connection and the node have memory for a chunk, and for the two copies that encoding makes.
     private func reserveChunk(in slot: ReadSlot) async throws -> MemoryGrant {
         repeat {
             guard await slot.begin(for: GroupBackup.chunkBytes) != nil else {

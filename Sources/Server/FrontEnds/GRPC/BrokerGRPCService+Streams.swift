@@ -85,7 +85,7 @@ extension BrokerGRPCService {
                     $0.partitionID = offsets.partitionID
                 })
         } deliver: { fetched, _, slot in
-            // Encoding makes two copies. The turn has room for the batches already.
+            // Encoding makes two copies. The slot has reserved the memory for the batches already.
             _ = slot.keep(fetched.bytes.count, copiedBytes: 2 * fetched.bytes.count)
             // Clients that don't ask for holes take a message without batches for a fault.
             guard !fetched.bytes.isEmpty || request.reportHoles else { return fetched.nextOffset }
@@ -100,7 +100,7 @@ extension BrokerGRPCService {
         }
     }
 
-    /// Writes the batches from an offset on. Returns the offset that it has reached within its turn.
+    /// Writes the batches from an offset on. Returns the offset that it has reached within its slot.
     private typealias Delivery = (FetchedBatches, UInt64, ReadSlot) async throws -> UInt64
 
     /// The most decoded entries that one Consume holds before it writes them.
@@ -173,7 +173,8 @@ extension BrokerGRPCService {
                 if isKept, hasNews { offset = max(from, try await deliver(fetched, from, slot)) }
                 let isWhole = isKept && offset >= fetched.nextOffset
                 wanted = fetched.nextOffset < fetched.highWatermark ? bytesMax : isWhole ? 0 : fetched.bytes.count
-                // What the connection has no room for is dropped, and read again in a turn of its size.
+                // If the connection has no capacity for the batches, they are dropped, and read again in a slot of
+                // their size.
                 guard isWhole else { continue }
                 operations.consume.count(received: 0, sent: fetched.bytes.count)
                 observation.end(.ok)

@@ -1,5 +1,5 @@
-// How a failed request looks over gRPC. In CreateTopic, Produce and ProduceStream a `RequestError` is data: a code with
-// Kafka's number, a sentence, and the leader to ask. Where a response has no room for it (metadata, Consume, the
+// The form of a failed request over gRPC. In CreateTopic, Produce and ProduceStream a `RequestError` is data: a code
+// with Kafka's number, a message, and the leader to ask. Where a response has no field for it (metadata, Consume, the
 // key-value calls) it is a gRPC status, and the same code and leader travel in the status's metadata.
 import Broker
 import Cluster

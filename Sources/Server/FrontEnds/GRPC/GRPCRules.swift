@@ -19,7 +19,7 @@ struct GRPCRule: Sendable {
 
     let shape: Shape
     let operation: @Sendable (any Sendable) throws -> ServiceOperation
-    /// What a request must be allowed besides its operation.
+    /// The further operations for which a request needs permission.
     let parts: @Sendable (any Sendable) -> [ServiceOperation]
 
     static let missing = AccessRefusal(.denied, "no permission allows this method; report it as a defect of Strata")

@@ -10,7 +10,7 @@ import StrataProtocol
 import SwiftProtobuf
 import Tracing
 
-/// What the calls of `KeyValue` need on every connection.
+/// The services that the calls of `KeyValue` need on every connection.
 struct KeyMethods: Sendable {
     let layer: RequestLayer
     let authenticator: Authenticator
@@ -59,7 +59,7 @@ enum KeyMethod: CaseIterable {
         }
     }
 
-    /// What a call asks for.
+    /// The decoded request of a call.
     enum Request {
         case one(KeyOperation)
         case pipeline([Strata_V1_PipelineOperation])

@@ -18,7 +18,7 @@ struct KeyPipeline {
     static let connectionOperationsMax: Int = 16_384
     /// A response ends at this size. A larger result has one to itself.
     static let responseBytesMax: Int = 64 * 1024
-    /// What a result is taken to need besides its value.
+    /// The estimated size of a result, without its value.
     private static let resultBytes: Int = 32
 
     private enum Kind { case put, delete, increment, other }

@@ -10,7 +10,7 @@ import GRPCCore
 import StrataProtocol
 import SwiftProtobuf
 
-/// What the two methods need on every connection.
+/// The services that the two methods need on every connection.
 struct ProduceMethods: Sendable {
     let batches: ProduceRequests.Service
     let requests: ServiceAdmission<Void>

@@ -17,7 +17,7 @@ struct RequestShape: Sendable {
     /// The most nested messages of one message, outside its lists. The decoder merges those of one field, and may copy
     /// the earlier ones each time.
     static let nestedMax: Int = 16
-    /// A request of at most this size is cheap whatever it holds, and is not looked at.
+    /// A request of at most this size is cheap whatever it holds, and is not checked.
     static let uncheckedBytesMax: Int = 16 * 1024
 
     private enum Kind: Sendable {

@@ -30,9 +30,9 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     /// connection that stays open. The linger is long, because the client may still be sending a large body.
     static let timeouts: ConnectionFlow.Timeouts = ConnectionFlow.Timeouts(
         closing: ConnectionFlow.unreadTimeMax, silence: .seconds(2), linger: .seconds(30))
-    /// What an answer counts as unsent besides its body.
+    /// The unsent bytes that are counted for an answer besides its body.
     private static let frameBytes: Int = 128
-    /// About what a parsed request takes besides its body.
+    /// The approximate memory that a parsed request takes besides its body.
     private static let requestBytes: Int = 512
 
     /// A request that was passed on and whose answer has not ended.

@@ -1,4 +1,4 @@
-// A failed HTTP request: the status code, and one sentence for the body `{"success":false,"error":"…"}`. A program can
+// A failed HTTP request: the status code, and one message for the body `{"success":false,"error":"…"}`. A program can
 // act on the code alone: 503 means not applied and safe to retry, 504 means possibly applied, and 410 means that the
 // session has ended.
 import Base

@@ -11,7 +11,7 @@ package import Hummingbird
 package enum HTTPAccess: Sendable {
     /// A static page: anybody, also by a link from another site.
     case page
-    /// Anybody. Credentials are not looked at, so the caller may be an unauthenticated caller.
+    /// Anybody. Credentials are not checked, so the caller may be unauthenticated.
     case anybody
     /// Any caller who has authenticated, where that is required. The handler checks or filters by `context.caller`.
     case authenticated
@@ -49,7 +49,7 @@ package struct HTTPRouteTable {
         add(path, counting: { _ in operation }, routes)
     }
 
-    /// The same for a path whose requests count as different operations, or that has its own rules.
+    /// Adds all routes of a path whose requests count as different operations, or that has its own rules.
     /// - Parameter recover: may turn a failure into another answer, after it was counted.
     func add(
         _ path: RouterPath, counting operation: @escaping @Sendable (Request) -> OperationMetrics,

@@ -71,7 +71,7 @@ package struct HTTPServer: Service {
     }
 
     /// Serves until shutdown.
-    /// - Throws: `CommandError` with a sentence that names the address, when it can't be bound.
+    /// - Throws: `CommandError` with a message that names the address, when it can't be bound.
     package func run() async throws {
         do {
             try await application.run()

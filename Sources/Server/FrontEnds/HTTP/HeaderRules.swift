@@ -5,7 +5,7 @@
 import HTTPTypes
 import UserInput
 
-/// What a route does with the header fields of a request.
+/// Says which header fields of a request a route obeys.
 struct HeaderRules: Sendable {
     /// Whether the route writes also by GET.
     var writesByGet: Bool = false
@@ -56,7 +56,7 @@ struct HeaderRules: Sendable {
     }
 }
 
-/// What a header field asks for.
+/// The behaviour that a header field asks for.
 private enum Demand {
     case match, noneMatch, unmodified, otherCondition, part, encoding, lifetime, once, method
 

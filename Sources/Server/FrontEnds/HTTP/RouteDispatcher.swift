@@ -6,7 +6,7 @@ import HTTPTypes
 import NIOCore
 import NIOHTTPTypes
 
-/// What arrives on an HTTP connection.
+/// One input of an HTTP connection: a part of a request, the end of the input, or a failure.
 enum HTTPInput {
     case part(HTTPRequestPart)
     case end
@@ -95,7 +95,8 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
     func channelReadComplete(context: ChannelHandlerContext) { flow.proceed() }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // No turn follows the close, and Hummingbird would take the end of its input for the end of a body.
+        // The flow does not advance after the close, and Hummingbird would take the end of its input for the end of a
+        // body.
         if case .hummingbird = state, !context.channel.isActive { return context.fireErrorCaught(error) }
         waiting.append(.failure(error))
         flow.proceedLater()
@@ -110,7 +111,7 @@ final class RouteDispatcher: ChannelDuplexHandler, RemovableChannelHandler {
         flow.proceedLater()
     }
 
-    /// Returns what has to wait of the input.
+    /// Handles an input, and returns the part of it that has to wait.
     private func handle(_ input: HTTPInput, _ context: ChannelHandlerContext) -> HTTPInput? {
         switch state {
         case .gatewayReading:

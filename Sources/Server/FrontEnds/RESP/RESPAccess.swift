@@ -78,7 +78,7 @@ struct RESPAccess {
     private func check(_ request: RESPRequest, bytes: Int) throws(AccessRefusal) {
         switch request {
         case .get, .put, .change: return
-        // The request layer counts those that reach the store.
+        // The request layer counts the plans that reach the store.
         case .plan(let plan) where plan.needsStore: return
         case .scan, .between, .transaction(.exec), .transaction(.watch): return try caller.requireAuthenticated()
         case .info: try caller.require(.read, .cluster)
@@ -120,8 +120,8 @@ struct RESPAccess {
         }
     }
 
-    /// Adopts the outcome. After a failure the connection stays whose it was, as in Redis.
-    /// - Returns: what runs in the place of the AUTH or HELLO.
+    /// Adopts the outcome. After a failure the connection keeps its previous user, as in Redis.
+    /// - Returns: the request that runs instead of the AUTH or HELLO.
     mutating func endSignIn(_ result: Result<Caller, AccessRefusal>, _ hello: RESPHello?) -> RESPRequest {
         switch result {
         case .success(let found):

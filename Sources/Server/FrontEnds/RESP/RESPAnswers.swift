@@ -12,7 +12,7 @@ struct RESPAnswers {
         var isBarrier: Bool = false
         var isWriteWithValues: Bool = false
         var hasScripts: Bool = false
-        /// That of a plan.
+        /// The function that makes the reply, if the request is a plan.
         var reply: ((RESPPlan.Outcome) -> RESPReply)?
     }
 
@@ -36,12 +36,12 @@ struct RESPAnswers {
 
     /// The requests whose answers are not encoded yet.
     var count: Int { queue.count }
-    /// Those of them that are with the store.
+    /// The number of unanswered requests that are with the store.
     var inFlight: Int { queue.openCount }
     var inFlightBytes: Int { queue.openBytes }
     /// The bytes of the answers that wait for an earlier one.
     var heldBytes: Int { queue.heldBytes }
-    /// The tag of the oldest of them, or else of the next request.
+    /// The tag of the oldest request whose answer is not encoded yet, or else of the next request.
     var oldest: UInt64 { queue.oldest }
 
     var allowsRequest: Bool {
@@ -88,7 +88,7 @@ struct RESPAnswers {
     /// Adds an answer that needs no store.
     mutating func append(_ reply: RESPReply) { put(reply, for: queue.next) }
 
-    /// Encodes the value of a read that has no place, while ``count`` is 0. Returns false if there is no room.
+    /// Encodes the value of a read that has no place, while ``count`` is 0. Returns false if the output is full.
     mutating func append(value: UnsafeRawBufferPointer?) -> Bool {
         guard hasCapacity else { return false }
         if let value { RESPReply.writeBulk(value, to: &output) } else { encode(.null) }

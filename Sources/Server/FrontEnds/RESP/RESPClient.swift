@@ -1,8 +1,8 @@
-// What a connection's client has said of itself with CLIENT, HELLO and SELECT.
+// The state that a connection's client has set with CLIENT, HELLO and SELECT.
 import KeyValue
 import NIOCore
 
-/// What `CLIENT` and `SELECT` ask of the connection.
+/// A `CLIENT` or `SELECT` command, which concerns the connection itself.
 enum RESPClientRequest {
     case select(KeyDatabase)
     case id

@@ -8,7 +8,7 @@
 import FrontEndKit
 import NIOCore
 
-/// What HELLO asks for.
+/// The options of a HELLO command.
 struct RESPHello {
     /// Nil keeps the current protocol version.
     var version: Int?
@@ -131,7 +131,7 @@ extension RESPRequest {
 }
 
 extension RESPReply {
-    /// The answer to HELLO: who this is.
+    /// The answer to HELLO: the server's name and version, and the connection's properties.
     static func greeting(version: Int, id: UInt64) -> RESPReply {
         func text(_ text: String) -> RESPReply { .bulk(Array(text.utf8)) }
         return .map([

@@ -79,11 +79,12 @@ final class RESPCommand: Sendable {
         Group(name: "server", category: nil, rows: serverRows + [sessionRow]),
     ]
 
-    /// Names are searched in this order, so GET and SET come first. The last rows are no commands.
+    /// Names are searched in this order, so GET and SET come first. The last rows are not commands: they detect an HTTP
+    /// request.
     static let all: [RESPCommand] =
         groups.flatMap(\.rows) + ["host:", "post"].map { RESPCommand($0, -1, "", .noKey, "") { _ in .crossProtocol } }
 
-    /// 0 for a long name.
+    /// Each row's name as one number; 0 for a name that is too long for that.
     private static let packedNames: [UInt64] = all.map { Array($0.name.utf8).withUnsafeBytes(CommandName.pack) }
 
     /// The row of a name, in any case of letters.

@@ -45,7 +45,8 @@ final class RESPConnection: StreamHandler {
     private var refusedCount: Int?
     /// The store has given answers that are not written yet.
     private var hasNewAnswers: Bool = false
-    /// The request layer holds reads back until their turn has come, and this connection can buffer their answers.
+    /// Whether the request layer holds reads back. A read waits until it is next in order and this connection can
+    /// buffer its answer.
     private var hasWaitingReads: Bool { readOrder?.isEmpty == false }
 
     private var parser: RESPParser = RESPParser()

@@ -2,9 +2,9 @@
 // alone and as a part of EXEC. It must not trap on results of another shape: a session may repeat an earlier answer.
 import KeyValue
 
-/// What a command does in the store, and how it is answered. It stays on its connection's event loop.
+/// A command's steps in the store, and the function that makes its reply. It stays on its connection's event loop.
 struct RESPPlan {
-    /// What the steps gave.
+    /// The results of the steps.
     struct Outcome {
         /// Whether the comparisons held.
         var succeeded: Bool = true

@@ -21,7 +21,7 @@ enum RESPReply: Sendable {
     case nullArray
     /// A map, in RESP2 a flat array of names and values.
     case map([(String, RESPReply)])
-    /// A code word and a sentence, without the dash.
+    /// A code word and a message, without the dash.
     case error(String)
     /// An error after which the connection closes.
     case fatal(String)

@@ -3,8 +3,8 @@
 import FrontEndKit
 import KeyValue
 
-/// What a command asks for.
-/// Cases with large payloads are indirect, so that the requests of plain GET and SET are cheap to copy.
+/// The request that a command makes. Cases with large payloads are indirect, so that the requests of plain GET and SET
+/// are cheap to copy.
 enum RESPRequest {
     /// `GET key`. The key stays in the parser's buffer.
     case get

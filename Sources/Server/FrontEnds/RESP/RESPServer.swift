@@ -30,7 +30,7 @@ final class RESPServer: Sendable {
     ///
     /// Port 0 selects a free port. A connection beyond `connectionsMax` gets an error and is closed.
     /// `gate` applies the shared connection limits and TLS; `diagnostics` receives accept failures.
-    /// - Throws: `CommandError` with a sentence that names the address, when it can't be bound.
+    /// - Throws: `CommandError` with a message that names the address, when it can't be bound.
     static func start(
         host: String, port: Int, group: SocketLoopGroup, layer: RequestLayer,
         status: any NodeStatusService, connectionsMax: Int = RESPLimits.connectionsMax,

@@ -17,7 +17,7 @@ final class RESPTransaction {
         var steps: Int = 0
         var bytes: Int = 0
         var hasRefusal: Bool = false
-        /// That of the last queued SELECT.
+        /// The database of the last queued SELECT.
         var database: KeyDatabase?
     }
 
@@ -46,7 +46,8 @@ final class RESPTransaction {
     /// The database of the commands that are queued from here on, if one of them has selected it.
     var database: KeyDatabase? { queue.database }
     var queuedBytes: Int { queue.bytes }
-    /// About what the queued commands and the watched keys take. Each has a plan or a comparison beside its bytes.
+    /// The approximate memory of the queued commands and the watched keys. Each has a plan or a comparison beside its
+    /// bytes.
     var memoryBytes: Int { queue.bytes + 2 * watches.bytes + 256 * (queue.steps + watches.comparisons.count) }
 
     /// Queues or refuses a request. Returns nil for one that the connection has to handle itself.

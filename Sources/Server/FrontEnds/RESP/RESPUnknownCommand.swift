@@ -3,7 +3,7 @@
 
 /// Refuses commands by name.
 enum RESPUnknownCommand {
-    /// Why, and the names, separated by white space.
+    /// Each family has the reason why it is missing, and its commands' names, separated by white space.
     private static let families: [(reason: String, names: String)] = [
         (
             "Strata has no hashes; it stores strings only",
@@ -75,7 +75,7 @@ enum RESPUnknownCommand {
 
     static func reply(_ parser: RESPParser) -> RESPReply {
         let name = parser.text(0)
-        // Clients that detect cluster mode look for this sentence.
+        // Clients that detect cluster mode match this text.
         if ["cluster", "clusterscan", "asking"].contains(name.lowercased()) {
             return .error("ERR This instance has cluster support disabled")
         }

@@ -1,8 +1,8 @@
-// The way out for a call that sends its answers by itself.
+// Lets a call send its answers by itself.
 import FrontEndKit
 import GRPCCore
 
-/// What such a call needs of its connection.
+/// The parts of its connection that such a call needs.
 struct CallOutlet {
     let transport: any EtcdTransport
     let leaderless: LeaderlessClock

@@ -17,7 +17,7 @@ final class EtcdCall {
         case answering
         /// With the request layer, or waiting to be submitted again.
         case submitted(KeyOperation)
-        /// The next part of its ``LongRange`` waits for room in the transport.
+        /// The next part of its ``LongRange`` waits for capacity in the transport.
         case sending(LongRange)
         /// Its requests go to the request layer one after another.
         case stepping(CallSteps)

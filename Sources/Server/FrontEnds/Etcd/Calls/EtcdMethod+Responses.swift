@@ -10,7 +10,8 @@ extension EtcdMethod {
         to request: KeyspaceRequest, _ outcome: KeyspaceAnswer.Outcome, header: EtcdResponseHeader
     ) throws(RPCError) -> [UInt8] {
         if case .transaction(let succeeded, let results) = outcome, case .transaction(let transaction) = request {
-            // A client must learn that it has written, so it is told by `more` then.
+            // A transaction that can write must not fail here, because its client must learn of the write. It gets
+            // `more` instead.
             if self == .txn, transaction.hasRangeCutShort(succeeded, results), !request.canWrite {
                 throw EtcdError.rangeTooLarge
             }

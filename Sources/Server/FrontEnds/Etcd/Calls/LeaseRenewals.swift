@@ -57,7 +57,7 @@ final class LeaseRenewals: KeyClient {
         sendInOrder()
     }
 
-    /// The transport may have room again.
+    /// The transport may have capacity again.
     func resume() { sendInOrder() }
 
     func close() { outlet.take()?.leaderless.remove(self) }

@@ -43,7 +43,7 @@ final class LongRange {
     private let asksForNewest: Bool
     /// The next page to measure; nil once the length is known.
     private var next: RangeQuery?
-    /// The next ascending page, while a descending range looks for its borders.
+    /// The next ascending page, while a descending range searches for its borders.
     private var survey: RangeQuery?
     /// Ascending keys at which pages begin. Below each of them, the range has a record.
     private var borders: CircularBuffer<[UInt8]> = CircularBuffer()
@@ -58,7 +58,7 @@ final class LongRange {
     /// The revision was compacted after the pages were measured.
     private var isCompacted: Bool = false
 
-    /// - Parameter header: that of the first page.
+    /// - Parameter header: the header of the first page.
     init(_ query: RangeQuery, header: EtcdResponseHeader, output: OutputBudget) throws(RPCError) {
         // Only the order of keys tells where the next page begins.
         guard query.sortTarget == .key else { throw EtcdError.rangeTooLarge }

@@ -16,7 +16,7 @@ package protocol GatewayConnection: AnyObject {
     /// Closes the connection, which tells the client that an answer is unfinished. It calls ``GatewayCalls/close()``.
     func cut()
     func flush()
-    /// Asks for more input, which the connection delivers in a later turn of the loop.
+    /// Asks for more input, which the connection delivers in a later task of the event loop.
     func resumeInput()
 }
 
@@ -197,7 +197,7 @@ package final class GatewayCalls {
         countedBytes = held
     }
 
-    /// The connection has room again.
+    /// The connection has capacity again.
     package func resume() { calls?.resume() }
 
     /// The node stops, so a stream ends.
@@ -272,7 +272,7 @@ package final class GatewayCalls {
         calls?.cancel(id)
     }
 
-    /// The same from inside a call of ``EtcdCalls``.
+    /// Like `fail`, but for use inside a call of ``EtcdCalls``.
     private func abandon(_ call: EtcdCallID, _ failure: RPCError) {
         finish(call, with: failure)
         loop.assumeIsolated().execute { self.calls?.cancel(call) }

@@ -16,7 +16,7 @@ extension RPCError {
             }
     }
 
-    /// With Strata's own message, for a request that is no call of etcd's.
+    /// Converts a refusal and keeps Strata's own message. It is for a request that is not a call of etcd's API.
     init(refusing refusal: AccessRefusal) {
         let code: Code =
             switch refusal.reason {

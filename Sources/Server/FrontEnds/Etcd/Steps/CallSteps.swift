@@ -31,7 +31,7 @@ final class CallSteps: KeyClient {
         let isLast: (KeyEvent) -> Bool
         let next: () -> Void
         var watches: [KeyWatch] = []
-        /// Those of `watches` that go on when the transport has room.
+        /// The `watches` that continue when the transport has capacity.
         var paused: [KeyWatch] = []
     }
 
@@ -51,7 +51,7 @@ final class CallSteps: KeyClient {
     private var stepTag: UInt64 = 0
     private var wait: Wait?
     private var waits: Int = 0
-    /// What runs if the call ends without its answer.
+    /// The transaction that runs if the call ends without its answer.
     private var undo: KeyTransaction?
     private var isReadWaiting: Bool = false
 
@@ -73,7 +73,7 @@ final class CallSteps: KeyClient {
         }
     }
 
-    /// The transport may have room again.
+    /// The transport may have capacity again.
     func resume() {
         if exchange(&isReadWaiting, with: false) { requests.resume(self) }
         guard let paused = wait?.paused, let number = wait?.number else { return }
@@ -160,7 +160,7 @@ final class CallSteps: KeyClient {
         return capacity
     }
 
-    /// The next step calls the layer, so it has to wait for a later turn of the loop.
+    /// The next step calls the layer, so it has to wait for a later task of the event loop.
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         guard tag == stepTag, let step = step.take() else { return 0 }
         loop.assumeIsolated().execute {
@@ -265,7 +265,7 @@ extension KeyspaceAnswer {
     /// Whether the comparisons of a transaction held.
     var hasSucceeded: Bool { if case .transaction(true, _) = outcome { true } else { false } }
 
-    /// What a transaction's step has read; empty if there is no such step.
+    /// The page that a transaction's step has read; empty if there is no such step.
     func page(ofStep place: Int) -> RangePage {
         guard case .transaction(_, let results) = outcome, case .range(let page)? = results.dropFirst(place).first
         else { return RangePage() }

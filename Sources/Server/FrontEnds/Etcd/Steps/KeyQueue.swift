@@ -1,6 +1,6 @@
 // Locks and elections are queues of keys. Each waiter puts the key NAME/LEASE, with the lease in hexadecimal, and the
-// key with the oldest creation has its turn. These are the keys of etcd's own recipes, so a caller of the services and
-// a client that follows the recipe exclude each other.
+// key with the oldest creation holds the lock or leads. These are the keys of etcd's own recipes, so a caller of the
+// services and a client that follows the recipe exclude each other.
 import Base
 import FrontEndKit
 import GRPCCore
@@ -24,8 +24,8 @@ struct KeyQueue {
     /// Runs when a key is the first of its queue, with the store's revision.
     typealias AtFront = (_ own: KeyRecord, _ revision: UInt64) -> Void
 
-    /// Joins the queue and waits. A call that ends before its turn leaves the queue.
-    /// - Parameter expired: the failure if the key is deleted before its turn, as it is when its lease ends.
+    /// Joins the queue and waits. A call that ends before its key is first leaves the queue.
+    /// - Parameter expired: the failure if the key is deleted before it is first, as it is when its lease ends.
     func join(lease: Int64, value: [UInt8], expired: RPCError, then atFront: @escaping AtFront) {
         guard lease != 0 else {
             // If the lease is granted twice, the unused one runs out.
@@ -48,7 +48,7 @@ struct KeyQueue {
         }
     }
 
-    /// Takes a key out of the queue, unless its lease had the turn before the call or has asked again since.
+    /// Takes a key out of the queue, unless its lease was first in the queue before the call or has asked again since.
     private static func departure(after entry: KeyspaceAnswer) -> KeyTransaction? {
         guard let own = entry.page(ofStep: 1).records.first else { return nil }
         if own.version > 1, entry.page(ofStep: 2).records.first?.key == own.key { return nil }

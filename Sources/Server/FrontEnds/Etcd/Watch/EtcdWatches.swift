@@ -1,10 +1,11 @@
-// The limits of etcd's Watch streams, and what the streams of an event loop share: a pump, and encoded events.
+// The limits of etcd's Watch streams, and the state that the streams of an event loop share: a pump, and encoded
+// events.
 import FrontEndKit
 import GRPCCore
 import KeyValue
 import NIOCore
 
-/// What watches need to know of their node.
+/// The state of the node that watches need.
 struct WatchedNode: Sendable {
     var clusterID: UInt64
     var memberID: UInt64
@@ -38,7 +39,7 @@ enum EtcdWatchLimits {
     static let noticeSeconds: Int = 5
 }
 
-/// What the Watch streams of one event loop share.
+/// The state that the Watch streams of one event loop share.
 final class EtcdWatches {
     /// Names a run of events: a range has the same changes between two revisions for everybody.
     private struct Run: Hashable {

@@ -21,7 +21,7 @@ final class WatchAdmission {
         self.loop = loop
     }
 
-    /// Counts a request, and runs `begin` in its turn, perhaps inside the call.
+    /// Counts a request, and runs `begin` once the rate allows it, perhaps inside the call.
     func enqueue(bytes: Int, begin: @escaping () -> Void) {
         caller.count(bytes: bytes)
         waiting.append(begin)

@@ -1,5 +1,5 @@
-// How the client learns that a watch did not begin, or has ended. What another attempt or another node may mend ends
-// the whole stream with a status after which clients resume. Anything else concerns the one watch.
+// How the client learns that a watch did not begin, or has ended. A failure that another attempt or another node may
+// avoid ends the whole stream with a status after which clients resume. Anything else concerns the one watch.
 import Cluster
 import FrontEndKit
 import GRPCCore

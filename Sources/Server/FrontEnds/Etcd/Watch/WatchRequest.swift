@@ -1,4 +1,4 @@
-// What a client sends on a Watch stream, read from the wire format.
+// The requests that a client sends on a Watch stream, read from the wire format.
 import FrontEndKit
 import GRPCCore
 import KeyValue
@@ -34,7 +34,7 @@ struct WatchCreation {
             default: break
             }
         }
-        // etcd takes no key for the first one.
+        // In etcd, an empty key means the first key.
         if key.isEmpty { key = [0] }
         isRangeEmpty = !end.isEmpty && end != [0] && !key.lexicographicallyPrecedes(end)
         selection.range = KeyRange(key: key, rangeEnd: end)
@@ -48,7 +48,7 @@ struct WatchCreation {
         return selection.range.problem?.description
     }
 
-    /// etcd takes a negative revision for one that is compacted.
+    /// etcd treats a negative revision as compacted.
     var startsBeforeHistory: Bool { start < 0 }
 
     var query: WatchQuery {

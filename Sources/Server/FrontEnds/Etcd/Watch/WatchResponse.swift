@@ -1,5 +1,5 @@
-// What a Watch stream sends. A response is a head of its own, followed by events that many watches may share: protobuf
-// reads two runs of fields as one message.
+// The responses of a Watch stream. A response is a head of its own, followed by events that many watches may share:
+// protobuf reads two runs of fields as one message.
 import Base
 import FrontEndKit
 import GRPCCore

@@ -1,4 +1,4 @@
-// Reads RangeRequest, PutRequest and DeleteRangeRequest, and refuses what etcd refuses before it looks at its store.
+// Reads RangeRequest, PutRequest and DeleteRangeRequest, and refuses what etcd refuses before it accesses its store.
 import GRPCCore
 import KeyValue
 

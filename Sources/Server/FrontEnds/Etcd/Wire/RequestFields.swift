@@ -7,7 +7,7 @@ package import GRPCCore
 package struct RequestFields {
     private let source: [UInt8]
     private var rest: Range<Int>
-    /// Of the field whose number was read last.
+    /// The type and the content of the field whose number was read last.
     private var type: ProtobufReader.WireType = .varint
     private var number: UInt64 = 0
     private var content: Range<Int> = 0..<0

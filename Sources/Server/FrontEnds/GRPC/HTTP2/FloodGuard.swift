@@ -1,6 +1,6 @@
-// Counts what costs a client nothing and the server something: cancelled calls (CVE-2023-44487, also when the client
-// provokes the reset), endless header blocks (CVE-2024-28182), and frames that carry nothing (CVE-2019-9513, -9518).
-// Only some versions of libnghttp2 count these. All that we support limit unread answers to pings and settings.
+// Counts the actions that are free for a client but cost the server work: cancelled calls (CVE-2023-44487, also when
+// the client provokes the reset), endless header blocks (CVE-2024-28182), and frames that carry nothing (CVE-2019-9513,
+// -9518). Only some versions of libnghttp2 count these. All that we support limit unread answers to pings and settings.
 import CNghttp2
 
 /// The counts of one connection. Each method returns false when the client has gone too far.
@@ -49,6 +49,6 @@ struct FloodGuard {
 }
 
 extension nghttp2_frame_hd {
-    /// For DATA and HEADERS.
+    /// Whether a DATA or HEADERS frame ends its stream.
     var endsStream: Bool { UInt32(flags) & NGHTTP2_FLAG_END_STREAM.rawValue != 0 }
 }

@@ -9,7 +9,7 @@ extension HTTP2Session {
         Unmanaged<HTTP2Session>.fromOpaque(pointer.unsafelyUnwrapped)._withUnsafeGuaranteedRef(body)
     }
 
-    /// The same for an event. It stops the library once the connection is refused.
+    /// Like `withOwner`, for an event. It stops the library once the connection is refused.
     @inline(__always)
     static func handleEvent(_ pointer: UnsafeMutableRawPointer?, _ body: (HTTP2Session) -> Void) -> Int32 {
         withOwner(pointer) { session in

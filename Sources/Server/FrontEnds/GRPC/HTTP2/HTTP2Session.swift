@@ -12,7 +12,7 @@ final class HTTP2Stream {
     fileprivate enum Progress { case nothing, headers, data, ended }
 
     fileprivate(set) var id: Int32 = 0
-    /// The session never looks at these two; they belong to the delegate.
+    /// The session never reads these two; they belong to the delegate.
     var call: CallState = CallState()
     /// Small memory for a request or an answer. It stays when the object serves another stream.
     var buffer: [UInt8] = []
@@ -22,7 +22,7 @@ final class HTTP2Stream {
     fileprivate var outbox: Outbox = Outbox()
     /// They wait until the outbox is empty.
     fileprivate var trailers: HTTP2Session.Trailers?
-    /// The library has found the outbox empty, and does not look again by itself.
+    /// The library has found the outbox empty, and does not check it again by itself.
     fileprivate var isDeferred: Bool = false
     fileprivate var stopsInputAtEnd: Bool = false
 

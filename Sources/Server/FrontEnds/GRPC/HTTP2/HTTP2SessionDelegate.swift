@@ -1,4 +1,4 @@
-// What an ``HTTP2Session`` and its user say to each other.
+// The interface between an ``HTTP2Session`` and its user.
 
 /// Is told what a session reads and writes, inside `receive` and `drainFrames`. The session knows the one
 /// class that conforms, so that it can call it without a retain.
@@ -14,7 +14,7 @@ protocol HTTP2SessionDelegate: AnyObject {
     func windowChanged(of stream: HTTP2Stream?)
     /// The client has reset the stream, or has provoked that. `streamClosed` follows.
     func streamCancelled(_ stream: HTTP2Stream)
-    /// What its outbox still holds is never sent. The delegate must drop that.
+    /// The stream is closed. The bytes in its outbox are never sent, and the delegate must drop them.
     func streamClosed(_ stream: HTTP2Stream)
     /// The library answers the client's pings.
     func pingReceived(_ data: UInt64, isAnswer: Bool)
@@ -27,7 +27,7 @@ enum HTTP2Code: UInt32 {
 
 /// The sizes that depend on the node's memory.
 struct HTTP2Limits {
-    /// What a client may send on a new stream.
+    /// The bytes that a client may send on a new stream.
     let streamWindowBytes: Int
     /// The largest frame that the server sends. The library keeps a buffer of that size for good.
     let sentFrameBytesMax: Int

@@ -2,7 +2,7 @@
 // one object. What is kept is bounded for each event loop, and not for each connection, so no budget counts it.
 import Glibc
 
-/// What the sessions of one event loop use again. It lives on that loop.
+/// The memory blocks and stream objects that the sessions of one event loop reuse. It lives on that loop.
 ///
 /// Unsafe: a block comes from `malloc`, and the library gets what follows its ``Head``. While a block is kept, nobody
 /// else refers to it.

@@ -15,7 +15,7 @@ final class HeaderBlock {
     /// Unsafe: the block owns it, and only the first `usedBytes` are written. An array would be retained for each call.
     private var memory: UnsafeMutableRawBufferPointer = .allocate(byteCount: 256, alignment: 1)
     private var usedBytes: Int = 0
-    /// What the fields count against the limit.
+    /// The size of the fields, as the limit counts it.
     private var listBytes: Int = 0
     /// Whether a field has a character that RFC 9113 §8.2.1 forbids.
     private(set) var isMalformed: Bool = false

@@ -13,7 +13,7 @@ struct ResponseFields {
 
     init(_ fields: [(name: String, value: String)] = []) { self.fields = fields }
 
-    /// What must stand before a status: the start of the answer, if that was not sent.
+    /// The fields that must precede a status: the start of the answer, if that was not sent.
     static func beforeStatus(on stream: HTTP2Stream) -> ResponseFields {
         stream.hasSentHeaders ? ResponseFields() : .response
     }

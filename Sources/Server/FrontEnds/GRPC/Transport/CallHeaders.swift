@@ -42,7 +42,7 @@ enum CallRoute {
     init(path: FieldBytes) { self = Self.table.first { path.equals($0.path) }?.route ?? .service }
 }
 
-/// What the transport itself needs from a call's headers.
+/// The headers of a call that the transport itself needs.
 struct CallHeaders {
     private(set) var route: CallRoute = .service
     private(set) var authorization: String?

@@ -24,7 +24,7 @@ struct CallState {
         case ended
     }
 
-    /// What a kind of call needs beyond the common state. ``EtcdCalls`` keeps that in a table of its own.
+    /// The state that one kind of call needs beyond the common state. ``EtcdCalls`` keeps that in a table of its own.
     enum Handler {
         case key(KeyCall)
         case produce(ProduceCall)
@@ -44,7 +44,7 @@ struct CallState {
     private var opened: NIODeadline = .distantPast
     private var unfinished: UnfinishedRequest = UnfinishedRequest()
 
-    /// What the stream holds of the limits of its connection and of the node.
+    /// These say which limits of its connection and of the node the stream counts against.
     private(set) var isUnauthenticated: Bool = false
     private(set) var isStreaming: Bool = false
     private(set) var usesReadSlots: Bool = false

@@ -1,4 +1,5 @@
-// Counts what a gRPC connection holds besides its large messages. It counts in steps, so small calls share nothing.
+// Counts what a gRPC connection holds besides its large messages. It counts in steps, so small calls touch no shared
+// counter.
 import Cluster
 import NIOCore
 

@@ -1,8 +1,8 @@
 // Carries the calls of etcd's API on one gRPC connection, as whole messages to and from ``EtcdCalls``.
 //
-// A client may stop reading one stream and go on with the others. So each stream has room of its own, streams and
-// unary calls are counted apart, and no single call can use up the connection's room. What a client does not
-// read for long is dropped, with its stream.
+// A client may stop reading one stream and go on with the others. So each stream has its own limit of unsent bytes,
+// streams and unary calls are counted separately, and no single call can use up the connection's capacity. Answers that
+// stay unread for a long time are dropped, with their stream.
 import Cluster
 import EtcdFrontEnd
 import FrontEndKit
@@ -49,7 +49,8 @@ final class EtcdStreams {
     private var longAnswer: EtcdCallID?
     /// The unary calls whose answers come in parts. They count as streams, so that no other read waits for them.
     private var answersInParts: Set<EtcdCallID> = []
-    /// The streams that were told `.full` for their own bytes, and whether any call was for the connection's.
+    /// The streams that were told `.full` for their own bytes, and whether any call was told so for the connection's
+    /// bytes.
     private var fullStreams: Set<EtcdCallID> = []
     private var streamsAreFull: Bool = false
     private var unaryIsFull: Bool = false
@@ -106,17 +107,17 @@ extension EtcdStreams {
     /// Tells ``EtcdCalls`` of an end that it has not asked for.
     func endCall(of stream: HTTP2Stream) {
         calls?.cancel(stream.id)
-        // Reads wait for room also after their call has ended. Resuming them drops those.
+        // Reads wait for capacity also after their call has ended. Resuming them drops those.
         guard unaryIsFull || streamsAreFull else { return }
         cancelledCalls += 1
         if cancelledCalls.isMultiple(of: KeyStreams.cancelledCallsMax) { resumeLater() }
     }
 }
 
-// MARK: - Room
+// MARK: - Capacity
 
 extension EtcdStreams {
-    /// A tick calls it too, because other connections may have made room in the node's budget.
+    /// A tick calls it too, because other connections may have freed memory in the node's budget.
     func resumeStreamsIfPossible() {
         guard streamsAreFull, streamsHaveCapacity else { return }
         streamsAreFull = false

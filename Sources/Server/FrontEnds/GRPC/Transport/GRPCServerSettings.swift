@@ -18,7 +18,7 @@ enum GRPCServerSettings {
     /// The largest HTTP/2 frame; a longer message takes several. With the usual 16 KiB a batch of records passes every
     /// handler in many parts. A node with little memory sends smaller frames.
     static let frameBytesMax = 256 * 1024
-    /// The largest message: the largest value, its key, and room for a batch's framing. A larger one ends its call as
+    /// The largest message: the largest value, its key, and space for a batch's framing. A larger one ends its call as
     /// RESOURCE_EXHAUSTED.
     static let requestBytesMax = KeyValueLimits.valueBytesMax + 2 * KeyValueLimits.keyBytesMax
     /// The largest message of the stream on which a peer sends entries, proposals and their answers. It is as much as
@@ -43,7 +43,8 @@ enum GRPCServerSettings {
     /// The shortest allowed interval of the pings by which a client detects a dead node, with or without calls.
     static let clientPingSecondsMin = 1
 
-    /// What a connection holds: its HTTP/2 session without the frame buffer, each call, and each call's task.
+    /// The memory that a connection holds: its HTTP/2 session without the frame buffer, each call, and each call's
+    /// task.
     static let sessionStateBytes: Int = 16 * 1024
     static let callStateBytes: Int = 1536
     static let taskStateBytes: Int = 12 * 1024

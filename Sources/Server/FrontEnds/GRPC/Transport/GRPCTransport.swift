@@ -19,7 +19,7 @@ final class GRPCTransport: ServerTransport {
 
     private let listener: any Channel
     private let open: OpenConnections
-    /// Whom a call is from until ``AccessInterceptor`` knows better.
+    /// The caller of a call until ``AccessInterceptor`` has identified it.
     private let firstCaller: Caller
     /// Bounded by the connections' open streams, and by the rate at which a client may reset streams.
     private let calls: (stream: AsyncStream<ServiceCall>, continuation: AsyncStream<ServiceCall>.Continuation)
@@ -34,7 +34,7 @@ final class GRPCTransport: ServerTransport {
     ///   - metrics: counts the connections and their bytes.
     ///   - gate: limits the connections, and gives them TLS.
     ///   - others: the protocols that share the port.
-    /// - Throws: `CommandError` with a sentence that names the address.
+    /// - Throws: `CommandError` with a message that names the address.
     init(
         address: ListenAddress, keys: KeyMethods, etcd: EtcdService?, produce: ProduceMethods?,
         diagnostics: Diagnostics,

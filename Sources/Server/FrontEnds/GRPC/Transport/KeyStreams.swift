@@ -6,7 +6,7 @@ import KeyValue
 import NIOCore
 import Tracing
 
-/// What the request layer needs from the headers of one call.
+/// The headers of one call that the request layer needs.
 struct KeyCall {
     let method: KeyMethod
     let requestID: String?
@@ -37,7 +37,7 @@ final class KeyStreams {
 
     /// The queued answers, and the pipelines' results that are still to be encoded.
     private var unsentBytes: Int = 0
-    /// The part of that which belongs to pipelines.
+    /// The part of `unsentBytes` that belongs to pipelines.
     private var pipelineBytes: Int = 0
     private var isBackedUp = false
     private var cancelledCalls = 0
@@ -155,7 +155,7 @@ final class KeyStreams {
             }
     }
 
-    /// Reads wait for room without a deadline, also after their call has ended. Resuming them drops those.
+    /// Reads wait for capacity without a deadline, also after their call has ended. Resuming them drops those.
     func noteCancelled() {
         guard isBackedUp else { return }
         cancelledCalls += 1

@@ -4,23 +4,24 @@
 // window holds one small message. The first five bytes of a larger message give its length. The stream claims that much
 // from the budget for requests, and gets the window for the rest once the claim is granted. Other calls go on.
 //
-// What a stream holds while it waits counts for `.connections`. In `.requests` it could fill the share, and then no
-// claim would ever be granted.
+// The bytes that a stream holds while it waits count for `.connections`. In `.requests` they could fill the share, and
+// then no claim would ever be granted.
 import Cluster
 import EtcdFrontEnd
 import FrontEndKit
 import GRPCCore
 import NIOCore
 
-/// What one stream has received and may receive. Only ``MessageIntake`` changes it.
+/// The bytes that one stream has received and may receive. Only ``MessageIntake`` changes it.
 struct CallInput {
-    /// What the client may still send. It is negative if the client has sent before it knew the server's settings.
+    /// The bytes that the client may still send. The number is negative if the client has sent before it knew the
+    /// server's settings.
     private(set) var windowBytes: Int = 0
     /// The bytes for `.requests` besides the claim, and those for `.connections`, or for `.peers` if it is a peer's.
     fileprivate var requestBytes: Int = 0
     fileprivate var otherBytes: Int = 0
     fileprivate var claim: MessageIntake.Claim?
-    /// The turn of a whole message, until its call ends.
+    /// The write slot of a whole message. It is held until the call ends.
     fileprivate var slot: WriteSlots.Slot?
     fileprivate var hasDeadlockTimer: Bool = false
     /// For a message that is whole or granted: the bytes that have arrived, and the seconds, since the last progress.
@@ -40,7 +41,7 @@ struct CallInput {
 
     fileprivate mutating func begin(_ new: MessageIntake.Claim) { (claim, stalledSeconds) = (new, 0) }
 
-    /// The turn of a granted claim stays with the call.
+    /// The slot of a granted claim stays with the call.
     fileprivate mutating func endClaim() {
         if let ended = claim.take(), ended.grant != nil { slot = ended.slot }
     }

@@ -9,20 +9,20 @@ struct MessageReader {
     /// A message's prefix: one byte for the compression flag, four for the length.
     static let prefixBytes = 5
 
-    /// What a message in the queue takes besides its bytes.
+    /// The memory that a message in the queue takes besides its bytes.
     private static let queuedOverheadBytes: Int = 48
 
     /// An empty queue with more places is freed.
     private static let keptPlacesMax: Int = 256
 
-    /// What a reader holds.
+    /// The sizes of the messages that a reader holds.
     struct Buffer {
         /// The memory of the whole messages.
         var wholeBytes: Int = 0
-        /// Of the unfinished message: what has arrived, and its length once that is known.
+        /// The bytes of the unfinished message that have arrived, and its length once that is known.
         var partialBytes: Int = 0
         var announcedBytes: Int = 0
-        /// Of the messages that were complete so far.
+        /// The number of messages that were complete so far, and the size of the longest.
         var messageCount: UInt64 = 0
         var longestBytes: Int = 0
     }

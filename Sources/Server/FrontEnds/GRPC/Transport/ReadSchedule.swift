@@ -1,4 +1,4 @@
-// Decides which streams of one connection may read from disk. A stream needs a turn for each read. The turn reserves
+// Decides which streams of one connection may read from disk. A stream needs a slot for each read. The slot reserves
 // the bytes, which count until the socket has them.
 //
 // Held bytes count apart by what they wait for, so that one kind of stream never blocks another:
@@ -9,9 +9,9 @@
 import Cluster
 import NIOCore
 
-/// The turns of one connection's readers. It takes no lock, and reads no clock.
+/// Gives slots to one connection's readers. It takes no lock, and reads no clock.
 struct ReadSchedule {
-    /// What a client lets the server send on one stream.
+    /// The flow-control window of one stream: how much its client lets the server send.
     struct Window {
         /// The bytes that the stream has sent since its start.
         var sentBytes: Int = 0
@@ -36,14 +36,15 @@ struct ReadSchedule {
 
     private struct Reader {
         var window: Window
-        /// The bytes that earlier turns have written, and the size of their last message.
+        /// The bytes that were written in earlier slots, and the size of their last message.
         var writtenBytes: Int = 0
         var lastMessageBytes: Int = 0
-        /// Of the current turn: what is reserved, what the read has found, and the copies that nobody else counts.
+        /// For the current slot: the reserved bytes, the bytes that the read has found, and the copies that nobody else
+        /// counts.
         var slotBytes: Int = 0
         var foundBytes: Int = 0
         var copiedBytes: Int = 0
-        /// A smaller turn is probably of no use, because a batch can't be divided.
+        /// A smaller slot is probably of no use, because a batch can't be divided.
         var neededBytes: Int = 0
         /// Set while it waits. It has no place while it waits for its own client.
         var wantedBytes: Int?
@@ -62,7 +63,7 @@ struct ReadSchedule {
         }
     }
 
-    /// What the flowing streams may hold. The stuck ones may hold twice as much, and the small ones a half.
+    /// The bytes that the flowing streams may hold. The stuck ones may hold twice as much, and the small ones a half.
     let capacityBytes: Int
     /// While the node is short of memory, the streams of one kind read one after another.
     var isShortOfMemory: Bool = false
@@ -86,7 +87,7 @@ struct ReadSchedule {
 
     /// Call it at each tick.
     /// - Returns: whether a stream whose client reads waits for streams whose windows are too small, and none such has
-    ///   had a turn since the last tick. While they take turns, a paused stream blocks nobody.
+    ///   had a slot since the last tick. While they take turns, a paused stream blocks nobody.
     mutating func checkBlocked() -> Bool {
         !exchange(&hasStuckQueueMoved, with: false) && !queues[Queue.stuck.rawValue].isEmpty
     }
@@ -104,11 +105,11 @@ struct ReadSchedule {
 
     mutating func setWindow(_ window: Window, of id: Int32) { change(id) { $0.window = window } }
 
-    /// Asks for a turn. A stream at its partition's end asks for no bytes, and so waits only for its own client.
+    /// Asks for a slot. A stream at its partition's end asks for no bytes, and so waits only for its own client.
     mutating func ask(for bytes: Int, by id: Int32) { change(id) { $0.wantedBytes = bytes } }
 
-    /// Says what the current turn holds.
-    /// - Returns: false if there is no room for that. The stream must drop what it has read, and ask again.
+    /// Reports the bytes that the current slot holds.
+    /// - Returns: false if there is no capacity for them. The stream must drop what it has read, and ask again.
     mutating func keep(_ bytes: Int, copiedBytes: Int, by id: Int32) -> Bool {
         guard let reader = readers[id] else { return true }
         let isKept = bytes <= reader.slotBytes || admits(bytes, for: reader, in: queue(for: bytes, of: reader))
@@ -128,7 +129,7 @@ struct ReadSchedule {
         }
     }
 
-    /// Begins the next turn that may begin.
+    /// Grants the next slot that fits; nil if none does.
     mutating func nextSlot() -> (id: Int32, bytes: Int)? {
         for index in queues.indices {
             while let (id, number) = queues[index].first {
@@ -172,7 +173,7 @@ struct ReadSchedule {
         }
     }
 
-    /// The turn that a reader waits for; nil while it waits for its own client.
+    /// The slot that a reader waits for; nil while it waits for its own client.
     private func plan(for reader: Reader) -> (queue: Queue, bytes: Int)? {
         guard let wanted = reader.wantedBytes, reader.freeBytes > 0, reader.unsentBytes < ServiceCall.unsentBytesMax
         else { return nil }
@@ -194,7 +195,7 @@ struct ReadSchedule {
         readers[id] = reader
     }
 
-    /// A reader keeps its place while its queue stays the same. A turn without bytes passes all others.
+    /// A reader keeps its place while its queue stays the same. A slot without bytes passes all others.
     private mutating func place(_ id: Int32, of reader: Reader, in queue: Queue, bytes: Int) -> Place {
         if let old = reader.place, old.queue == queue { return Place(queue: queue, number: old.number, bytes: bytes) }
         let index = queue.rawValue

@@ -4,7 +4,7 @@ import GRPCCore
 import StrataProtocol
 import Synchronization
 
-/// The turns of the streams that send records or files on one connection. Any thread may use it.
+/// The read slots of the streams that send records or files on one connection. Any thread may use it.
 final class ReadSlots: Sendable {
     /// A connection's ``ReadSchedule/capacityBytes`` is an eighth of the share for answers, and at most this. When its
     /// streams hold that much, they take turns to read.
@@ -61,7 +61,7 @@ final class ReadSlots: Sendable {
         }
     }
 
-    /// Changes the state, then wakes the streams whose turn begins.
+    /// Changes the state, then wakes the streams that get a slot.
     fileprivate func change<Value>(_ body: (inout State) -> Value) -> Value {
         var woken: [(waiter: Waiter, bytes: Int)] = []
         let value = state.withLock { state in
@@ -87,15 +87,17 @@ extension ReadSchedule.Window {
     }
 }
 
-/// One stream's part of ``ReadSlots``. Its task begins a turn, reads, says what it keeps, writes, and ends the turn.
+/// One stream's part of ``ReadSlots``. Its task waits for a slot, reads, reports the bytes that it keeps, writes, and
+/// ends the slot.
 final class ReadSlot: Sendable {
-    /// What a stream writes in one turn.
+    /// How many messages a stream writes in one slot.
     enum Writes {
-        /// The write returns at once, so that the copies of the message are freed. The next turn waits instead.
+        /// The write returns at once, so that the copies of the message are freed. The stream waits for its next slot
+        /// instead.
         case oneMessage
         case manyMessages
 
-        /// Nil for a method that takes no turns.
+        /// Nil for a method that needs no slots.
         init?(path: String) {
             guard let writes = Self.byPath[path] else { return nil }
             self = writes
@@ -108,7 +110,7 @@ final class ReadSlot: Sendable {
         ]
     }
 
-    /// The turns of the call that this task serves.
+    /// The slot of the call that this task serves.
     static var current: ReadSlot {
         let window = ReadSchedule.Window(openBytes: .max / 2)
         return ofCall ?? ReadSlots(in: .unlimited).add(0, window: window, writes: .manyMessages)
@@ -133,7 +135,7 @@ final class ReadSlot: Sendable {
     /// Whether others wait for memory, so that the stream should not hold its records back.
     var isAwaited: Bool { memory.waitingCount(for: .answers) > 0 || slots.change { $0.schedule.hasWaiters } }
 
-    /// Ends the previous turn, and waits for the next. The wait ends with the call, or with its client's reading.
+    /// Ends the previous slot, and waits for the next. The wait ends with the call, or with its client's reading.
     /// - Returns: the reserved bytes, which may be fewer or more than `bytes`; nil if the call is cancelled.
     func begin(for bytes: Int) async -> Int? {
         await withTaskCancellationHandler {
@@ -154,7 +156,8 @@ final class ReadSlot: Sendable {
     }
 
     /// See ``ReadSchedule/keep(_:copiedBytes:by:)``.
-    /// - Parameter copiedBytes: what the turn allocates besides the bytes that the broker counts.
+    /// - Parameter copiedBytes: the bytes that the stream allocates in this slot, besides the bytes that the broker
+    ///   counts.
     func keep(_ bytes: Int, copiedBytes: Int = 0) -> Bool {
         slots.change { $0.schedule.keep(bytes, copiedBytes: copiedBytes, by: id) }
     }
@@ -166,7 +169,7 @@ final class ReadSlot: Sendable {
         lastMessageBytes.store(bytes, ordering: .relaxed)
     }
 
-    /// No turn begins any more.
+    /// Ends the wait for a slot. The stream gets no further slot.
     func cancel() {
         isCancelled.store(true, ordering: .sequentiallyConsistent)
         let waiter: ReadSlots.Waiter? = slots.change { state in

@@ -6,7 +6,7 @@ import Synchronization
 
 /// A call that grpc-swift routes to a service.
 final class ServiceCall: Sendable {
-    /// What the connection must send.
+    /// An output of the service, for the connection to send or to handle.
     enum Output: Sendable {
         case headers(Metadata)
         case message([UInt8])
@@ -28,7 +28,7 @@ final class ServiceCall: Sendable {
         var messages: MessageReader
         /// The connection is told once the whole messages take no more than this.
         var watchedBytes: Int?
-        /// What follows the last message.
+        /// The end of the request or its failure, which the service gets after the last message.
         var end: Result<Void, RPCError>?
         var reader: CheckedContinuation<Part?, any Error>?
         var outbox: [Output] = []
@@ -118,7 +118,7 @@ extension ServiceCall {
         try change { state throws(RPCError) in try state.messages.append(bytes) }
     }
 
-    /// What the call holds of its request.
+    /// The sizes of the request messages that the call holds.
     /// - Parameter watchedFrom: if the whole messages take this much, the connection is told when half of it is taken.
     func buffer(watchedFrom: Int) -> MessageReader.Buffer {
         state.withLock { state in

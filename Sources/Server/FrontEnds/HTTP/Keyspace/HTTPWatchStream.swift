@@ -33,11 +33,11 @@ final class HTTPWatchStream: ChannelDuplexHandler, WatchEncoder {
     private enum State {
         /// The socket has taken all events so far, and the feed may send more.
         case idle
-        /// A small batch waits for its turn.
+        /// A small batch waits for the pump's quota.
         case queued(WatchBatch)
         /// The socket has not taken all of a batch yet.
         case writing
-        /// The last event waits for its turn, because many streams may end for one reason.
+        /// The last event waits for the pump's quota, because many streams may end for one reason.
         indirect case ending(HTTPProblem)
         /// The last event is written, or the connection is closed.
         case ended

@@ -1,4 +1,4 @@
-// What the watches of an HTTP listener share: their count, and a pump on each event loop.
+// The state that the watches of an HTTP listener share: their count, and a pump on each event loop.
 import Cluster
 import FrontEndKit
 import NIOCore

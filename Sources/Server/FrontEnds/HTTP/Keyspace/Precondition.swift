@@ -4,7 +4,7 @@ import HTTPTypes
 import KeyValue
 import UserInput
 
-/// What a request demands of a key's revision.
+/// The condition that a request sets on a key's revision.
 struct Precondition: Hashable {
     /// Whether the key must have one of the revisions, or none of them.
     let mustMatch: Bool

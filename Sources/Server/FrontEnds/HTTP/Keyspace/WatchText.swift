@@ -17,7 +17,7 @@ struct WatchText {
         var seen: Int = 0
     }
 
-    /// What the client has yet to get.
+    /// The position of the first event that the client does not have yet.
     private var next: Start
 
     init(from start: Start) { next = start }

@@ -3,7 +3,7 @@ import CLua
 import Cluster
 import NIOCore
 
-/// What a running script asks of Strata.
+/// The calls that a running script makes into Strata.
 protocol ScriptHost: AnyObject {
     /// The reply to a command; nil ends the script.
     func perform(_ command: RESPParser) -> RESPReply?
@@ -17,7 +17,7 @@ final class LuaInterpreter: @unchecked Sendable {
     /// How a run has ended.
     enum End {
         case replied([UInt8])
-        /// The reply says why the text is no Lua.
+        /// The reply says why the text is not valid Lua.
         case malformed([UInt8])
         case outOfTime, outOfMemory, byHost
     }
@@ -45,7 +45,7 @@ final class LuaInterpreter: @unchecked Sendable {
     var isReusable: Bool { strata_lua_is_reusable(handle) }
 
     /// - Parameters:
-    ///   - version: of RESP, for the reply.
+    ///   - version: the version of RESP for the reply.
     ///   - deadline: on the monotonic clock.
     func run(
         _ script: Script, _ call: ScriptCall, version: Int, bytesMax: Int, deadline: UInt64, host: any ScriptHost

@@ -1,7 +1,7 @@
 // The rows of EVAL, EVALSHA, their read-only forms, and SCRIPT.
 import KeyValue
 
-/// What SCRIPT asks of the node's cache and threads.
+/// A subcommand of SCRIPT, which acts on the node's cache or threads.
 enum ScriptControl: Sendable {
     case exists(digests: [[UInt8]])
     case show(digest: [UInt8])

@@ -7,7 +7,7 @@ import Synchronization
 
 /// A text that a client has sent. It may begin with a line like `#!lua flags=no-writes`.
 struct Script: Sendable {
-    /// The first line is no valid one.
+    /// The script's first line is not valid.
     struct Malformed: Error {
         let message: String
     }
@@ -17,11 +17,11 @@ struct Script: Sendable {
     ]
 
     let text: [UInt8]
-    /// In small hexadecimal digits.
+    /// The script's digest, in lower-case hexadecimal digits.
     let digest: [UInt8]
     /// Where Lua begins. The end of the first line stays, so that errors name the right lines.
     private(set) var start: Int = 0
-    /// What the first line declares; nil without one.
+    /// Whether the script may write, as its `#!` line declares; nil without such a line.
     private(set) var writes: Bool?
 
     init(_ text: [UInt8], digest: [UInt8]) throws(Malformed) {
@@ -77,7 +77,7 @@ struct ScriptCall: Sendable {
     var keyCount: Int = 0
     var database: KeyDatabase = .zero
 
-    /// About what it takes in Lua.
+    /// The approximate memory that the call takes in Lua.
     var byteCount: Int {
         let textBytes = if case .text(let text) = source { text.count } else { 0 }
         return arguments.reduce(textBytes) { $0 + $1.count + 48 }

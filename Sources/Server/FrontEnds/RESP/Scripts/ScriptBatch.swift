@@ -2,7 +2,7 @@
 //
 //   an attempt that writes       proposes its effects; after a conflict it is repeated, later with a reservation
 //   an attempt that only reads   is the answer, if a read was confirmed before it
-//   an attempt that is too much  is repeated at the next stage, or with fewer scripts at a time
+//   an attempt over its limits   is repeated at the next stage, or with fewer scripts at a time
 import Base
 import Cluster
 import FrontEndKit
@@ -14,16 +14,16 @@ final class ScriptBatch {
     static let timeout: UInt64 = UInt64(RESPLimits.answerMillisecondsMax) * 1_000_000
 
     private let scheduler: ScriptScheduler
-    /// Those without an answer.
+    /// The groups of scripts that have no answer yet.
     private var groups: [ScriptGroup]
     /// The scheduler's queue that waits for this batch.
     private var queue: Int?
-    /// Only the first script is attempted, because several were too much.
+    /// Only the first script is attempted, because several together exceeded the stage's limits.
     private var isOneByOne: Bool = false
     /// The local store has every write that was answered before these scripts arrived.
     private var isConfirmed: Bool = false
 
-    // Of the scripts that are being attempted.
+    // The stage, the deadline and the conflicts of the scripts that are being attempted.
     private var stage: ScriptStage = .inline
     private var deadline: UInt64 = 0
     private var conflicts: Int = 0
@@ -50,7 +50,7 @@ final class ScriptBatch {
         if groups.count > 1, !isConfirmed { confirm() } else { attempt() }
     }
 
-    /// Answers scripts that have waited too long for their turn.
+    /// Answers scripts that have waited too long for earlier scripts on their keys.
     func giveUp() { finish(all: .failed(.unavailable("earlier scripts on this key took too long; try again"))) }
 
     // MARK: Attempts
@@ -170,7 +170,7 @@ final class ScriptBatch {
             case .keyspace(let found):
                 now = found.now
                 attempt()
-            // Whatever became of it, the scripts have written nothing.
+            // Whether or not that request was applied, the scripts have written nothing.
             case .failed(.unknown(let why), _): finish(all: .failed(.unavailable(why)))
             default: finish(all: answer)
             }

@@ -1,5 +1,5 @@
-// What the scripts of one listener share: the cache, the interpreters and the threads. The threads start with the first
-// script that needs them.
+// The resources that the scripts of one listener share: the cache, the interpreters and the threads. The threads start
+// with the first script that needs them.
 import Base
 import Cluster
 import FrontEndKit

@@ -2,7 +2,7 @@
 // dropped, and begins again at the next stage. That is how a long script never delays a short one.
 import Cluster
 
-/// Where scripts run, and what they may use there.
+/// Where scripts run, and how much time and memory they may use there.
 enum ScriptStage: Sendable {
     /// On the connection's event loop, with the keys that are in memory.
     case inline
@@ -23,12 +23,13 @@ enum ScriptStage: Sendable {
     var bytes: Int { self == .inline ? 256 << 10 : 64 << 20 }
 }
 
-/// What the scripts of one stage may use of a node's memory. The short ones together fit the share of scripts. Long
-/// ones may fill the ceiling, so they wait for each other unless it holds several.
+/// The memory that the scripts of one stage may use. The short scripts together fit the share of scripts. Long ones may
+/// fill the ceiling, so they wait for each other unless it holds several.
 struct ScriptAllowance: Sendable {
-    /// For what one script allocates in Lua, and again for the replies of all that run together.
+    /// The most memory that one script may allocate in Lua. The same limit applies to the replies of all scripts that
+    /// run together.
     let bytes: Int
-    /// For those replies and the draft together.
+    /// The most memory for those replies and the draft together.
     let resultBytes: Int
     let threads: Int
 

@@ -11,23 +11,23 @@ struct ScriptJob: Sendable {
     let steps: [TransactionStep]
     let scripts: [RESPPlan.PlacedScript]
     let caller: Caller
-    /// Of RESP.
+    /// The version of RESP that the connection speaks.
     let version: Int
 }
 
-/// What an attempt gave.
+/// The result of an attempt.
 enum ScriptAttempt: Sendable {
-    /// What the jobs may be told, once the store agrees.
+    /// The jobs' results. They become the answers once the store has accepted them.
     struct Draft: Sendable {
         /// One for each job. A script's result is its encoded reply as `.bytes`.
         let outcomes: [Result<KeyspaceAnswer.Outcome, AccessRefusal>]
         let now: Int64
         let scripts: ScriptCacheDraft
-        /// What must hold and be written; nil if the reads stand by themselves.
+        /// The comparisons that must hold, and the writes; nil if the reads need no check in the store.
         let transaction: KeyTransaction?
         let hasWrites: Bool
         let hasReads: Bool
-        /// Whether it holds only if `now` was the leader's time.
+        /// Whether the draft is valid only if `now` was the leader's time.
         let hasJudgedTime: Bool
         /// If false, the transaction only makes way for another attempt.
         let isComplete: Bool
@@ -36,7 +36,7 @@ enum ScriptAttempt: Sendable {
     }
 
     case drafted(Draft)
-    /// The stage is too small. At the last one, this is the jobs' error.
+    /// The scripts need more time or memory than the stage allows. At the last stage, this is the jobs' error.
     case exceeded(String)
     case failed(RequestError)
     /// The store must begin to keep revisions first.
@@ -61,7 +61,7 @@ final class ScriptRun {
     /// Why a command has ended the attempt.
     private var end: ScriptAttempt?
 
-    /// Of the running script.
+    /// The caller, the database and the right to write of the running script.
     private var caller: Caller = .unauthenticated
     private var database: KeyDatabase = .zero
     private var mayWrite: Bool = false

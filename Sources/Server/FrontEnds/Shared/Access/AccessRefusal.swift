@@ -1,4 +1,4 @@
-// Why a request was refused before it reached a service. A refused request has changed nothing. The sentence must never
+// Why a request was refused before it reached a service. A refused request has changed nothing. The message must never
 // tell an unauthenticated caller whether a user, a topic or a key exists.
 
 /// A request that its caller may not make, or may not make now.
@@ -20,7 +20,8 @@ package struct AccessRefusal: Error, Hashable, Sendable {
         .unauthenticated, "authentication is required; give a user and a password, a token, or a client certificate")
     static let wrongCredentials = AccessRefusal(
         .unauthenticated, "the credentials are wrong or no longer valid; check them, or ask an administrator")
-    /// The one answer to every wrong proof, so that it does not tell who has an older password.
+    /// The answer to every wrong SCRAM proof. It is always the same, so it does not reveal whose password predates
+    /// SCRAM.
     static let wrongProof = AccessRefusal(
         .unauthenticated,
         "the credentials are wrong or no longer valid; a token, and a password from before the cluster had SCRAM, "

@@ -31,7 +31,7 @@ enum RateRule {
     case exempt
 }
 
-/// What the audit log gets of an administrative operation, besides its action and its outcome.
+/// The note that the audit log records for an administrative operation, besides its action and its outcome.
 package enum AuditNote: Sendable {
     /// The text must hold no secret.
     case detail(String)
@@ -92,7 +92,7 @@ extension Caller {
 
 /// Holds some services, and hands them out only for an operation that is admitted. So a handler can't forget a check.
 package struct ServiceAdmission<Services: Sendable>: Sendable {
-    /// How long a stream sleeps before it asks again whether the rates have room.
+    /// How long a stream sleeps before it asks again whether it is within the rates.
     private static var pacingPause: Duration { .milliseconds(20) }
 
     private let services: Services
@@ -149,7 +149,7 @@ package struct ServiceAdmission<Services: Sendable>: Sendable {
         return services
     }
 
-    /// Waits until the rates have room for a part of a streamed answer. Throws unless it may be sent then.
+    /// Waits until the rates allow a part of a streamed answer. Throws if the part may not be sent then.
     package func release(
         part bytes: Int, of operation: ServiceOperation, to caller: Caller, isCancelled: () -> Bool
     ) async throws {

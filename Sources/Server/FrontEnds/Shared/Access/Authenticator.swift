@@ -61,7 +61,7 @@ package final class Authenticator: Sendable {
 
     package var mode: AuthMode { settings.mode }
 
-    /// The caller who has shown nothing: an unauthenticated caller if authentication is required, and else
+    /// The caller who has shown no credentials: unauthenticated if authentication is required, and otherwise
     /// unrestricted.
     package func anonymous(from origin: RequestOrigin) -> Caller {
         Caller(mode == .require ? .unauthenticated : .anyone, origin, self)
@@ -87,7 +87,8 @@ package final class Authenticator: Sendable {
         }
     }
 
-    /// Identifies a caller. Credentials go before the connection's certificate. Wrong ones are answered late.
+    /// Identifies a caller. Credentials take precedence over the connection's certificate. The answer to wrong
+    /// credentials is delayed.
     package func authenticate(_ credentials: Credentials?, from origin: RequestOrigin) async throws(AccessRefusal)
         -> Caller
     {
@@ -121,7 +122,7 @@ package final class Authenticator: Sendable {
         throw refusal
     }
 
-    /// The same with the outcome as a value.
+    /// Identifies a caller like `authenticate`, but returns a `Result`.
     package func attempt(_ credentials: Credentials?, from origin: RequestOrigin) async -> Result<Caller, AccessRefusal>
     {
         do {
@@ -223,7 +224,7 @@ extension Authenticator {
             iterations: stored?.iterations ?? hasher.scramIterations)
     }
 
-    /// Checks the client's proof against the password that the user has now. A wrong one is answered late.
+    /// Checks the client's proof against the password that the user has now. The answer to a wrong proof is delayed.
     /// - Returns: the caller, and the server's final message. Use an exchange only once.
     package func finishScram(_ exchange: ScramExchange, _ message: [UInt8], from origin: RequestOrigin)
         async throws(AccessRefusal) -> (caller: Caller, answer: [UInt8])

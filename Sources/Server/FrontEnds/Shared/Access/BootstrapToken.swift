@@ -11,7 +11,7 @@ import Synchronization
 import SystemPackage
 import UserInput
 
-/// Checks the bootstrap token of this node. As a service it looks after the token's file.
+/// Checks the bootstrap token of this node. As a service it creates, reads and removes the token's file.
 package final class BootstrapToken: Service {
     /// The length of a token that an operator chooses. With another length the node logs why, and answers 401.
     static let bytesAllowed = 16...1024
@@ -37,7 +37,8 @@ package final class BootstrapToken: Service {
         self.logger = logger
     }
 
-    /// Why a token is refused; nil if it is this node's. A wrong token does not learn whether there are users.
+    /// Why a token is refused; nil if it is this node's. A client with a wrong token does not learn whether there are
+    /// users.
     package func refusal(of token: [UInt8], from host: String) -> AccessRefusal? {
         let (digest, now) = (Array(SHA256.hash(data: token)), authenticator.clock.now())
         return state.withLock { state in
@@ -107,7 +108,7 @@ package final class BootstrapToken: Service {
         // A pipe without a writer must not keep the thread, and with it the node's shutdown.
         let file = try FileDescriptor.open(path, .readOnly, options: [.closeOnExec, .nonBlocking])
         defer { try? file.close() }
-        // Room for a byte order mark and one character too many, in UTF-16.
+        // Space for a byte order mark and one character too many, in UTF-16.
         var bytes = [UInt8](repeating: 0, count: 2 * (bytesAllowed.upperBound + 2))
         // Unsafe: read(2) takes a pointer, which does not outlive the call.
         let count = try bytes.withUnsafeMutableBytes { try file.read(into: $0) }

@@ -1,5 +1,6 @@
-// What a request to the store asks of its caller, alike on every front end. A request is refused as a whole if one of
-// its keys is not allowed. A refusal must never depend on which keys exist, or on the branch that a transaction takes.
+// The permissions that each request to the store needs, the same on every front end. A request is refused as a whole if
+// one of its keys is not allowed. A refusal must never depend on which keys exist, or on the branch that a transaction
+// takes.
 import AccessControl
 import Cluster
 package import KeyValue
@@ -10,7 +11,7 @@ extension Caller {
         if case .user(_, let id, _) = identity { SessionOwner(userID: id) } else { nil }
     }
 
-    /// Why the caller may not use a session; nil if it may. Another user's session looks like one that is over.
+    /// Why the caller may not use a session; nil if it may. Another user's session looks like one that has ended.
     func failure(usingSession client: UInt64?) -> RequestError? {
         guard let client, sessionOwner?.mayUse(client: client) == false else { return nil }
         let message = "session \(client) is unknown or over, this attempt wrote nothing; open a new one"
@@ -125,7 +126,7 @@ extension Caller {
 }
 
 extension KeyspaceRequest {
-    /// Whether the audit log gets the request.
+    /// Whether the request is recorded in the audit log.
     var isAdministrative: Bool { audit != nil }
 
     fileprivate var audit: (action: String, detail: String)? {

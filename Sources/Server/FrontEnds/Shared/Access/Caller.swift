@@ -145,7 +145,7 @@ package final class Caller: Sendable {
 
     // MARK: Rates
 
-    /// How long the caller must pause until the rates have room; 0 if they have.
+    /// How long the caller must pause until it is within the rates; 0 if it is already.
     package func pauseNanoseconds(withBytes: Bool = true) -> UInt64 {
         authenticator.limits.timeUntilWithinRates(host: origin.host, user: user, withBytes: withBytes)
     }

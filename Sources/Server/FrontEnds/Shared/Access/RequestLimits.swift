@@ -12,7 +12,7 @@ package enum ByteCharge: Sendable {
     case exempt
 }
 
-/// The quotas of one node.
+/// The rate and connection limits of one node.
 package final class RequestLimits: Sendable {
     private struct Buckets {
         private var requests: RateTable
@@ -23,7 +23,7 @@ package final class RequestLimits: Sendable {
             bytes = RateTable(perSecond: rate.bytes)
         }
 
-        /// The unit that is used up; nil if there is room.
+        /// The unit that is used up; nil if none is.
         func exhausted(_ name: String?, requests count: Int, withBytes: Bool, now: UInt64) -> String? {
             guard let name else { return nil }
             if count > 0, requests.isFull(name, now: now) { return "requests" }
@@ -77,7 +77,7 @@ package final class RequestLimits: Sendable {
         state = Mutex(State(client: Buckets(rates[0]), user: Buckets(rates[1]), node: Buckets(rates[2])))
     }
 
-    /// Counts requests and bytes if every bucket has room.
+    /// Counts requests and bytes if no bucket is full.
     /// - Parameter isUrgent: the node's own limit does not apply, so that operators can see and end an overload.
     /// - Returns: the refusal, or nil.
     package func admit(requests: Int, bytes charge: ByteCharge, host: String, user: String?, isUrgent: Bool = false)
@@ -101,7 +101,7 @@ package final class RequestLimits: Sendable {
         }
     }
 
-    /// Nanoseconds until every bucket of this client has room.
+    /// Nanoseconds until no bucket of this client is full.
     func timeUntilWithinRates(host: String, user: String?, withBytes: Bool = true) -> UInt64 {
         guard hasRates else { return 0 }
         let now = now()

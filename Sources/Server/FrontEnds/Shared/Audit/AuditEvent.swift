@@ -37,7 +37,7 @@ package struct AuditEvent: Sendable {
     private let time = Date()
     private let user, address, listener, action, resource, outcome, detail: String
 
-    /// - Parameter origin: nil for what the log says of itself.
+    /// - Parameter origin: nil for an event about the audit log itself.
     init(
         _ origin: RequestOrigin?, user: String?, action: String, resource: String, _ outcome: String,
         detail: String = ""

@@ -96,10 +96,11 @@ package final class AcceptedConnection: Sendable {
     /// Records what the TLS handshake has verified.
     func completeHandshake(certificate: CertificateIdentity?) { handshake.withLock { $0 = (true, certificate) } }
 
-    /// Ends the connection to make room.
+    /// Ends the connection to free its place or its memory for others.
     func evict() { channel.pipeline.fireUserInboundEventTriggered(SocketGuard.Event.evicted) }
 
-    /// The same after the current read. An HTTP/2 stream must not close its connection while a frame is delivered.
+    /// Like ``evict()``, but after the current read. An HTTP/2 stream must not close its connection while a frame is
+    /// delivered.
     package func evictSoon() { channel.eventLoop.execute { self.evict() } }
 }
 

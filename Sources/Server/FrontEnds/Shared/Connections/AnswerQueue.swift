@@ -30,7 +30,7 @@ package struct AnswerQueue<Request, Answer> {
     @inlinable package var count: Int { places.count }
     @inlinable package var next: UInt64 { oldest + UInt64(places.count) }
 
-    /// Gives back the places of a long pipeline that has ended.
+    /// Frees the queue's storage after a long pipeline has ended.
     @inlinable
     package mutating func releaseCapacity() {
         if places.isEmpty { places = CircularBuffer() }
@@ -64,8 +64,8 @@ package struct AnswerQueue<Request, Answer> {
         }
     }
 
-    /// Removes the oldest request, which is open, because the caller has written its answer. Without any, it counts
-    /// one that was answered before it needed a place.
+    /// Removes the oldest request, which is open, because the caller has written its answer. If the queue is empty, it
+    /// counts a request that was answered without entering the queue.
     @inlinable
     package mutating func skipOldest() {
         assert(places.first?.answer == nil, "a held answer would be lost")

@@ -8,7 +8,7 @@
 package import NIOCore
 import ServerConfig
 
-/// What a ``ConnectionFlow`` asks of its protocol. All calls run on the connection's event loop.
+/// The protocol handler that a ``ConnectionFlow`` drives. All calls run on the connection's event loop.
 package protocol FlowOwner: AnyObject {
     /// Starts requests and writes answers, as far as that is possible. It is never re-entered.
     func advance()
@@ -92,7 +92,7 @@ package final class ConnectionFlow {
     package static let goneTimeMax: TimeAmount = .seconds(120)
     /// The most input that the node discards after the last answer. If the client sends more, its connection is cut.
     package static let discardedBytesMax: Int = 64 * 1024 * 1024
-    /// The interval at which ``watchRequests()`` looks.
+    /// The interval at which ``watchRequests()`` checks the connection.
     package static let watchPeriod: TimeAmount = .seconds(10)
     /// Small writes are counted together, so that few of them need a promise.
     private static let uncountedBytesMax: Int = 4096
@@ -152,7 +152,7 @@ package final class ConnectionFlow {
 
     /// Whether answers can still be written.
     package var takesAnswers: Bool { stage == .open || stage == .finishing }
-    /// What the socket has not taken, but for the last few small writes.
+    /// The bytes that the socket has not taken, except for the last few small writes.
     package var unsentBytes: Int { unsent.count }
     /// Whether the socket has taken every write that was awaited.
     package var isFlushed: Bool { openWrites == 0 }
@@ -162,7 +162,7 @@ package final class ConnectionFlow {
     private var hasBacklog: Bool { unsent.count >= UnsentBytes.stepBytes }
     /// Whether input may be left unread until the client has read its answers.
     var awaitsReader: Bool { hasBacklog || isReadWanted && openWrites > 0 }
-    /// Whether the next large answer need not wait for memory. Those who hold it may wait for this connection's turn.
+    /// Whether the next large answer need not wait for memory. Its holders may be waiting for this connection's slot.
     package var mayOverdraw: Bool { readAhead?.hasSlot == true && !hasBacklog && gate.output.isHalfSpent }
     /// Whether only the owner could make ``read()`` wait.
     var readsFreely: Bool { stage == .open && !input.isCounted }
@@ -178,12 +178,12 @@ package final class ConnectionFlow {
         owner?.flowChanged(to: .open)
     }
 
-    /// Lets input and ``send(_:isAwaited:)`` pass the pipeline by, if there is no TLS.
+    /// Lets input and ``send(_:isAwaited:)`` bypass the pipeline, if there is no TLS.
     package func bypassPipeline(to reader: any SocketReader) {
         direct = channel.flatMap { gate.bypassPipeline(of: $0, to: reader) }
     }
 
-    /// Takes the connection's meter out of a pipeline that is not passed by. Call it before any input.
+    /// Takes the connection's meter out of a pipeline that is not bypassed. Call it before any input.
     package func adoptMeter() {
         guard direct == nil, let pipeline = channel?.pipeline.syncOperations else { return }
         meter = try? pipeline.handler(type: ConnectionMeter.self)
@@ -277,7 +277,7 @@ extension ConnectionFlow {
     }
 
     private func askToRead() -> Bool {
-        // Its input is in memory already, and the connection whose turn it is here may be waiting for it.
+        // Its input is in memory already, and the connection that has the quota may be waiting for it.
         if readAhead?.hasSlot == true { return true }
         guard let loop = context?.eventLoop else { return false }
         let flow = NIOLoopBound(self, eventLoop: loop)

@@ -13,12 +13,12 @@ package import Telemetry
 
 /// Accepts the connections of all listeners, and finds the connection of a request.
 package final class ConnectionGate: Sendable {
-    /// What TLS adds to a connection: its keys, and a buffer for one record in each direction.
+    /// The memory that TLS adds to a connection: its keys, and a buffer for one record in each direction.
     static let tlsBytes: Int = 48 << 10
 
     /// Nil without TLS.
     package let certificates: NodeCertificates?
-    /// Whether a connection is an unauthenticated connection until it is marked as authenticated.
+    /// Whether a new connection counts as unauthenticated until it is marked as authenticated.
     package let isSecured: Bool
     package let memory: MemoryBudget
     package let output: OutputBudget
@@ -89,7 +89,7 @@ package final class ConnectionGate: Sendable {
         return socket
     }
 
-    /// What an idle connection holds: its channel and handlers, and for HTTP also Hummingbird's task.
+    /// The memory that an idle connection holds: its channel and handlers, and for HTTP also Hummingbird's task.
     private func stateBytes(on listener: Advertised.Listener) -> Int {
         (listener == .http ? 16 << 10 : 8 << 10) + (certificates == nil ? 0 : Self.tlsBytes)
     }
@@ -108,7 +108,7 @@ package final class ConnectionGate: Sendable {
             .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 256, maximum: 32 << 10))
     }
 
-    /// Counts a new HTTP/2 stream if it is an unauthenticated connection's.
+    /// Counts a new HTTP/2 stream if its connection is unauthenticated.
     /// - Returns: whether it was counted; then call ``endStream(on:)`` when it closes.
     package func beginStream(on connection: AcceptedConnection) -> Bool {
         guard connection.isUnauthenticated else { return false }
@@ -171,7 +171,7 @@ package final class ConnectionGate: Sendable {
 // MARK: - For the gate's handlers
 
 extension ConnectionGate {
-    /// Counts a connection against the limits; false when there is no room. The peer listener is exempt, and so is a
+    /// Counts a connection against the limits; false when a limit is reached. The peer listener is exempt, and so is a
     /// gRPC connection whose node certificate is verified already.
     package func admit(_ connection: AcceptedConnection) -> Bool {
         if connection.listener == .peers { return true }

@@ -1,7 +1,6 @@
-// Counts connections against their limits, and chooses which unauthenticated connection makes room: the oldest one of
-// the address that has most of them. A flood from one machine so displaces only itself. It must never choose a
-// connection that is no unauthenticated connection. It touches no socket: the caller ends the connections that it
-// returns.
+// Counts connections against their limits, and chooses which unauthenticated connection is evicted: the oldest one of
+// the address that has most of them. So a flood from one machine displaces only itself. It must never choose an
+// authenticated connection. It touches no socket: the caller ends the connections that it returns.
 import ServerConfig
 
 /// The counts of a ``ConnectionGate``.
@@ -46,8 +45,8 @@ struct ConnectionTable {
 
     var unauthenticatedCount: Int { silent.count + speaking.count }
 
-    /// Adds an unauthenticated connection, or notes that a silent one has spoken. Returns the one that has to go for
-    /// it.
+    /// Adds an unauthenticated connection, or notes that a silent one has sent its first bytes. Returns the connection
+    /// to evict for it, if any.
     mutating func addUnauthenticated(_ connection: AcceptedConnection, hasSpoken: Bool) -> AcceptedConnection? {
         var victim: AcceptedConnection?
         if hasSpoken {
@@ -84,7 +83,7 @@ struct ConnectionTable {
         longHeads.count < ConnectionLimits.longHeadsMax && longHeads.insert(connection.id).inserted
     }
 
-    /// Notes that a connection is no unauthenticated connection any more.
+    /// Notes that a connection has authenticated.
     mutating func trust(_ connection: AcceptedConnection) {
         silent.remove(connection)
         speaking.remove(connection)

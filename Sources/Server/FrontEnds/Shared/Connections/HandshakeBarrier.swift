@@ -23,7 +23,7 @@ final class HandshakeBarrier: ChannelDuplexHandler {
     private let gate: ConnectionGate
     private var stage: Stage
     private var context: ChannelHandlerContext?
-    /// What the front end says by itself, such as a greeting and a ping. A client can't make it say more yet.
+    /// The front end's own first writes, such as a greeting and a ping. A client can't cause more writes yet.
     private var held: [(data: NIOAny, promise: EventLoopPromise<Void>?)] = []
 
     init(_ connection: AcceptedConnection, gate: ConnectionGate, isRefused: Bool) {
@@ -88,7 +88,7 @@ final class HandshakeBarrier: ChannelDuplexHandler {
                 completeHandshake(context)
                 guard isOpen else { return }
             case ChannelEvent.inputClosed, is ChannelShouldQuiesceEvent, is ConnectionDrain:
-                // The front end would wait for its last words to be sent, and hold up a node that stops.
+                // The front end would wait for its last writes to be sent, and hold up a node that stops.
                 guard context.channel.isActive else { break }
                 shut()
                 return context.close(promise: nil)
@@ -128,7 +128,7 @@ final class HandshakeBarrier: ChannelDuplexHandler {
         open()
     }
 
-    /// Ends a connection that is over a limit, with a reason where its protocol has words for that.
+    /// Ends a connection that is over a limit, with an error reply if its protocol has one for that.
     private func refuse(_ context: ChannelHandlerContext) {
         shut()
         gate.count(.limit)

@@ -9,15 +9,15 @@ import Cluster
 import NIOCore
 import Synchronization
 
-/// The turns of all connections. Any thread may use it.
+/// Gives connections their quotas of input. Any thread may use it.
 package final class InputBudget: Sendable {
     /// The most memory for requests, however large the node is: more requests at once would make it no faster. Once
     /// connections hold half of their limit, they are read one after another, oldest first. If the waiting connections
     /// alone fill the limit, a further one is closed.
     package static let defaultBytesMax: Int = 512 << 20
-    /// A connection or a call that holds no more is never delayed or refused, and takes no lock.
+    /// A connection or a call that holds at most this much is never delayed or refused, and takes no lock.
     package static let uncountedBytesMax: Int = MemoryBudget.smallBytesMax
-    /// What a connection may read in one turn, or as much as it holds already if that is more.
+    /// The bytes that a connection may read under one quota, or as many as it holds already if that is more.
     static let quotaBytes: Int = 1 << 20
 
     enum Verdict {
@@ -28,7 +28,7 @@ package final class InputBudget: Sendable {
 
     private struct Share {
         var heldBytes: Int = 0
-        /// What it may hold at the end of its turn.
+        /// The bytes that the connection may hold once it has used up its quota.
         var allowedBytes: Int = 0
         /// Set while it is in the queue.
         var wake: (@Sendable () -> Void)?
@@ -83,7 +83,7 @@ package final class InputBudget: Sendable {
     package let writeSlots: WriteSlots
     /// One ``ReadAhead`` at a time may keep more than its part of the shared bytes.
     let aheadSlots: WriteSlots = WriteSlots(bytesMax: 0)
-    /// Grows while the connection with that turn is served.
+    /// Grows while the connection with that slot is served.
     let aheadProgress: Atomic<UInt64> = Atomic(0)
     private let ledger: Mutex<Ledger> = Mutex(Ledger())
     private let aheadBytes: Atomic<Int> = Atomic(0)
@@ -94,12 +94,12 @@ package final class InputBudget: Sendable {
         writeSlots = WriteSlots(bytesMax: memory.shareBytes(of: .writes) / 2)
     }
 
-    /// What requests may hold while the node's other uses are within their shares.
+    /// The memory that requests may hold while the node's other uses are within their shares.
     package var bytesMax: Int { min(memory.ceilingBytes(of: .requests), Self.defaultBytesMax) }
     package var usedBytes: Int { memory.usedBytes(of: .requests) }
-    /// What the connections hold, or may read in their turns.
+    /// The bytes that the connections hold, or may still read under their quotas.
     var reservedBytes: Int { ledger.withLock { $0.usedBytes } }
-    /// What that may add up to now.
+    /// The current limit of ``reservedBytes``.
     private var reservedBytesMax: Int { min(memory.limitBytes(of: .requests), Self.defaultBytesMax) / 2 }
     package var waitingCount: Int { ledger.withLock { $0.queue.count } }
 
@@ -109,7 +109,7 @@ package final class InputBudget: Sendable {
 
     static func makeID() -> UInt64 { newestID.wrappingAdd(1, ordering: .relaxed).newValue }
 
-    /// Sets what a connection holds. Once it has given up half of that, its turn is over.
+    /// Sets the bytes that a connection holds. Its quota ends once it has released half of them.
     func hold(_ bytes: Int, for id: UInt64) {
         update { ledger in
             if bytes <= ledger[id].heldBytes / 2 { ledger.endQuota(of: id) }
@@ -128,7 +128,7 @@ package final class InputBudget: Sendable {
     /// Decides whether a connection that holds some bytes may read more.
     /// - Parameters:
     ///   - awaitsAnswer: it asks again after its next answer, and so takes no place in the queue.
-    ///   - wake: called once, on any thread, when its turn begins.
+    ///   - wake: called once, on any thread, when the connection gets its quota.
     func ask(for id: UInt64, awaitsAnswer: Bool, wake: @escaping @Sendable () -> Void) -> Verdict {
         ledger.withLock { ledger in
             let share = ledger[id]
@@ -185,7 +185,7 @@ struct InputShare {
     private let budget: InputBudget
     private let id: UInt64 = InputBudget.makeID()
     private var heldBytes: Int = 0
-    /// What counts in the memory budget.
+    /// The bytes that count in the memory budget.
     private var memoryBytes: Int = 0
     private var awaitsAnswer: Bool = false
     private var isWaiting: Bool = false

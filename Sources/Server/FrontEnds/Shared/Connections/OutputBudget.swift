@@ -1,5 +1,5 @@
-// What the front ends do as answers and events fill their part of the memory budget, over every protocol. That refuses
-// nobody: watches pause, fetches shrink, and connections that hold a share and do not read are cut soon. Reads of
+// Tells the front ends of every protocol when answers and events fill their part of the memory budget. No request is
+// refused then: watches pause, fetches shrink, and connections that hold a share and do not read are cut soon. Reads of
 // large values wait only when the node is short of memory.
 package import Cluster
 import ServerConfig
@@ -23,20 +23,21 @@ package final class OutputBudget: Sendable {
     }
 
     package var bytesMax: Int { min(ownBytesMax, exhaustedBytes) }
-    /// From here on, reads of large values wait.
+    /// From this many used bytes on, reads of large values wait.
     var exhaustedBytes: Int { memory.limitBytes(of: .answers) }
     package var usedBytes: Int { memory.usedBytes(of: .answers) }
     package var availableBytes: Int { max(0, bytesMax - usedBytes) }
     package var isSpent: Bool { usedBytes >= bytesMax }
     /// Whether a client that does not read keeps memory from others.
     var isWanted: Bool { isSpent || memory.waitingCount(for: .answers) > 0 }
-    /// What can wait without holding memory waits from here on.
+    /// Whether half of the budget is used. From then on, output waits if it can do so without holding memory.
     package var isHalfSpent: Bool { usedBytes >= bytesMax / 2 }
 
     package func change(by bytes: Int) { memory.change(.answers, by: bytes) }
 }
 
-/// The unsent bytes of one connection, on its event loop. The node counts whole steps, so small answers share nothing.
+/// The unsent bytes of one connection, on its event loop. The node counts them in whole steps, so small answers touch
+/// no shared counter.
 package final class UnsentBytes {
     /// The unit in which a connection's unsent bytes count. A connection with fewer holds no share of the budget.
     static let stepBytes: Int = 16 * 1024

@@ -6,7 +6,7 @@ import NIOCore
 /// How far a client has read, at one moment.
 struct OutputProgress {
     private let completedWrites: UInt64
-    /// In the channel and in the socket.
+    /// The unsent bytes in the channel and in the socket.
     private let queuedBytes: Int
 
     /// Call it on the channel's event loop.

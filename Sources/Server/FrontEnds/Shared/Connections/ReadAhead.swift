@@ -3,7 +3,7 @@
 // nothing, this handler goes on reading, and keeps the input until the protocol asks for it.
 //
 // Many such clients could fill the memory with halves of pipelines. So when their shared part is full they take turns,
-// oldest first. One client has the slot (``Slot``), until the protocol has taken all its input that was kept.
+// oldest first. One client has the ``Slot``, until the protocol has taken all its input that was kept.
 //
 // It must never refuse a client that reads while it sends, and never pass on input behind input that it has dropped.
 import NIOCore
@@ -41,10 +41,10 @@ final class ReadAhead: ChannelDuplexHandler {
     /// Lets the loop serve its other sockets between two chunks.
     private static let feedPause: TimeAmount = .microseconds(20)
 
-    /// What is known of the client, since the last moment at which no input was kept.
+    /// The client's observed behaviour, since the last moment at which no input was kept.
     private enum Client {
         case unknown
-        /// Its input has found no room, even in its turn.
+        /// Its input did not fit, although it had the slot.
         case blocked
         /// It has read answers after that, so it does not wait for the end of its own write.
         case reading

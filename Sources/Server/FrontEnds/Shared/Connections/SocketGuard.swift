@@ -1,5 +1,5 @@
-// The handler next to the socket of a node with certificates. It tells TLS from plain text by the first bytes, holds a
-// unauthenticated connection to its deadline and its bytes, and ends a client that does not read. It must never make
+// The handler next to the socket of a node with certificates. It tells TLS from plain text by the first bytes, enforces
+// the time and byte limits of an unauthenticated connection, and ends a client that does not read. It must never make
 // TLS state for a connection that has sent nothing, and never pass plain text where TLS is required.
 import NIOCore
 import NIOSSL
@@ -25,7 +25,7 @@ final class SocketGuard: ChannelDuplexHandler {
 
     private var hasSpoken = false
     private var isDropped = false
-    /// Set while the connection is an unauthenticated connection.
+    /// Set while the connection is unauthenticated.
     private var deadline: Scheduled<Void>?
     private var unauthenticatedBytesLeft = ConnectionLimits.unauthenticatedBytesMax
     private var isReadWanted = false

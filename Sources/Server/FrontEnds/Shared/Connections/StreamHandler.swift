@@ -73,7 +73,8 @@ private final class Bytes: ChannelInboundHandler {
 }
 
 extension ByteBuffer {
-    /// What the buffer counts as until the socket has taken it. A large one keeps all of its memory so long.
+    /// The size at which the buffer is counted until the socket has taken it. A large buffer keeps its whole capacity
+    /// until then.
     package var unsentBytes: Int { writerIndex > 64 << 10 ? capacity : readableBytes }
 
     /// Frees a large request that has been read. The first bytes of the next would keep it alive, unknown to the

@@ -9,7 +9,7 @@ package struct UnfinishedRequest {
 
     package init() {}
 
-    /// Whether every look for ``ConnectionLimits/requestTimeMax`` has found this request.
+    /// Whether every check during ``ConnectionLimits/requestTimeMax`` has found this same request.
     /// - Parameter request: the number of the request whose rest the node waits for; nil when it waits for none.
     package mutating func isOverdue(_ request: UInt64?, now: NIODeadline) -> Bool {
         if let seen, seen.request == request { return now - seen.since >= ConnectionLimits.requestTimeMax }

@@ -1,12 +1,12 @@
 // Paces the large writes of keys that arrive over gRPC. The host refuses a proposal that does not fit the budget for
-// writes, and the budget for requests may let more than that arrive. So such a message needs a turn, from before it
-// arrives until its answer. This counts no memory. ``ReadAhead`` has its own instance, with one turn at a time.
+// writes, and the budget for requests may let more than that arrive. So such a message needs a slot, from before it
+// arrives until its answer. This counts no memory. ``ReadAhead`` has its own instance, with one slot.
 import Synchronization
 
 /// Admits writes up to a total size, and always one. The others wait in the order of asking. All connections share it,
 /// and any thread may use it.
 package final class WriteSlots: Sendable {
-    /// A turn or a place in the queue, for as long as this object lives.
+    /// A slot, or a place in the queue for one. It is held for as long as this object lives.
     package final class Slot: Sendable {
         private let slots: WriteSlots
         private let number: UInt64
@@ -40,7 +40,7 @@ package final class WriteSlots: Sendable {
 
     package var hasWaiters: Bool { state.withLock { !$0.waiters.isEmpty } }
 
-    /// - Parameter wake: called on any thread when the turn begins, unless it begins at once.
+    /// - Parameter wake: called on any thread when the slot is granted, unless that happens at once.
     package func ask(for bytes: Int, wake: @escaping @Sendable () -> Void) -> (slot: Slot, hasBegun: Bool) {
         state.withLock { state in
             state.newestNumber += 1
@@ -57,7 +57,7 @@ package final class WriteSlots: Sendable {
     private func fits(_ bytes: Int, in state: State) -> Bool { state.bytes == 0 || state.bytes + bytes <= bytesMax }
 
     private func end(_ number: UInt64, bytes: Int) {
-        // A waiter is released outside the lock, because its closure may hold another turn.
+        // A waiter is released outside the lock, because its closure may hold another slot.
         var (ended, woken): (Waiter?, [Waiter]) = (nil, [])
         state.withLock { state in
             ended = state.waiters.firstIndex { $0.number == number }.map { state.waiters.remove(at: $0) }

@@ -147,7 +147,7 @@ package struct ChangeAnswer: Codable, Sendable {
     package var version: UInt64?
     package var transfers: Int?
     package var error: String?
-    /// What the operator should know although the request succeeded.
+    /// A warning for the operator, although the request succeeded.
     package var warning: String?
 
     package init(

@@ -1,4 +1,4 @@
-// What the routes of `/cluster` need to know about the other members. The node's runtime provides it.
+// The information about other members that the routes of `/cluster` need. The node's runtime provides it.
 package import Cluster
 package import Raft
 

@@ -39,7 +39,7 @@ package struct PlacedGroup: Hashable, Sendable {
 
 /// The groups that depend on a member, by name.
 package struct RemovalRisk: Hashable, Sendable {
-    /// The most groups that a sentence names in one list.
+    /// The most groups that a message names in one list.
     static let namesMax = 100
 
     private var name: String
@@ -79,7 +79,7 @@ package struct RemovalRisk: Hashable, Sendable {
         }
     }
 
-    /// What the removal would destroy; nil if nothing.
+    /// A message that says what the removal would destroy; nil if nothing.
     package var harm: String? {
         let parts = [
             Self.list(lost).map { "\(name) has the only replica of \($0) and can't hand it over" },
@@ -88,7 +88,7 @@ package struct RemovalRisk: Hashable, Sendable {
         return parts.isEmpty ? nil : parts.joined(separator: "; ")
     }
 
-    /// What the operator must know after the removal; nil if nothing.
+    /// The warning for the operator after the removal; nil if there is none.
     package var warning: String? {
         let handover = Self.list(handedOver).map {
             "\(name) has the only replica of \($0); keep it running until it has handed that over and exits"

@@ -1,6 +1,6 @@
 // Serves reads whose freshness is confirmed. A value in memory goes from the store into the connection's buffer on the
 // event loop; only a read that needs the disk goes to a reader. A confirmed read may be served at any later time, so it
-// waits while its connection has no room: a value must never be read for a client that can't take it.
+// waits while its connection has no capacity: a value must never be read for a client that can't take it.
 //
 // Every way to the store passes `findsCapacity`, also that of a read that is repeated. A connection with a `ReadOrder`
 // lets only its oldest read through. If that one needs the disk, the GETs behind it join its task and form a *run*,
@@ -117,7 +117,7 @@ final class ConfirmedReads {
         key.withUnsafeBytes { serve(read, key: $0) }
     }
 
-    /// Whether the read may look at the store now. If not, it waits, joins a run, or ends.
+    /// Whether the read may access the store now. If not, it waits, joins a run, or ends.
     /// - Parameter isInRun: the reads before it are in the same task.
     private func findsCapacity(_ read: OpenRequest, key: UnsafeRawBufferPointer, isInRun: Bool = false) -> Bool {
         switch read.request.client.capacity(for: read.request.tag) {

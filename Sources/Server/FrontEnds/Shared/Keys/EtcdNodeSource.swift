@@ -1,7 +1,7 @@
-// What etcd's API tells of a node and its cluster. The node's runtime provides it.
+// The information about a node and its cluster that etcd's API reports. The node's runtime provides it.
 package import Cluster
 
-/// What each of etcd's calls needs to know of the node.
+/// The state of the node that every call of etcd's API needs.
 package struct EtcdNodeState: Hashable, Sendable {
     /// Whether the cluster keeps the history of keys.
     package enum History: Sendable {
@@ -13,7 +13,7 @@ package struct EtcdNodeState: Hashable, Sendable {
     /// Both are never 0, and stay the same for the life of the cluster and of the member.
     package var clusterID: UInt64
     package var memberID: UInt64
-    /// Of the key-value group. `leader` is a member's ID, or 0 if none is known.
+    /// The term and the leader of the key-value group. `leader` is a member's ID, or 0 if none is known.
     package var term: UInt64 = 0
     package var leader: UInt64 = 0
     /// The newest revision that this node has applied.
@@ -25,13 +25,13 @@ package struct EtcdNodeState: Hashable, Sendable {
     package init(clusterID: UInt64, memberID: UInt64) { (self.clusterID, self.memberID) = (clusterID, memberID) }
 }
 
-/// What `Status` and `MemberList` tell besides.
+/// The further state that `Status` and `MemberList` report.
 package struct EtcdNodeStatus: Hashable, Sendable {
     package var members: [ClusterMember]
-    /// Of the key-value group.
+    /// The commit index and the applied index of the key-value group.
     package var commitIndex: UInt64 = 0
     package var appliedIndex: UInt64 = 0
-    /// The store's files, and what it has yet to write to them.
+    /// The size of the store's files, plus the bytes that it has yet to write to them.
     package var storeBytes: UInt64 = 0
     /// Whether the node's disk is nearly full.
     package var isDiskLow: Bool = false
@@ -47,7 +47,7 @@ package struct EtcdNodeStatus: Hashable, Sendable {
     package init(members: [ClusterMember]) { self.members = members }
 }
 
-/// A node, for any thread. No method blocks.
+/// The node as etcd's API sees it. Any thread may call it, and no method blocks.
 package protocol EtcdNodeSource: Sendable {
     func etcdState() -> EtcdNodeState
 

@@ -151,7 +151,7 @@ package final class KeyDispatcher {
     /// Serves linearizable reads together and inside the call, which spares each its own request. The connection must
     /// have no request in flight. As for any read, the caller needs the permission before and after the store is read.
     /// The buffers are valid only during the calls.
-    /// - Parameter accept: encodes a value, or returns false if the connection has no room.
+    /// - Parameter accept: encodes a value, or returns false if the connection has no capacity.
     /// - Returns: how many reads were served, from the first on. The next one must be submitted.
     package func getAtOnce(
         _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, by caller: Caller, operation: OperationMetrics,
@@ -246,7 +246,8 @@ package final class KeyDispatcher {
         readers.append((consistency, batch))
     }
 
-    /// Serves the reads that found no room in this client, or whose turn has come. The client then sends the answers.
+    /// Serves the reads that have waited for this client's capacity, or for an earlier read. The client then sends the
+    /// answers.
     package func resume(_ client: any KeyClient) { reads?.resume(client) }
 
     /// Whether a write waits until the node's users are up to date. It must not overtake those that wait already.
@@ -272,7 +273,7 @@ package final class KeyDispatcher {
 
     // MARK: Writes
 
-    /// Adds a write whose turn has come to the pass's writes, in its connection's chain if it needs one.
+    /// Adds a write to the pass's writes once it is next in order, in its connection's chain if it needs one.
     /// - Returns: false if it waits for memory, and the later writes of its connection behind it.
     @discardableResult
     private func addToPass(
@@ -426,7 +427,7 @@ package final class KeyDispatcher {
 }
 
 extension OpenRequest {
-    /// What the client is told of a ``KeyspaceRequest`` that went through the log.
+    /// The client's answer to a ``KeyspaceRequest`` that went through the log.
     fileprivate func answer(from applied: CommandAnswer) -> KeyAnswer {
         switch applied.keyspaceAnswer {
         case .failure(let error): return .failed(error)

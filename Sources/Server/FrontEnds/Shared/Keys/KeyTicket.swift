@@ -1,4 +1,4 @@
-// What a front end gives the request layer with each operation on keys, and what it gets back.
+// The ticket that a front end gives the request layer with each operation on keys, and the answer that it gets back.
 import Base
 package import Cluster
 package import KeyValue
@@ -6,9 +6,9 @@ package import Tracing
 
 /// The end of one request.
 package enum KeyAnswer {
-    /// What a change gave: a revision, a sum, a count or a session's client number.
+    /// The result of a change: a revision, a sum, a count or a session's client number.
     case number(UInt64)
-    /// What a read found. The bytes are valid only during ``KeyClient/accept(_:to:)``.
+    /// The value that a read found. The bytes are valid only during ``KeyClient/accept(_:to:)``.
     case value(UnsafeRawBufferPointer?)
     /// The answer to a ``KeyspaceRequest``, which may be a refusal.
     case keyspace(KeyspaceAnswer)
@@ -78,7 +78,7 @@ package final class KeySender {
     }
 }
 
-/// What goes with one operation through the request layer.
+/// The context that accompanies one operation through the request layer.
 package struct KeyTicket {
     /// How an operation counts in the metrics and against the rates. Permissions are checked in either case.
     package enum Counting {

@@ -14,7 +14,7 @@ import Synchronization
 /// proposed. A write that gets none before its deadline is refused as unavailable. All event loops share the places,
 /// and the size of the last answers.
 final class AnswerPlaces: Sendable {
-    /// Is held for as long as it lives.
+    /// One place. It is held for as long as this object lives.
     final class Place: Sendable {
         fileprivate let places: AnswerPlaces
 
@@ -37,7 +37,7 @@ final class AnswerPlaces: Sendable {
         state = Mutex(State(freeCount: max(1, memory.ceilingBytes(of: .answers) / (2 * KeyspaceLimits.answerBytesMax))))
     }
 
-    /// The size to expect of an answer. It halves with each turn that has only smaller ones.
+    /// The size to expect of an answer. It halves with each batch that has only smaller answers.
     var expectedBytes: Int { state.withLock { $0.expectedBytes } }
 
     fileprivate func note(largestBytes: Int) {
@@ -67,9 +67,9 @@ final class AnswerPlaces: Sendable {
     }
 }
 
-/// The writes of one event loop that wait for a turn, oldest first. They count as open requests.
+/// The writes of one event loop that wait for a batch, oldest first. They count as open requests.
 final class LargeWrites {
-    /// What the writes of one pass hold until the engine has answered them.
+    /// The place and the memory that the writes of one pass hold until the engine has answered them.
     final class Batch {
         private var held: (place: AnswerPlaces.Place, grant: MemoryGrant)?
         fileprivate var writesLeft: Int
@@ -83,7 +83,7 @@ final class LargeWrites {
 
         fileprivate var hasCapacity: Bool { writesLeft > 0 && requestBytesLeft > 0 }
 
-        /// Notes the answer to one of the pass's runs. The last one ends the turn.
+        /// Notes the answer to one of the pass's runs. The last one ends the batch.
         func note(_ result: Result<RunAnswer, RequestError>, ofRuns count: Int) {
             if case .success(.each(let answers)) = result {
                 largestBytes = answers.reduce(largestBytes) { max($0, $1.bytes.count) }
@@ -105,10 +105,10 @@ final class LargeWrites {
     private let memory: MemoryBudget
     private let places: AnswerPlaces
     private let isSmallNode: Bool
-    /// Gets each waiter once: when the turn admits it, or when its deadline has passed.
+    /// Gets each waiter once: when a batch admits it, or when its deadline has passed.
     private let resume: (Waiter) -> Void
     private var waiting: CircularBuffer<Waiter> = CircularBuffer()
-    /// The turn of this pass.
+    /// The batch of this pass.
     private var batch: Batch?
     /// Whether the loop waits for a place, or for memory. In the second case it may have a ticket.
     private var isAsking: Bool = false
@@ -120,7 +120,7 @@ final class LargeWrites {
         isSmallNode = open.output.memory.ceilingBytes(of: .answers) < OutputBudget.defaultBytesMax
     }
 
-    /// Whether a write may join this pass. One that needs a turn then counts in it.
+    /// Whether a write may join this pass. A write that needs a batch is then counted in the current one.
     func admits(_ write: PendingWrite) -> Bool {
         guard write.mayWaitForMemory,
             isSmallNode || memory.availableBytes(for: .answers) < memory.usedBytes(of: .answers)
@@ -137,7 +137,7 @@ final class LargeWrites {
         scheduleSweep()
     }
 
-    /// Ends the pass, and returns its turn.
+    /// Ends the pass, and returns its batch.
     func endPass() -> Batch? {
         guard let ended = batch.take() else { return nil }
         ask()
@@ -197,11 +197,11 @@ extension Result<RunAnswer, RequestError> {
 }
 
 extension PendingWrite {
-    /// Whether it waits for a turn while the node is short of memory.
+    /// Whether the write waits for a batch while the node is short of memory.
     var mayWaitForMemory: Bool {
         switch self {
         case .new(.keyspace(.transaction(let transaction), _, _)):
-            // Other writes wait for the end of a reservation, and may hold all turns meanwhile.
+            // Other writes wait for the end of a reservation, and may hold all places meanwhile.
             transaction.reservation == nil && transaction.returnsValues
         case .new: false
         case .deferred(_, _, let mayWaitForMemory): mayWaitForMemory

@@ -10,7 +10,8 @@ extension OpenRequests {
     final class Mailbox: Sendable {
         enum Letter: Sendable {
             case work(@Sendable () -> Void)
-            /// Every write ends with one, so it needs no allocation.
+            /// The answer to a run of writes. Every write ends with one, so it has its own case, which needs no
+            /// allocation.
             case run(WritePass, WritePass.Answer)
         }
 
@@ -18,7 +19,7 @@ extension OpenRequests {
             var letters: [Letter] = []
             /// Empty. It takes the place of `letters` while those are delivered.
             var spare: [Letter] = []
-            /// The loop will look at the letters without a further task.
+            /// The loop will deliver the letters without a further task.
             var isDue: Bool = false
         }
 

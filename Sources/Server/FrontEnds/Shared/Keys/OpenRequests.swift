@@ -22,7 +22,7 @@ struct OpenRequest {
         }
     }
 
-    /// What a plain request lacks. It is a class so that such a request is small, and cheap to copy.
+    /// The fields that a plain request does not need. It is a class so that such a request is small, and cheap to copy.
     fileprivate final class Extras {
         let spans: Spans?
         let grant: MemoryGrant?

@@ -1,5 +1,5 @@
-// Keeps one connection's reads in order. The store only moves forward, so reads that look at it one after the other
-// never go back in time. A read must not look at the store while an earlier one may still do so. It waits here, unless
+// Keeps one connection's reads in order. The store only moves forward, so reads that access it one after the other
+// never go back in time. A read must not access the store while an earlier one may still do so. It waits here, unless
 // it can follow that read in one task of a reader.
 import Base
 

@@ -1,13 +1,13 @@
 // A log entry may change only so many bytes of the store, and how many a transaction changes shows only when it is
-// applied. A write for which its entry has no room left is *deferred*: it changes nothing, and is proposed again. Later
-// writes of its connection must not overtake it, so they are proposed in the same *chain*, and the store defers the
-// rest of a chain that is broken. Decision 21 has the details.
+// applied. A write for which its entry has no capacity left is *deferred*: it changes nothing, and is proposed again.
+// Later writes of its connection must not overtake it, so they are proposed in the same *chain*, and the store defers
+// the rest of a chain that is broken. Decision 21 has the details.
 import Cluster
 import KeyValue
 
 /// Gives the writes of one event loop their chains.
 struct WriteChains {
-    /// What can happen to a write in its entry.
+    /// Whether and why an entry may defer a write.
     enum Kind {
         /// It is deferred only behind another write of its chain.
         case plain
@@ -40,7 +40,8 @@ struct WriteChains {
     struct Placement {
         let kind: Kind
         let chain: ChainID?
-        /// Whether the entry counts the write by its net size, which needs the same feature level as chains do.
+        /// Whether the entry counts the write by the bytes that it finally writes. That needs the same feature level as
+        /// chains do.
         let countsValuesOnce: Bool
     }
 
@@ -51,7 +52,7 @@ struct WriteChains {
     /// The newest break that an answer has reported. A new chain names it, so that older breaks don't stop the chain.
     private var knownBreak: UInt64 = 0
 
-    /// While this holds, a plain put need not look at its connection's order.
+    /// While this holds, a plain put need not check its connection's order.
     var isIdle: Bool { busyOrders == 0 }
 
     /// Places a write behind those that its connection has in flight, or begins a chain if it may be deferred.
@@ -123,8 +124,9 @@ struct DeferrableWrite {
     /// Whether it is answered by a ``KeyspaceAnswer``.
     var isKeyspace: Bool { kind == .keyspace || kind == .keyspaceInSession }
 
-    /// Whether the answer is a refusal that net sizes may avoid. A node proposes without them until it knows the
-    /// cluster's feature level. A session would only repeat the refusal.
+    /// Whether the answer is a refusal that may be avoided by counting only the bytes that the transaction finally
+    /// writes. A node does not count that way until it knows the cluster's feature level. A session would only repeat
+    /// the refusal.
     func mayFitNet(after applied: CommandAnswer, _ store: any KeyValueBatchService) -> Bool {
         guard kind == .keyspace, !countsValuesOnce, store.allowsChains,
             case .success(let answer) = applied.keyspaceAnswer,

@@ -9,13 +9,13 @@ import KeyValue
 /// Unchecked: it lives on its event loop. Other threads only call ``post(_:ofRun:)``. What that reads is unchanged
 /// from ``close(_:largeBatch:for:)`` until every run is answered.
 final class WritePass: @unchecked Sendable {
-    /// What the engine says of one run.
+    /// The engine's answer to one run.
     struct Answer: Sendable {
         let run: Int
         let result: Result<RunAnswer, RequestError>
         /// When the engine handed it over, on the monotonic clock.
         let applied: UInt64
-        /// The answers of a turn count from that moment.
+        /// Counts the answers of a ``LargeWrites/Batch`` in the memory budget from that moment on.
         let grant: MemoryGrant?
     }
 
@@ -29,7 +29,7 @@ final class WritePass: @unchecked Sendable {
 
     /// Every write, in the order of the log.
     let batch: RequestBatch
-    /// Those that an entry may defer.
+    /// The writes that an entry may defer.
     private(set) var deferrable: [DeferrableWrite] = []
     private var runs: [Run] = []
     /// Empty unless a write may be deferred.

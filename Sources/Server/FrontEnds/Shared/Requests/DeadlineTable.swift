@@ -1,5 +1,6 @@
 // Requests that wait for the engine, so that no client waits forever. Nearly all of them are answered in time, and a
-// timer for each would cost more than many a request. So one timer sweeps the whole table, while anything waits in it.
+// timer for each would cost more than many requests do. So one timer sweeps the whole table, while anything waits in
+// it.
 import Base
 
 /// A request, or a batch of them, that is given up at some time.

@@ -1,4 +1,5 @@
-// Lets all that an event loop reads in one pass share a turn of the host, and so a write and a message to each peer.
+// Lets all requests that an event loop reads in one pass share one turn of the host. So they share one log write, and
+// one message to each peer.
 package import Cluster
 package import NIOCore
 

@@ -18,7 +18,7 @@ package final class PendingRequests: Sendable {
     /// The longest time-out that a client may request.
     package static let millisecondsMax: Int64 = 300_000
 
-    /// What a deadline means for a request.
+    /// Says what a client may conclude when its request's deadline passes.
     package enum Kind: Sendable {
         /// Nothing was changed; ask again.
         case read

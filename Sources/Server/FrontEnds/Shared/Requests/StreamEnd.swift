@@ -15,7 +15,7 @@ package final class StreamEnd: Sendable {
 
     package var isReached: Bool { state.withLock { $0.isReached } }
 
-    /// The stream is over. Any thread.
+    /// Signals that the stream has ended. Any thread may call it.
     package func reach() {
         let wake = state.withLock { state in
             state.isReached = true

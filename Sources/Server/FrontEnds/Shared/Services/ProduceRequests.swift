@@ -46,14 +46,14 @@ package protocol ProduceClient: AnyObject {
 ///
 /// Unchecked: other threads touch only constants and `results`. All else belongs to the event loop.
 package final class ProduceRequests: @unchecked Sendable {
-    /// What all connections of a front end share.
+    /// The services and metrics that all connections of a front end share.
     package struct Service: Sendable {
         fileprivate let broker: ServiceHandle<any BrokerService>
         fileprivate let producers: ServiceHandle<(any ProducerService)?>
         fileprivate let inbox: HostInbox?
         fileprivate let metrics: OperationMetrics
 
-        /// - Parameter inbox: of the broker's host; with nil each batch goes alone.
+        /// - Parameter inbox: the inbox of the broker's host; with nil each batch goes alone.
         package init(broker: ServiceHandle<any BrokerService>, inbox: HostInbox?, metrics: OperationMetrics) {
             (self.broker, self.inbox, self.metrics) = (broker, inbox, metrics)
             producers = broker.map { $0 as? any ProducerService }
@@ -72,7 +72,7 @@ package final class ProduceRequests: @unchecked Sendable {
     private struct Outcome {
         let number: UInt64
         let result: Result<ProduceReceipt, RequestError>
-        /// When the broker gave it; nil if the batch's stages are not timed.
+        /// When the broker gave the result; nil if the batch's stages are not timed.
         var time: UInt64?
     }
 

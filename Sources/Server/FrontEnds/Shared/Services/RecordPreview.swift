@@ -1,5 +1,5 @@
-// The newest records of a partition, cut short for a person to look at. It reads backwards, one batch at a time, so
-// that the bounds drop old records and never the newest. A preview must stay small, whatever the records hold.
+// The newest records of a partition, shortened for display. It reads backwards, one batch at a time, so that the bounds
+// drop old records and never the newest. A preview must stay small, whatever the records hold.
 package import Broker
 import Cluster
 import Records
@@ -13,7 +13,7 @@ package struct RecordPreview: Hashable, Sendable {
         package static let bytesMax: Int = 256
 
         package let head: [UInt8]
-        /// Of the whole.
+        /// The size of the whole key, value or name, in bytes.
         package let size: UInt64
 
         package init(head: [UInt8], size: UInt64) { (self.head, self.size) = (head, size) }
@@ -55,7 +55,7 @@ package struct RecordPreview: Hashable, Sendable {
     package let key: Excerpt?
     package let value: Excerpt?
     package let headers: [Header]
-    /// Of all its headers.
+    /// The number of all headers of the record, shown or not.
     package let headerCount: UInt64
 
     package init(

@@ -1,11 +1,11 @@
-// What a client can ask of topics, groups, users and the cluster, in no protocol's terms, and what each operation asks
-// of its caller. The rules for topics and groups follow Kafka's: a member of a group needs `read` on the group and on
-// its topics. A refusal must never depend on whether a topic or a group exists. No switch has a default, so that a new
+// The operations on topics, groups, users and the cluster, independent of any protocol, and the permission that each
+// needs. The rules for topics and groups follow Kafka's: a member of a group needs `read` on the group and on its
+// topics. A refusal must never depend on whether a topic or a group exists. No switch has a default, so that a new
 // operation needs decisions.
 package import AccessControl
 import Broker
 
-/// An operation that is no ``KeyOperation``, with the names that decide who may do it.
+/// An operation other than a ``KeyOperation``, with the names that decide who may do it.
 package enum ServiceOperation: Sendable {
     /// Offsets of one group. A topic's id is 0 if the client gave none.
     package struct Offsets: Sendable {
@@ -26,7 +26,7 @@ package enum ServiceOperation: Sendable {
     /// The group's offsets or members.
     case describeGroup(String)
     case listGroups, deleteGroup(String)
-    /// To take a transactional id, to add to its transaction or to end it. Topics and groups are admitted apart.
+    /// Takes a transactional id, adds to its transaction, or ends that. Topics and groups are admitted separately.
     case transact(String)
     case describeTransaction(String), listTransactions
     case placeReplicas, checkPlacement, balanceReplicas, describeNode, copyGroup
@@ -48,7 +48,7 @@ package enum ServiceOperation: Sendable {
     /// It is indirect so that the operation of every Produce stays small.
     indirect case changeUsers(AccessChange)
 
-    /// What an operation does, which decides when the node must be sure that its users are up to date.
+    /// The effect of an operation. It decides when the node must be sure that its users are up to date.
     package enum Effect {
         /// Before the operation, and before each part of a streamed answer.
         case changes

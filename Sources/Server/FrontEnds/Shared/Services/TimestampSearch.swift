@@ -62,7 +62,7 @@ package struct TimestampSearch: Sendable {
 
     private var index: (any TimeIndexService)? { broker as? any TimeIndexService }
 
-    /// - Parameter findsNewest: goes on after a match, and then looks only for newer records.
+    /// - Parameter findsNewest: goes on after a match, and then searches only for newer records.
     private func scan(_ offsets: PartitionOffsets, from earliest: Int64, findsNewest: Bool) async throws -> Match? {
         var (next, time): (UInt64, Int64) = (offsets.logStartOffset, earliest)
         let limit = limit(of: offsets)
@@ -122,7 +122,7 @@ package struct TimestampSearch: Sendable {
         return (batches, offset, fetched.grant)
     }
 
-    /// Looks at a batch's records from `start` on. The first of them matches if only the batch's header can be read.
+    /// Searches a batch's records from `start` on. The first of them matches if only the batch's header can be read.
     private static func match(
         in batch: RecordBatchView, from start: UInt64, at time: Int64, findsNewest: Bool
     ) -> Match? {

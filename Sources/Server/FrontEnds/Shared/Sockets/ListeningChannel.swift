@@ -11,7 +11,7 @@ package final class ListeningChannel: PolledChannel, @unchecked Sendable {
 
     /// With the usual 128, a burst makes the kernel drop peers' connections.
     private static let backlog: CInt = 1024
-    /// The loop serves its other sockets after so many.
+    /// The loop serves its other sockets after this many accepted connections.
     private static let acceptsPerPass: Int = 4
 
     private let group: SocketLoopGroup

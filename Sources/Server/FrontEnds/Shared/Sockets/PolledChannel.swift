@@ -1,5 +1,5 @@
-// What a listener and a connection on a ``SocketLoop`` have in common: a descriptor, a pipeline, options, and the way
-// to close. Handlers see the same events in the same order as on a channel of SwiftNIO.
+// The base class of listeners and connections on a ``SocketLoop``: a descriptor, a pipeline, options, and the way to
+// close. Handlers see the same events in the same order as on a channel of SwiftNIO.
 import Glibc
 package import NIOCore
 import Synchronization
@@ -140,7 +140,7 @@ package class PolledChannel: Channel, NIOTransportAccessibleChannelCore, @unchec
     private static func address(
         _ get: (UnsafeMutablePointer<sockaddr>, UnsafeMutablePointer<socklen_t>) -> CInt
     ) -> SocketAddress? {
-        // Unsafe: the storage has room and alignment for an address of any family, which its first field names.
+        // Unsafe: the storage has the size and the alignment for an address of any family, which its first field names.
         var (storage, length) = (sockaddr_storage(), socklen_t(MemoryLayout<sockaddr_storage>.size))
         return withUnsafeMutableBytes(of: &storage) { bytes in
             guard let start = bytes.baseAddress?.assumingMemoryBound(to: sockaddr.self), get(start, &length) == 0

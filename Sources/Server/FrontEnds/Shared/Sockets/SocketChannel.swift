@@ -9,12 +9,13 @@ import Glibc
 package import NIOCore
 import Synchronization
 
-/// The last handler of a connection, as its ``SocketChannel`` calls it past the pipeline. Other events still pass that.
+/// The last handler of a connection, as its ``SocketChannel`` calls it past the pipeline. Other events still go through
+/// the pipeline.
 package protocol SocketReader: AnyObject {
-    /// In the place of `channelRead`.
+    /// Called instead of `channelRead`.
     func take(_ bytes: ByteBuffer)
 
-    /// In the place of `channelReadComplete`. Returns true to go on reading; else the pipeline is asked.
+    /// Called instead of `channelReadComplete`. Returns true to go on reading; else the pipeline is asked.
     func completeReads() -> Bool
 }
 
@@ -33,7 +34,7 @@ package final class SocketChannel: PolledChannel, @unchecked Sendable {
     private static let dropPause: TimeAmount = .microseconds(20)
 
     private var reader: (any SocketReader)?
-    /// Counts the bytes that pass the pipeline by.
+    /// Counts the bytes that bypass the pipeline.
     private var meter: ConnectionMeter?
 
     /// The buffers take turns if a protocol keeps its input until the next read.
@@ -91,7 +92,8 @@ package final class SocketChannel: PolledChannel, @unchecked Sendable {
         if !isReadWanted, readsAutomatically, isInputOpen, isActive { pipeline.syncOperations.read() }
     }
 
-    /// What is left is no more than the socket's buffer. It is read even if nobody has asked, so that the end is seen.
+    /// Reads the remaining input, which is at most the socket's buffer. It reads even if no handler has asked, so that
+    /// the end is seen.
     private func readToEnd() {
         watch(.inputEnded, false)
         while readAvailable() == .more {}
@@ -195,7 +197,7 @@ package final class SocketChannel: PolledChannel, @unchecked Sendable {
         if isActive, !watched.contains(.writable) { send() }
     }
 
-    /// What is flushed meanwhile, by whoever learns of a complete write, is sent in the same call.
+    /// Sends the flushed writes. If a completion handler flushes more meanwhile, the same call sends those too.
     private func send() {
         guard !exchange(&isSending, with: true) else { return }
         defer { isSending = false }

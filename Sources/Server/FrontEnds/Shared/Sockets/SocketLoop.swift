@@ -17,10 +17,10 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
     }
 
     private struct Shared {
-        /// From other threads.
+        /// The jobs that other threads have submitted.
         var jobs: [Job] = []
         var timers: TimerQueue<Job> = TimerQueue()
-        /// Whether the next thread that brings work must ring the bell.
+        /// Whether the next thread that brings work must wake the loop.
         var isAsleep: Bool = false
     }
 
@@ -121,7 +121,7 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
             shared.withLock { $0.isAsleep = false }
             if SocketPoller.deliver(events) { runTimers() }
             for _ in 0..<Self.roundsMax {
-                // Those of other threads are taken last and run first, so none runs after a task that it has caused.
+                // The jobs of other threads are taken last and run first, so none runs after a task that it has caused.
                 swap(&own, &jobs)
                 shared.withLock { swap(&foreign, &$0.jobs) }
                 if own.isEmpty, foreign.isEmpty { break }

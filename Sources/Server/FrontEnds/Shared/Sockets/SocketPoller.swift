@@ -1,9 +1,10 @@
-// The one place where an event loop sleeps: epoll, with a bell for other threads and an alarm for timers.
+// The one place where an event loop sleeps: epoll, with a *bell* (an eventfd) for other threads and an *alarm* (a
+// timerfd) for timers.
 import CLinux
 import Glibc
 import NIOCore
 
-/// What a socket is ready for, or what a channel waits for.
+/// The events that a socket is ready for, or that a channel waits for.
 struct SocketEvents: OptionSet {
     let rawValue: UInt32
 
@@ -29,7 +30,7 @@ struct SocketPoller: Sendable {
     private let alarm: CInt = strata_make_alarm()
 
     init() {
-        // Only changes are reported of these two, so they need never be read.
+        // These two are edge-triggered, so they need never be read.
         let changes = SocketEvents(rawValue: EPOLLIN.rawValue | EPOLLET.rawValue)
         let isMade =
             control(EPOLL_CTL_ADD, bell, changes, Self.bellToken)

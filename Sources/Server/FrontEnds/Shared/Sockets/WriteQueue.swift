@@ -14,7 +14,7 @@ struct WriteQueue {
     private static let idleCapacityMax: Int = 256
 
     private var writes: CircularBuffer<Write> = CircularBuffer(initialCapacity: 2)
-    /// The first so many writes may be sent.
+    /// The number of writes, from the first on, that may be sent.
     private var flushedCount: Int = 0
     private(set) var isEmpty: Bool = true
     private(set) var byteCount: Int = 0

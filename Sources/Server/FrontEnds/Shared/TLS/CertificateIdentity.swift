@@ -1,5 +1,5 @@
-// Whom a certificate names. This reads the subject and verifies nothing: it must never be believed of a certificate
-// that no handshake has verified.
+// The identity that a certificate names. This reads the subject and verifies nothing, so trust the result only if a
+// handshake has verified the certificate.
 package import NIOSSL
 import SwiftASN1
 package import X509

@@ -1,6 +1,6 @@
 // One version of a node's certificate, key and authorities, checked, with the TLS contexts that are made of them. Files
-// that the node's peers would refuse must never become a set: the operator learns the reason here, in one sentence,
-// and not from failed handshakes.
+// that the node's peers would refuse must never become a set: the operator learns the reason here, in one message, and
+// not from failed handshakes.
 import Crypto
 package import Foundation
 import NIOCore
@@ -131,7 +131,8 @@ package struct CertificateSet: Sendable {
         }
     }
 
-    /// For the connections that a listener accepts. It verifies a client's certificate if the client has one.
+    /// The TLS context for the connections that a listener accepts. It verifies a client's certificate if the client
+    /// has one.
     func serverContext(for listener: Advertised.Listener) -> NIOSSLContext {
         switch listener {
         case .grpc: acceptingGRPC
@@ -140,7 +141,8 @@ package struct CertificateSet: Sendable {
         }
     }
 
-    /// For connections to peers. Of the protocols in `alpn` it offers only `h2`: no listener for peers selects another.
+    /// The TLS context for connections to peers. Of the protocols in `alpn` it offers only `h2`: no listener for peers
+    /// selects another.
     package func dialContext(alpn: [String]) -> NIOSSLContext { alpn.contains("h2") ? dialingGRPC : dialingWithoutALPN }
 
     /// Returns at least one certificate.

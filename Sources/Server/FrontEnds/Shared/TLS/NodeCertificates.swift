@@ -11,7 +11,7 @@ package import Telemetry
 
 /// A node's current TLS contexts.
 package final class NodeCertificates: Sendable {
-    /// What a look at the files has found.
+    /// The result of a check of the files.
     enum Reload: Equatable, Sendable {
         case unchanged
         case reloaded
@@ -39,11 +39,13 @@ package final class NodeCertificates: Sendable {
     package var mode: TLSMode { settings.mode }
     package var current: CertificateSet { state.withLock { $0.set } }
 
-    /// For connections to peers. It verifies the chain only: the caller must check the ``CertificateIdentity``.
+    /// The TLS context for connections to peers. It verifies the chain only: the caller must check the
+    /// ``CertificateIdentity``.
     package func dialContext(alpn: [String]) -> NIOSSLContext { current.dialContext(alpn: alpn) }
 
     /// Reads the files again, which blocks. It compares contents, because times miss a link that was swapped.
-    /// - Parameter host: where clients are sent. If the old certificate names it, the new one must too.
+    /// - Parameter host: the host that the node advertises to clients. If the old certificate names it, the new one
+    ///   must too.
     func reload(host: String? = nil, now: Date = Date()) -> Reload {
         let old = current
         do throws(ServerError) {
@@ -83,7 +85,7 @@ package final class NodeCertificates: Sendable {
     }
 }
 
-/// Looks at the certificate files once a second.
+/// Checks the certificate files once a second.
 package struct CertificateReload: Service {
     package static let interval = Duration.seconds(1)
 

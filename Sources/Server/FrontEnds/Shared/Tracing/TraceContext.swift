@@ -7,9 +7,9 @@ package struct TraceContext: Hashable, Sendable {
     /// The header of HTTP and the metadata of gRPC.
     package static let header = "traceparent"
 
-    /// 32 digits.
+    /// The trace's ID, in 32 digits.
     package let trace: String
-    /// 16 digits.
+    /// The span's ID, in 16 digits.
     package let span: String
     /// The parent's span ID; nil for a root span, and for a client's span.
     let parent: String?

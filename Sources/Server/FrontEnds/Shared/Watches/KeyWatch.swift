@@ -43,14 +43,15 @@ package final class KeyWatch: Sendable {
     /// The store's revision when the watch was opened.
     package var revision: UInt64 { watcher.revision }
 
-    /// Asks for a batch without events. It follows all events that this node has applied so far. Any thread.
+    /// Asks for a batch without events. It follows all events that this node has applied so far. Any thread may call
+    /// it.
     func requestProgress() { watcher.requestProgress() }
 
     /// Gives back the last batch's events from the revision of one of them on, so that a reader without capacity holds
     /// nothing. They come again, and count against the rates once.
     func rewind(to revision: UInt64) { watcher.rewind(to: revision) }
 
-    /// Ends the watch. Any thread.
+    /// Ends the watch. Any thread may call it.
     package func close() {
         isClosed.store(true, ordering: .relaxed)
         watcher.close()

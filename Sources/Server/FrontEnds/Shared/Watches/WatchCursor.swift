@@ -18,7 +18,7 @@ package struct WatchSelection: Hashable {
 
 /// One watch of a ``WatchFeed``.
 package final class WatchCursor {
-    /// After which periods the client is told how far the watch has come.
+    /// When the client gets a progress notice: never, after a period without events, or after every period.
     package enum Notices { case never, whenIdle, always }
 
     enum State {

@@ -196,7 +196,7 @@ package final class WatchFeed {
 
     var hasLargeWrite: Bool { largeWriteBytes > 0 }
 
-    /// Counts a large write in the pump's turn, and its memory against the node's budget until ``endWrite()``.
+    /// Counts a large write against the pump's quota, and its memory against the node's budget until ``endWrite()``.
     /// - Parameter encodedEvents: 0 if the bytes were encoded for another stream.
     package func beginLargeWrite(bytes: Int, memoryBytes: Int, encodedEvents: Int) {
         assert(!hasLargeWrite, "a socket has one batch under way")

@@ -5,9 +5,10 @@
 //   WatchFeed      The client's stream takes the batch if there is capacity, and otherwise gives it back.
 //   WatchEncoder   The protocol writes it: `EtcdWatchStream` as protobuf, `HTTPWatchStream` as server-sent events.
 //
-// The pump has what the feeds of an event loop share: the order of their writes, their unsent bytes, and one clock.
-// Here a *pass* lets the due feeds write, flush and fetch. A *turn* is what HTTP's streams may write between two
-// pauses. A watch that gives a whole batch back waits in a *line*, until it is *recalled* to fetch it again.
+// The pump holds the state that the feeds of an event loop share: the order of their writes, their unsent bytes, and
+// one clock. Here a *pass* lets the due feeds write, flush and fetch. The *quota* limits how much HTTP's streams write
+// between two pauses. A watch that gives a whole batch back waits in a *line*, until it is *recalled* to fetch it
+// again.
 import NIOCore
 
 /// Drives the watch streams of one protocol on one event loop.
@@ -17,7 +18,7 @@ package final class WatchPump {
         /// A stream carries many watches, and its connection has flow control. Batches that arrive for full streams
         /// are held, up to this size for the whole pump, and until half of the node's budget is spent.
         case multiplexed(heldBytesMax: Int, OutputBudget)
-        /// Each watch has a socket, so each batch costs a system call, and the streams write in ``WatchQuota``s. Large
+        /// Each watch has a socket, so each batch costs a system call, and the streams share a ``WatchQuota``. Large
         /// batches also wait while half of the node's budget is spent.
         case sockets(OutputBudget)
     }
@@ -116,7 +117,7 @@ package final class WatchPump {
         if !quota.allowsSmallWrite { scheduleRenewal() }
     }
 
-    // MARK: Turns
+    // MARK: The quota
 
     func noteBatch() { quota.noteBatch() }
 

@@ -1,6 +1,6 @@
-// Keeps a change with thousands of watchers from holding up the requests of an event loop. The watches write in turns
-// of a limited size. NIO reads its sockets only when no task is due, so a turn must never begin before a whole pause
-// has passed without writes.
+// Keeps a change with thousands of watchers from holding up the requests of an event loop. The watches share a quota of
+// writes. NIO reads its sockets only when no task is due, so the quota must never be renewed before a whole pause has
+// passed without writes.
 import KeyValue
 import NIOCore
 
@@ -43,7 +43,7 @@ struct WatchQuota {
 
     mutating func noteBatch() { hasReceivedInPause = true }
 
-    /// Begins the next turn. Returns false if the pause was not quiet, so that another one must pass first.
+    /// Renews the quota. Returns false if the pause was not quiet, so that another one must pass first.
     mutating func beginAfterPause() -> Bool {
         let isExtended = exchange(&hasReceivedInPause, with: false) && extraPauses < Self.extraPausesMax
         guard !exchange(&hasWrittenInPause, with: false) else { return false }
