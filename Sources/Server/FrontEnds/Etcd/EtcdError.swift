@@ -65,7 +65,7 @@ enum EtcdError {
     static let unknownAlarm: RPCError = RPCError(
         code: .invalidArgument, message: "the type of alarm is not known; use NONE, NOSPACE or CORRUPT")
     static let alarmsAreAutomatic: RPCError = RPCError(
-        code: .unimplemented, message: "alarms can only be listed; NOSPACE ends by itself when the disk has room")
+        code: .unimplemented, message: "alarms can only be listed; NOSPACE ends by itself once the disk has free space")
     static let answerTooLarge: RPCError = RPCError(
         code: .resourceExhausted,
         message: "the answer would have more than \(EtcdLimits.answerBytesMax) bytes; read it in pages, with a limit")
@@ -76,8 +76,8 @@ enum EtcdError {
         code: .unavailable, message: "the revision was compacted while the range was read; try again")
     static let rangeTooLarge: RPCError = RPCError(
         code: .resourceExhausted,
-        message: "a range in a transaction, or in another order than that of keys, can have at most "
-            + "\(KeyspaceLimits.pageBytesMax) bytes; give a smaller limit, or read it by itself in the order of keys")
+        message: "a range that is in a transaction, or is not sorted by key, can have at most "
+            + "\(KeyspaceLimits.pageBytesMax) bytes; give a smaller limit, or read it by itself, sorted by key")
 
     private static func etcd(_ code: RPCError.Code, _ text: String) -> RPCError {
         RPCError(code: code, message: "etcdserver: " + text)
@@ -129,7 +129,8 @@ enum EtcdError {
         switch answer {
         case .failed(let error, let id): status(of: error).with(FailedRequests.header, id)
         case .refused(let refusal, let id): status(of: refusal).with(FailedRequests.header, id)
-        case .number, .value, .keyspace: RPCError(code: .internalError, message: "the answer is of another kind")
+        case .number, .value, .keyspace:
+            RPCError(code: .internalError, message: "the store's answer does not fit the request")
         }
     }
 }

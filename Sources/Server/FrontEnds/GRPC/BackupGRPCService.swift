@@ -58,7 +58,7 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
     func cut(request: Strata_V1_CutRequest, context: ServerContext) async throws -> Strata_V1_CutResponse {
         let steps: [Strata_V1_CutStep: CutStep] = [.hold: .hold, .keep: .keep, .release: .release]
         guard let step = steps[request.step], request.number > 0 else {
-            throw RPCError(code: .invalidArgument, message: "a cut needs a step and a number above 0")
+            throw RPCError(code: .invalidArgument, message: "Cut needs a known 'step' and a 'number' above 0")
         }
         let result = await transactions.call(.write) { $0.cut(step, number: request.number, completion: $1) }
         // The other refusals are temporary, such as that of one backup too many.
@@ -94,7 +94,7 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
         do {
             return try result.get()
         } catch {
-            throw RequestError.unavailable("the copy can't go on: \(error)").status
+            throw RequestError.unavailable("the backup can't go on: \(error)").status
         }
     }
 }

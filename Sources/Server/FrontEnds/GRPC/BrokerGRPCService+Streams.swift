@@ -355,10 +355,11 @@ extension BrokerGRPCService {
         }
     }
 
-    static func shuttingDown(_ offset: UInt64?, _ advice: String = "read on") -> RPCError {
+    static func shuttingDown(_ offset: UInt64?, _ advice: String = "continue reading") -> RPCError {
         RPCError(
             code: .unavailable,
-            message: "the node is shutting down; \(advice) at another" + (offset.map { ", from offset \($0)" } ?? ""),
+            message: "the node is shutting down; \(advice) at another node"
+                + (offset.map { ", from offset \($0)" } ?? ""),
             metadata: [StatusMetadata.errorCode: "\(Strata_V1_ErrorCode.errorNotEnoughReplicas.rawValue)"])
     }
 

@@ -128,7 +128,7 @@ enum KeyMethod: CaseIterable {
         do {
             return try Request(serializedBytes: bytes)
         } catch {
-            throw RPCError(code: .invalidArgument, message: "the message is no \(Request.protoMessageName)")
+            throw RPCError(code: .invalidArgument, message: "the message is not a valid \(Request.protoMessageName)")
         }
     }
 
@@ -143,7 +143,8 @@ enum KeyMethod: CaseIterable {
 
 extension RPCError {
     /// No method of `KeyValue` asks for keys with revisions.
-    static let unexpectedAnswer: RPCError = RPCError(code: .internalError, message: "the answer is of another kind")
+    static let unexpectedAnswer: RPCError = RPCError(
+        code: .internalError, message: "the store's answer does not fit the request")
 
     func named(_ id: String?) -> RPCError {
         var status = self

@@ -37,7 +37,7 @@ struct ProduceMessage {
     private var timeoutMs: UInt32 = 0
 
     private static let malformed: RPCError = RPCError(
-        code: .invalidArgument, message: "the message is no strata.v1.ProduceRequest")
+        code: .invalidArgument, message: "the message is not a valid strata.v1.ProduceRequest")
 
     init(_ bytes: [UInt8]) throws(RPCError) {
         if bytes.count > RequestShape.uncheckedBytesMax { try RequestShape.check(bytes, to: ProduceMethod.single.path) }

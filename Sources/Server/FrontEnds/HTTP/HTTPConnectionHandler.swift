@@ -197,8 +197,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         if error == .headerOverflow {
             refuse(
                 .requestHeaderFieldsTooLarge,
-                "the path or a field of the head is longer than \(Self.headFieldBytesMax) bytes, or all of them than "
-                    + "\(Self.headBytesMax), or the head has more than \(Self.headFieldsMax) fields; "
+                "the path or a header field is longer than \(Self.headFieldBytesMax) bytes, or together they exceed "
+                    + "\(Self.headBytesMax) bytes, or there are more than \(Self.headFieldsMax) fields; "
                     + "send a long key in the body", context)
         } else {
             refuse(.badRequest, "this is not HTTP/1.1 (\(error))", context)

@@ -104,7 +104,7 @@ extension HTTPRoutes {
         let remote = await cluster.reports(from: []).values.flatMap(\.remoteGroups)
         for found in overview.groups + remote where group == nil || found.group == group {
             if found.configuration.voters.contains(target) {
-                if found.leader == nil { return "\(found.group) has no leader that could hand over; try again" }
+                if found.leader == nil { return "\(found.group) has no leader at the moment; try again" }
             } else if group != nil {
                 return "\(name) is not a voter of \(found.group) and can't lead it"
             }

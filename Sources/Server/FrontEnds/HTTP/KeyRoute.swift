@@ -196,7 +196,7 @@ extension KeyRoute {
         case (nil, nil, nil): return nil
         case (let client?, let sequence?, let acknowledged):
             return WriteSequence(client: client, sequence: sequence, acknowledged: acknowledged ?? 0)
-        default: throw .badRequest("a write of a session names both 'client' and 'sequence'")
+        default: throw .badRequest("a write in a session needs both 'client' and 'sequence'")
         }
     }
 }

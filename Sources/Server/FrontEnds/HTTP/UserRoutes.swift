@@ -153,8 +153,8 @@ package struct UserRoutes: Sendable {
         let permissions = try texts.map { text in
             if let permission = Permission(text) { return permission }
             throw HTTPProblem.badRequest(
-                "'\(text.prefix(AccessLimits.patternBytesMax))' is no permission; write ACTION:KIND[:PATTERN], such as "
-                    + "read:topic:orders, read:group:*, write:key:app/* or manage:cluster")
+                "'\(text.prefix(AccessLimits.patternBytesMax))' is not a permission; write ACTION:KIND[:PATTERN], "
+                    + "such as read:topic:orders, read:group:*, write:key:app/* or manage:cluster")
         }
         return try await manage(.setRole(Role(name: part("name", context), permissions: permissions)), context)
     }

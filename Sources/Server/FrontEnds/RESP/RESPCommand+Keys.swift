@@ -21,7 +21,7 @@ extension RESPCommand {
         },
         RESPCommand("copy", -3, "write denyoom", .two, "Copies a value and its deadline to another key.", read: copy),
         RESPCommand("move", 3, "write fast", .one, "Moves a key to another database.", read: move),
-        RESPCommand("randomkey", 1, "readonly", .noKey, "Gives some key.") { _ in randomKey() },
+        RESPCommand("randomkey", 1, "readonly", .noKey, "Gives an arbitrary key.") { _ in randomKey() },
         RESPCommand("scan", -2, "readonly", .noKey, "Lists keys, a page at a time.", read: RESPScan.request),
         RESPCommand("keys", 2, "readonly", .noKey, "Lists the keys that match a pattern.", read: RESPScan.allKeys),
         RESPCommand("dbsize", 1, "readonly", .noKey, "Counts the keys of the database.") { _ in

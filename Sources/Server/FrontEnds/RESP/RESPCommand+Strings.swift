@@ -37,8 +37,8 @@ extension RESPCommand {
         RESPCommand("delifeq", 3, "write fast", .one, "Deletes a key if it has the given value.") {
             .plan(.number(.delete(.key($0.argument(1)), ifValue: $0.argument(2))))
         },
-        RESPCommand("mget", -2, reads, .all, "Reads several values at one moment.", read: getSeveral),
-        RESPCommand("mset", -3, writes, .pairs, "Writes several values at one moment.") {
+        RESPCommand("mget", -2, reads, .all, "Reads several values atomically.", read: getSeveral),
+        RESPCommand("mset", -3, writes, .pairs, "Writes several values atomically.") {
             setSeveral($0, onlyIfAllAreMissing: false)
         },
         RESPCommand("msetnx", -3, writes, .pairs, "Writes several values if all the keys are missing.") {

@@ -3,7 +3,7 @@
 extension RESPCommand {
     static let transactionRows: [RESPCommand] = [
         RESPCommand("multi", 1, "fast no_multi", .noKey, "Begins to queue commands.") { _ in .transaction(.multi) },
-        RESPCommand("exec", 1, "", .noKey, "Runs the queued commands at one moment.") { _ in .transaction(.exec) },
+        RESPCommand("exec", 1, "", .noKey, "Runs the queued commands atomically.") { _ in .transaction(.exec) },
         RESPCommand("discard", 1, "fast", .noKey, "Drops the queued commands.") { _ in .transaction(.discard) },
         RESPCommand("watch", -2, "fast no_multi", .all, "Lets the next EXEC run only if these keys stay unchanged.") {
             .transaction(.watch($0.arguments(from: 1)))

@@ -57,7 +57,7 @@ enum RESPUnknownCommand {
             "failover psync replconf replicaof sentinel slaveof sync wait waitaof"
         ),
         (
-            "Strata has files of its own, and writes them by itself; see `Server backup`",
+            "Strata saves its data by itself, in its own format; see `Server backup`",
             "bgrewriteaof bgsave dump lastsave migrate restore restore-asking save"
         ),
         (

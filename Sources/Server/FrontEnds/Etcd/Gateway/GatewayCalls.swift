@@ -42,7 +42,7 @@ package final class GatewayCalls {
     /// it was carried out.
     private static let jsonCopies: Int = 5
     private static let noJSON: RPCError = RPCError(
-        code: .internalError, message: "the answer has no form in JSON; use gRPC")
+        code: .internalError, message: "the answer can't be encoded as JSON; use gRPC")
     private static let prefixes: [String] = ["/v3/", "/v3beta/"]
     private static let metadataPrefix: String = "grpc-metadata-"
 

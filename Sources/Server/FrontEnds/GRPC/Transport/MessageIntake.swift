@@ -279,7 +279,7 @@ final class MessageIntake {
         if isWaiting(stream) {
             if input.stalledSeconds >= Self.waitSecondsMax { refuse(stream) }
         } else if input.stalledSeconds > 0, isAwaited {
-            refuse(stream, because: "the message arrives too slowly, and others wait for its memory")
+            refuse(stream, because: "the message arrives too slowly, and other requests wait for its memory")
         }
     }
 

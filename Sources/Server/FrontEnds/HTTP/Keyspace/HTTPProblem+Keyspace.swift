@@ -39,7 +39,7 @@ extension HTTPProblem {
 
     init(_ failure: StepFailure) {
         switch failure {
-        case .notAnInteger, .notADecimal: self.init(status: .conflict, message: "the value is no whole number")
+        case .notAnInteger, .notADecimal: self.init(status: .conflict, message: "the value is not a whole number")
         case .outOfRange, .notFinite: self.init(status: .conflict, message: "the sum does not fit into 64 bits")
         case .valueTooLong: self.init(.contentTooLarge, code: "tooLarge", "the value is too long; send less")
         case .noSuchKey: self.init(.notFound, code: "keyNotFound", "there is no such key")

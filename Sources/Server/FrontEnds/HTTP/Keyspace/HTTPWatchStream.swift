@@ -50,7 +50,7 @@ final class HTTPWatchStream: ChannelDuplexHandler, WatchEncoder {
     private static let noLeader: HTTPProblem = HTTPProblem(
         status: .serviceUnavailable, message: "this node knows no leader; use another")
     private static let stopping: HTTPProblem = HTTPProblem(
-        status: .serviceUnavailable, message: "the node stops; use another")
+        status: .serviceUnavailable, message: "this node is shutting down; use another")
 
     private let watch: KeyWatch
     private let needsLeader: Bool
@@ -94,7 +94,8 @@ final class HTTPWatchStream: ChannelDuplexHandler, WatchEncoder {
     private func install(on channel: any Channel) throws {
         guard watches.count < Self.streamsMax else {
             throw HTTPProblem(
-                KeyspaceRefusal.exhausted("this node streams \(Self.streamsMax) watches; close one or use another node")
+                KeyspaceRefusal.exhausted(
+                    "this node has its limit of \(Self.streamsMax) watches; close one or use another node")
             )
         }
         let pipeline = channel.pipeline.syncOperations

@@ -39,7 +39,7 @@ struct Precondition: Hashable {
             let revision = UInt64(isQuoted ? String(tag.dropFirst().dropLast()) : tag)
             guard isQuoted || revision != nil else {
                 throw .badRequest(
-                    "\(TypedValue.quoted(text)) is no entity tag; give * or the key's ETag, such as \"7\"")
+                    "\(TypedValue.quoted(text)) is not an entity tag; give * or the key's ETag, such as \"7\"")
             }
             // No key has another tag, and If-Match compares strongly.
             if let revision, revision > 0, !(isWeak && mustMatch) { found.append(revision) }

@@ -87,7 +87,7 @@ extension RequestFields {
         guard let cursor = try scalar("cursor"), !cursor.isEmpty else { return query }
         guard let start = Base64.decoded(Array(cursor.utf8)), case .span(_, let to) = range,
             range.contains(start)
-        else { throw .badRequest("'cursor' is not of this range; give the field 'next' of the page before") }
+        else { throw .badRequest("'cursor' is not in this range; give the field 'next' of the previous page") }
         query.range = .span(from: start, to: to)
         return query
     }

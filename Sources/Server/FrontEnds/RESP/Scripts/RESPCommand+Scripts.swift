@@ -43,7 +43,7 @@ extension RESPCommand {
         RESPCommand("evalsha", -3, calls, .noKey, "Runs a script that this node knows.") {
             call($0, .digest(digest($0, at: 1)), .writes)
         },
-        RESPCommand("eval", -3, calls, .noKey, "Runs a Lua script at one moment.") {
+        RESPCommand("eval", -3, calls, .noKey, "Runs a Lua script atomically.") {
             call($0, .text($0.argument(1)), .writes)
         },
         RESPCommand("evalsha_ro", -3, "readonly " + calls, .noKey, "As EVALSHA, for a script that only reads.") {

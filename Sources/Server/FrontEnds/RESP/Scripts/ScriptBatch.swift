@@ -231,7 +231,7 @@ final class ScriptBatch {
     private static let notStarted: RequestError = .unavailable("this node has not started yet; try again")
     private static let crowded: RequestError = .unavailable("too many long scripts wait on this node; try again")
     private static let outpaced: RequestError = .unavailable(
-        "the script's keys changed each time while it ran, so it wrote nothing; try again, or make it shorter")
+        "the script's keys changed during every attempt, so it wrote nothing; try again, or make it shorter")
 }
 
 extension ScriptBatch: KeyClient {

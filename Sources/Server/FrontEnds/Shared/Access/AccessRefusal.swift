@@ -34,7 +34,8 @@ package struct AccessRefusal: Error, Hashable, Sendable {
         .limited, "there are too many attempts to sign in; nothing was stored; try again in a few seconds")
     static let usersUnconfirmed = AccessRefusal(
         .unavailable,
-        "this node reaches no majority to confirm the permissions; nothing was stored; try again, or ask another node")
+        "this node can't reach a majority to confirm the permissions; nothing was stored; try again, or ask "
+            + "another node")
     package static let usersUnknown = AccessRefusal(
         .unavailable, "this node can't check credentials yet; nothing was stored; try again, or ask another node")
 }

@@ -93,7 +93,8 @@ package final class UsersLease: UserRights {
         if hasPeers() { await clock.sleep(.nanoseconds(Self.nanoseconds)) }
     }
 
-    private static let failure = RequestError.unavailable("no majority has confirmed the users")
+    private static let failure = RequestError.unavailable(
+        "no majority has confirmed that this node's users are current")
 
     private static func beginRoundIfDue(_ state: inout State, now: UInt64) -> Bool {
         if let asked = state.asked, now < asked + renewalNanoseconds { return false }

@@ -154,7 +154,9 @@ package final class ConnectionGate: Sendable {
     }
 
     package func write(to text: inout PrometheusText) {
-        text.family("strata_connections_strangers", .gauge, "Connections that still owe a handshake or credentials.")
+        text.family(
+            "strata_connections_strangers", .gauge,
+            "Connections that have not finished their TLS handshake or sent credentials.")
         text.sample("strata_connections_strangers", [], Double(table.withLock { $0.unauthenticatedCount }))
         text.family("strata_connections_dropped_total", .counter, "Connections that the node has ended, by reason.")
         for reason in ConnectionDrop.allCases {

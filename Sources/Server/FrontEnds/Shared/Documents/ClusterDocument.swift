@@ -103,7 +103,7 @@ extension ClusterDocument {
     package var spaceMessage: String? {
         let names = members.filter { $0.lacksRoom == true }.map(\.name)
         return names.isEmpty
-            ? nil : "the disk of \(names.joined(separator: ", ")) is nearly full: no records and keys are taken there"
+            ? nil : "the disk of \(names.joined(separator: ", ")) is nearly full: records and keys are refused there"
     }
 
     /// Explains why the cluster's feature level is below the highest that a member supports; nil if it isn't.
@@ -111,9 +111,9 @@ extension ClusterDocument {
         let highest = members.compactMap(\.featureLevel).max() ?? 0
         guard let featureLevel, featureLevel < highest else { return nil }
         let missing = members.filter { $0.featureLevel ?? 0 < highest }.map(\.name)
-        if missing.isEmpty { return "feature level \(highest) is about to come" }
-        return "feature level \(highest) comes once \(missing.joined(separator: ", ")) can read it; until then the "
-            + "others can go back to their earlier version"
+        if missing.isEmpty { return "the cluster is about to rise to feature level \(highest)" }
+        return "the cluster rises to feature level \(highest) once \(missing.joined(separator: ", ")) can read it; "
+            + "until then the others can go back to their earlier version"
     }
 }
 

@@ -436,7 +436,8 @@ extension OpenRequest {
                 !request.caller.mayStillRead(written)
             else { return .keyspace(answer) }
             // A refusal would say that nothing was stored.
-            return .failed(.unknown("the permission to read the answer has ended; the request may have been applied"))
+            return .failed(
+                .unknown("the caller has lost the permission to read the answer; the request may have been applied"))
         }
     }
 }

@@ -40,7 +40,7 @@ extension RequestLayer {
             case .keyspace(let answer): return answer
             case .failed(let error, _): throw error
             case .refused(let refusal, _): throw refusal
-            case .number, .value: throw RequestError.unknown("the answer is of another kind")
+            case .number, .value: throw RequestError.unknown("the store's answer does not fit the request")
             }
         }
     }

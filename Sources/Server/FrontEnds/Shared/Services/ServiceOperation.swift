@@ -205,7 +205,7 @@ extension Caller {
             // The coordinator goes by the id where there is one. The refusal must not tell that topic's name.
             if topic.id != 0, let name = topicName(topic.id), !allows(.read, .topic(name)) {
                 let refusal = AccessRefusal(
-                    .denied, "the topic id is that of another topic; leave it out")
+                    .denied, "the topic id belongs to another topic; leave it out")
                 throw refuse(refusal, "read", Resource.topic(name).auditName)
             }
         }

@@ -57,7 +57,7 @@ package final class NodeCertificates: Sendable {
             let set = try CertificateSet(files, settings: settings, node: old.node, now: now)
             if let host, old.covers(host: host), !set.covers(host: host) {
                 throw .configuration(
-                    "--tls-certificate \(settings.certificate) does not name \(host), where clients are sent; add it "
+                    "--tls-certificate \(settings.certificate) does not name \(host), the advertised host; add it "
                         + "to the alternative names, or restart with another --advertise")
             }
             state.withLock { $0 = State(set: set, reloads: $0.reloads + 1) }
@@ -80,7 +80,8 @@ package final class NodeCertificates: Sendable {
         text.family("strata_tls_reloads_total", .counter, "Times that the node loaded changed certificate files.")
         text.sample("strata_tls_reloads_total", [], Double(state.reloads))
         text.family(
-            "strata_tls_reload_failed", .gauge, "1 while the files are not usable and the old ones stay in use.")
+            "strata_tls_reload_failed", .gauge,
+            "1 while the certificate files are not usable and the old ones stay in use.")
         text.sample("strata_tls_reload_failed", [], state.problem == nil ? 0 : 1)
     }
 }

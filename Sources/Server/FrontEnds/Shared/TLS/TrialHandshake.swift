@@ -23,11 +23,12 @@ enum TrialHandshake {
             for _ in 0..<roundTripsMax {
                 try deliver(from: client, to: server)
                 if try server.readInbound(as: ByteBuffer.self) != nil {
-                    return acceptor.peerCertificate == nil ? "the dialling side can't show its certificate" : nil
+                    return acceptor.peerCertificate == nil
+                        ? "the certificate can't be used as a client certificate" : nil
                 }
                 try deliver(from: server, to: client)
             }
-            return "it does not finish"
+            return "the handshake does not finish"
         } catch {
             return "\(error)"
         }

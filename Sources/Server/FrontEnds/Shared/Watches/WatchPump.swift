@@ -132,7 +132,7 @@ package final class WatchPump {
     }
 
     func scheduleRenewal(in pause: TimeAmount = WatchQuota.pause) {
-        assert(!isMultiplexed, "only streams with sockets take turns")
+        assert(!isMultiplexed, "only streams with sockets have a quota")
         guard !exchange(&isRenewalScheduled, with: true) else { return }
         loop.assumeIsolated().scheduleTask(in: pause) { self.renewQuota() }
     }

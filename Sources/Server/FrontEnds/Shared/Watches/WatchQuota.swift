@@ -36,7 +36,7 @@ struct WatchQuota {
     }
 
     mutating func countLargeWrite(bytes: Int, encodedEvents: Int) {
-        assert(allowsLargeWrite, "only its last write may exceed a turn")
+        assert(allowsLargeWrite, "only the last write may exceed the quota")
         largeBytes += max(bytes + encodedEvents * Self.encodingBytes, Self.bytesMax / Self.writesMax)
         hasWrittenInPause = true
     }
