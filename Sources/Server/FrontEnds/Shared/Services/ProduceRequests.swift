@@ -164,7 +164,7 @@ package final class ProduceRequests: @unchecked Sendable {
         let bytes = max(batch.bytes.count, Self.largeBytes)
         taskBytes += bytes
         Task.detached { [self] in
-            await sendInTurn(batch, as: number)
+            await sendWithSlot(batch, as: number)
             loop.execute { self.taskBytes -= bytes }
         }
     }
@@ -178,7 +178,7 @@ package final class ProduceRequests: @unchecked Sendable {
         }
         hasTask = true
         Task.detached { [self, due] in
-            for (batch, number) in due { await sendInTurn(batch, as: number) }
+            for (batch, number) in due { await sendWithSlot(batch, as: number) }
             loop.execute { [self] in
                 assert(hasTask, "one task at a time hands ordered batches over")
                 hasTask = false
@@ -187,11 +187,11 @@ package final class ProduceRequests: @unchecked Sendable {
         }
     }
 
-    private func sendInTurn(_ batch: BatchRequest, as number: UInt64) async {
-        guard isCompressed(batch), let turns = service.producers.current??.decompression else {
+    private func sendWithSlot(_ batch: BatchRequest, as number: UInt64) async {
+        guard isCompressed(batch), let slots = service.producers.current??.decompression else {
             return send(batch, as: number)
         }
-        await turns.run(batchBytes: batch.bytes.count) { send(batch, as: number) }
+        await slots.run(batchBytes: batch.bytes.count) { send(batch, as: number) }
     }
 
     /// Hands a batch to the broker. Any thread may call it.
