@@ -51,7 +51,7 @@ extension ProcessTests {
             node.peers = []
             node.extraArguments = ["--peers", ":\(cluster.nodes[1].grpc),nowhere.invalid:7001"]
             try node.start()
-            try eventually("the log names what is missing") { node.log.contains("1 of 3 nodes have been heard of") }
+            try eventually("the log names what is missing") { node.log.contains("1 of 3 nodes are known so far") }
             #expect(node.log.contains("nowhere.invalid:7001: its name can't be resolved"), "\(node.log)")
             #expect(node.log.contains("connection refused"), "\(node.log)")
             // SIGHUP reloads the configuration instead of ending the process.

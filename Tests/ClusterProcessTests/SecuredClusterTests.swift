@@ -108,7 +108,7 @@ extension ProcessTests {
                     try await client.resetOffsets(of: other, to: offsets(2))
                     groups += 2
                 } catch {
-                    #expect("\(error)".contains("other bytes"))
+                    #expect("\(error)".contains("different Unicode normalization"))
                     await #expect(throws: ClientError.self) { try await client.deleteGroup(other) }
                     (groups, refused) = (groups + 1, refused + 1)
                 }

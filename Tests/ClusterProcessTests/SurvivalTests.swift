@@ -31,7 +31,7 @@ extension ProcessTests {
             let fill = "fallocate -l $(( ($(df --output=avail -k node1 | tail -1) - 10240) * 1024 )) node1/other"
             #expect(try Program.shell(fill, folder: path).status == 0)
             try eventually("it takes no more keys") { try node.set("e", "f") == 503 }
-            #expect(node.log.contains("no records and keys are taken until there is room"))
+            #expect(node.log.contains("new records and keys are refused until space is free"))
             #expect(try node.get("a") == "b")
             #expect(try node.curl("-X DELETE 'HOST/delete?key=c'").status == 200)
 
@@ -73,7 +73,7 @@ extension ProcessTests {
                 try Program.shell("Server cluster status --endpoint :\(leader.http)", folder: path).output
                     .contains("the disk of node3 is nearly full")
             }
-            #expect(follower.log.contains("it votes and serves what it has"), "\(follower.log)")
+            #expect(follower.log.contains("it still votes and serves the data that it has"), "\(follower.log)")
             #expect(try follower.curl("'HOST/get?key=before&consistency=stale'").status == 200)
             #expect(try follower.curl("'HOST/get?key=k19&consistency=stale'").status == 404)
             // The follower is in contact with its leader, but it has lagged for longer than the staleness bound.

@@ -135,7 +135,7 @@ private let second = SimulatedTime.second
             try damaged.fileSystem.open(path, .readWrite).truncate(to: 0)
         }
         #expect(run.world.run(for: 30 * second) { hasSaid("is rebuilt", damaged) })
-        #expect(hasSaid("votes only for replicas with all its entries", damaged))
+        #expect(hasSaid("votes only for replicas that have all the entries it had", damaged))
         try run.make(damaged, lead: TransactionRun.left)
         #expect(try run.keys(of: TransactionRun.left).count == 20)
     }

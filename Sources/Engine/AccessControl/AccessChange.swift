@@ -30,7 +30,9 @@ public enum AccessChange: Hashable, Sendable {
         case .removeUser(let name): try Self.check(name, as: "user's name")
         case .addToken(let user, let token, _):
             try Self.check(user, as: "user's name")
-            guard token.isValid else { throw AccessError(.invalid, "the token is malformed; let a node make it") }
+            guard token.isValid else {
+                throw AccessError(.invalid, "the token is malformed; use a token that a node has generated")
+            }
         case .revokeToken(let user, let id):
             try Self.check(user, as: "user's name")
             try Self.check(id, as: "token's id")
@@ -51,7 +53,7 @@ public enum AccessChange: Hashable, Sendable {
     private static func check(user: String, _ password: PasswordHash?, roles: [String]) throws(AccessError) {
         try check(user, as: "user's name")
         guard password?.isValid != false else {
-            throw AccessError(.invalid, "the password's hash has parameters out of range; let a node make it")
+            throw AccessError(.invalid, "the password's hash has parameters out of range; let a node hash the password")
         }
         guard roles.count <= AccessLimits.rolesPerUserMax else {
             throw AccessError(.invalid, "a user has at most \(AccessLimits.rolesPerUserMax) roles; merge some")

@@ -182,9 +182,9 @@ public final class ControllerMachine: StateMachine {
         guard let partitionsMax, fullest > max(partitionsMax, before.replicasOnFullestNode) else { return nil }
         return .invalid(
             .tooManyPartitions,
-            "a node may hold \(partitionsMax) partitions by its limit of open files, and one would get \(fullest) with "
-                + "topic \(name): raise the limit (ulimit -Hn, LimitNOFILE) on every node and restart it, or take "
-                + "fewer partitions")
+            "a node may hold \(partitionsMax) partitions by its limit of open files, and one node would hold "
+                + "\(fullest) with topic \(name): raise the limit (ulimit -Hn, LimitNOFILE) on every node and "
+                + "restart it, or use fewer partitions")
     }
 
     private static func unreadable(_ what: String) -> RequestError {

@@ -154,5 +154,5 @@ final class ReadQueue: Sendable {
 extension RequestError {
     /// The error of a large read that has waited too long. A consumer may ask again at once.
     package static let noMemoryForReads: RequestError = .unavailable(
-        "other answers fill this node's memory or keep its disk busy; try again")
+        "the read waited too long: other reads fill this node's memory or keep its disk busy; try again")
 }

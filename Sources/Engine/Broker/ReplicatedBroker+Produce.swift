@@ -64,7 +64,8 @@ extension ReplicatedBroker {
             let admitted = try admit(batch, to: settings)
             // A transaction must not commit a record that a new leader may lack, so its batches wait for a majority.
             if admitted.isTransactional, acks == .none {
-                throw RequestError.invalid(.invalidRecord, "a transaction's batch needs an answer; set acks to all")
+                throw RequestError.invalid(
+                    .invalidRecord, "a transaction's batch must be acknowledged; set acks to all")
             }
             // The slice is a whole array, so this copies nothing unless the topic changes the batch.
             return CheckedBatch(

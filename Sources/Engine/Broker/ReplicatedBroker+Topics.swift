@@ -322,7 +322,8 @@ extension BrokerLimits {
         guard topic == TopicRecord.consumerGroups else { return nil }
         return .invalid(
             .invalidTopicName,
-            "topic \(topic) is reserved for consumer groups; use another one, or `groups` to look at them")
+            "topic \(topic) is reserved for consumer groups; use another topic, or the `groups` command to inspect "
+                + "the groups")
     }
 }
 

@@ -222,11 +222,13 @@ struct ClassicMembership: Hashable, Sendable {
         guard let common = commonProtocols(without: old) else { return }
         guard join.protocolType == protocolType else {
             throw .inconsistentProtocol(
-                group: join.group, reason: "its members speak \(protocolType), not \(join.protocolType)")
+                group: join.group, reason: "its members use protocol type \(protocolType), not \(join.protocolType)")
         }
         guard join.protocols.contains(where: { common.contains($0.name) }) else {
             throw .inconsistentProtocol(
-                group: join.group, reason: "its members offer \(common.sorted().joined(separator: ", "))")
+                group: join.group,
+                reason: "it offers none of the protocols that all members support: "
+                    + "\(common.sorted().joined(separator: ", "))")
         }
     }
 

@@ -110,7 +110,7 @@ struct ConsumerGroup: Hashable, Sendable {
     /// Checks that the sender may commit these offsets. A member may commit a partition until it has released it.
     func check(_ commit: OffsetCommit) throws(GroupError) {
         guard let id = commit.memberID else {
-            guard commit.epoch == -1 else { throw .invalidRequest("a commit with an epoch names its member") }
+            guard commit.epoch == -1 else { throw .invalidRequest("a commit with an epoch must name its member") }
             return try requireNoMembers()
         }
         if type == .classic {

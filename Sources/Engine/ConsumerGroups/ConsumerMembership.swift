@@ -44,7 +44,8 @@ struct ConsumerMembership: Hashable, Sendable {
         case -2:
             var member = try member(of: heartbeat)
             guard member.instanceID != nil else {
-                throw .invalidRequest("only a member with an instance id leaves for a moment; leave with epoch -1")
+                throw .invalidRequest(
+                    "only a member with an instance id may leave temporarily (epoch -2); leave with epoch -1")
             }
             member.goAway()
             replace(members[member.id], with: member)
@@ -63,10 +64,10 @@ struct ConsumerMembership: Hashable, Sendable {
 
     private mutating func join(_ heartbeat: GroupHeartbeat, limits: GroupLimits) throws(GroupError) {
         guard heartbeat.ownedPartitions?.isEmpty != false else {
-            throw .invalidRequest("a member joins without partitions; give them up first")
+            throw .invalidRequest("a member must own no partitions when it joins; give them up first")
         }
         guard heartbeat.subscribedTopics != nil else {
-            throw .invalidRequest("a member names the topics that it reads when it joins")
+            throw .invalidRequest("a member must name the topics that it reads when it joins")
         }
         if let present = members[heartbeat.memberID], present.instanceID != heartbeat.instanceID {
             throw .unreleasedInstanceID(member: present.id, instance: heartbeat.instanceID ?? "(none)")

@@ -112,11 +112,11 @@ public enum GroupError: Error, Hashable, Sendable, CustomStringConvertible {
         case .offsetMetadataTooLarge(let bytes, let bytesMax):
             "an offset's metadata has \(bytes) bytes; at most \(bytesMax) are kept"
         case .limitExceeded(let what, let max):
-            "\(what): at most \(max)"
+            "too many \(what): at most \(max)"
         case .invalidRequest(let reason):
             "invalid request: \(reason)"
         case .corruptRecord(let reason):
-            "a stored consumer group is damaged (\(reason)); restore this node's data folder from another"
+            "a stored consumer group is damaged (\(reason)); restore this node's data folder from a backup"
         }
     }
 }

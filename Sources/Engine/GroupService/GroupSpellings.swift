@@ -16,7 +16,8 @@ struct GroupSpellings: Sendable {
     mutating func refusal(of group: String, in groups: GroupCoordinator, now: UInt64) -> RequestError? {
         let known = groups.spelling(of: group) ?? claim(group, now: now)
         guard !known.utf8.elementsEqual(group.utf8) else { return nil }
-        return RequestError(.invalidGroup("another group has the same letters in other bytes; choose another name"))
+        return RequestError(
+            .invalidGroup("another group has the same name in a different Unicode normalization; choose another name"))
     }
 
     /// Returns the spelling that came first.
@@ -32,5 +33,5 @@ struct GroupSpellings: Sendable {
 extension RequestError {
     /// A member id or an instance id is another spelling of one in the group.
     static let lookalikeMember = RequestError(
-        .invalidRequest("another member's id has the same letters in other bytes; choose another id"))
+        .invalidRequest("another member has the same id in a different Unicode normalization; choose another id"))
 }

@@ -6,8 +6,8 @@ package import Storage
 
 extension ReplicatedGroups {
     static let diskIsFull: RequestError = .unavailable(
-        "the disk of the coordinator is nearly full; existing groups and deletions go on, and new groups and offsets "
-            + "once there is room")
+        "the disk of the coordinator is nearly full; new groups and new offsets are refused until space is free; "
+            + "existing groups and deletions still work")
 
     package var storeMemories: [StoreMemory] { all.map(\.store.memory) }
 

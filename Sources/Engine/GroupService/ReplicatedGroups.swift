@@ -297,7 +297,8 @@ public final class ReplicatedGroups: ConsumerGroupService {
     ) {
         let name = GroupMemberName(group: heartbeat.group, member: heartbeat.memberID)
         guard heartbeat.memberEpoch >= 0 else {
-            return completion(.failure(RequestError(.invalidRequest("a member leaves by its own call"))))
+            let why = "a heartbeat's epoch must be 0 or more; to leave the group, send a leave request"
+            return completion(.failure(RequestError(.invalidRequest(why))))
         }
         lead(heartbeat.group, completion) { [directory] groups, leadership -> Result<GroupCommand?, RequestError> in
             guard !leadership.isEnding(name) else { return .failure(Self.ending(name)) }

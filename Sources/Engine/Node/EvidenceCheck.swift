@@ -69,7 +69,7 @@ public enum EvidenceCheck {
             return "\(error)"
         }
         if record.isRecovering { return nil }
-        guard let log else { return "the state says term \(record.term), the log is missing" }
+        guard let log else { return "its state file has term \(record.term), but the log is missing" }
         guard let last = log.lastIndex, log.newestHead >= record.floor.head, last >= record.floor.index else {
             return
                 "the log ends at entry \(log.lastIndex ?? log.newestHead), yet entries up to \(record.floor.index) "
@@ -102,7 +102,7 @@ public enum EvidenceCheck {
     ) -> String? {
         do throws(SegmentedLogError) {
             guard let base = try MembershipFile(path: path, fileSystem: fileSystem).load() else {
-                return term > 0 ? "the state says term \(term), the list of its members is missing" : nil
+                return term > 0 ? "its state file has term \(term), but the list of its members is missing" : nil
             }
             guard base.index <= lastIndex else {
                 return "the members are known as of entry \(base.index), yet the log ends at entry \(lastIndex)"

@@ -96,7 +96,9 @@ extension GroupOpener {
                 + "replaced or cut"
         }
         return log.term(at: state.index) == state.term
-            ? nil : "its log has another entry \(state.index) than its state covers: one of them is another cluster's"
+            ? nil
+            : "its log and its state disagree about the term of entry \(state.index): one of them is another "
+                + "cluster's"
     }
 
     /// Finds partitions that have files here but are no longer assigned to this node. The commands that removed them

@@ -110,9 +110,8 @@ struct GroupOpener: Sendable {
             guard error.isDamage else { throw .log(error) }
             throw refusal(
                 files,
-                "\(error.path): \(error.message); it may have promised its vote, and no term is ever invented: "
-                    + "restore the "
-                    + "file from a backup" + stateRemedy(files))
+                "\(error.path): \(error.message); the replica may have voted, and a guessed term could let it vote "
+                    + "twice: restore the file from a backup" + stateRemedy(files))
         }
     }
 
@@ -271,7 +270,7 @@ struct GroupOpener: Sendable {
             case .known(let end): end
             case .unknown: nil
             }
-        let vote = end == nil ? "has no vote" : "votes only for replicas with all its entries"
+        let vote = end == nil ? "has no vote" : "votes only for replicas that have all the entries it had"
         diagnostics.report(
             .damagedReplica, "\(files.title): \(why); it is rebuilt from its peers and \(vote) until it has caught up")
         try onDisk { () throws(FileIOError) in try LostLog.store(nil, in: directory(of: files), fileSystem: fileSystem)

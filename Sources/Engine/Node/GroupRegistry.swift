@@ -105,11 +105,9 @@ public final class GroupRegistry: Sendable {
         .refused(
             replica: "this node",
             why:
-                "\(path), which lists the groups that it holds, \(what), so that a group whose files are gone "
-                + "would be taken "
-                + "for a new one; restore it from a backup of this node, or, if no other file is missing, write it "
-                + "anew "
-                + "with: Server storage repair --registry --data \(directory.shellWord)")
+                "\(path) \(what); it lists this node's groups, and without it a group whose files are gone would be "
+                + "mistaken for a new one; restore it from a backup of this node, or, if no other file is "
+                + "missing, write it anew with: Server storage repair --registry --data \(directory.shellWord)")
     }
 
     private static func statesNames(

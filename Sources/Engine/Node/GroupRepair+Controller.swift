@@ -73,8 +73,8 @@ extension GroupRepair {
         guard first > 1 else { return nil }
         throw .refused(
             replica: "controller",
-            why: "\(why), and its log begins with entry \(first): nobody can tell which topics there are; restore "
-                + "\(folder) from a backup")
+            why: "\(why), and its log begins with entry \(first), so the list of topics is lost; restore \(folder) "
+                + "from a backup")
     }
 
     /// The first entry of the controller's log, after which its first segment is named; 1 when there is none.

@@ -21,8 +21,8 @@ struct LogOwner {
     /// Returns an error message if the folder's owner file names another group or cluster.
     func problem(in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) -> String? {
         guard let found = try Self.line(in: folder, fileSystem), found != line else { return nil }
-        return "its folder \(folder) holds the \(found.dropFirst("strata ".count).dropLast()): put both where they "
-            + "belong"
+        return "its folder \(folder) holds the \(found.dropFirst("strata ".count).dropLast()): move each log back to "
+            + "its own folder"
     }
 
     /// Reads a folder's owner file; nil if it is missing or malformed.

@@ -73,16 +73,16 @@ public final class NodeStatusReader: NodeStatusService {
     private func problem(of keys: GroupStatus) -> String? {
         if inbox.counters.isUnheard.load(ordering: .relaxed) { return "this node's messages don't reach the leader" }
         // A leader with damage has found nobody to hand over to, and is the best that the cluster has.
-        if keys.isDamaged, keys.role != .leader { return "the store of the keys is damaged, and waits to be rebuilt" }
+        if keys.isDamaged, keys.role != .leader { return "the key-value store is damaged, and waits to be rebuilt" }
         // A node with a full disk reports that in `disk`, and serves what it has.
         guard keys.isBehind, inbox.diskRoom != .full else { return nil }
-        return "this node is seconds behind the leader of the keys"
+        return "this node is seconds behind the leader of the key-value store"
     }
 
     /// The problem to report while the disk or the store's maintenance is stalled.
     private var stall: String? {
         if inbox.counters.isStorageStuck.load(ordering: .relaxed) {
-            return "the disk does not finish a write of the log"
+            return "a write of the log is stuck on the disk"
         }
         guard inbox.counters.maintenanceStalled.load(ordering: .relaxed) != 0 else { return nil }
         return "the store's background work makes no progress, and writes wait for it"

@@ -267,8 +267,8 @@ extension Node.Options {
         case .rebuild:
             return "restore a backup, or stop this node and give its replica up with: \(repair) --rebuild \(replica)"
         case .restore:
-            return "the others are being rebuilt, so restore a backup, or make a new cluster from this node with: "
-                + "Server recover --data \(directory.shellWord)"
+            return "the other replicas are being rebuilt, so restore a backup, or make a new cluster from this node "
+                + "with: Server recover --data \(directory.shellWord)"
         }
     }
 }

@@ -165,7 +165,7 @@ public final class NodeStateHash: StateHashService {
     }
 
     private static let givenUp = RequestError.unavailable(
-        "the hash took too long, the node stops, or nobody waits any more; nothing was changed")
+        "the hash was cancelled: it took too long, the node is stopping, or its caller has gone; nothing was changed")
 
     private static func hash(
         _ snapshot: any StoreSnapshot, _ applied: UInt64, unless isCancelled: () -> Bool

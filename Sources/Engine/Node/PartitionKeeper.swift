@@ -144,7 +144,7 @@ final class PartitionKeeper: Sendable {
     private func take(_ found: Result<[HeldPartition], NodeError>, on host: ClusterHost) {
         if case .failure(let error) = found {
             host.diagnostics.report(
-                .removalFailed, "files of partitions that are not on this node any more can't be looked for: \(error)")
+                .removalFailed, "the search for files of partitions that have left this node failed: \(error)")
         }
         let groups = state.withLock { state in
             state.searches -= 1

@@ -68,7 +68,7 @@ public final class ReplicatedAccess: AccessService {
     ) {
         let finish: @Sendable (Result<LogIndex, RequestError>) -> Void = { [self] result in
             guard case .success = result else {
-                let why = "the change is committed, but this node has not applied it yet; look at another node"
+                let why = "the change is committed, but this node has not applied it yet; ask another node to see it"
                 return completion(.failure(AccessError(.unknown, why)))
             }
             confirm()

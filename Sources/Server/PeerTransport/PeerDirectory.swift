@@ -304,7 +304,7 @@ package final class PeerDirectory: Sendable {
                 + "\(ProgramName.server) cluster add \(member.name)"
         }
         let known = view.members.map(\.name)
-        return "the cluster is forming: \(known.count) of \(expected) nodes have been heard of "
+        return "the cluster is forming: \(known.count) of \(expected) nodes are known so far "
             + "(\(known.joined(separator: ", ")))"
     }
 }

@@ -133,7 +133,7 @@ package struct PeerHandshake: Sendable {
                     throw PeerRefusal.certificate(why)
                 }
                 if view.member.id == directory.member.id, view.member.incarnation == directory.member.incarnation {
-                    throw PeerRefusal(reason: "this node itself answers there", isFinal: false)
+                    throw PeerRefusal(reason: "the address leads to this node itself", isFinal: false)
                 }
                 if let reason = directory.hear(view) {
                     throw PeerRefusal(reason: reason.why, isFinal: wasFormed && directory.cluster == nil)

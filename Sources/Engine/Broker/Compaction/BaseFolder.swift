@@ -65,7 +65,7 @@ package struct BaseFolder: Sendable {
         guard manifest.end <= log.upperBound, !manifest.holdsOffsets || manifest.end >= log.lowerBound else {
             throw SegmentedLogError(
                 .incomplete,
-                "the cleaned records end at offset \(manifest.end), yet the log has \(log.lowerBound) to "
+                "the cleaned records end at offset \(manifest.end), yet the log has offsets \(log.lowerBound) to "
                     + "\(log.upperBound): files were deleted or replaced", path: path)
         }
         return manifest

@@ -116,7 +116,8 @@ extension Partition {
         guard let base, let round = base.dueRound, offset < round.goal.end, round.goal.end <= end,
             round.lateTime < base.counters.time
         else { return nil }
-        return .unavailable("\(title) is late with cleaning, and serves no older records until it is done; try again")
+        return .unavailable(
+            "\(title) is late with cleaning, and serves these offsets only after it has compacted them; try again")
     }
 
     /// Calls `body` with the newest time, the size and the end of each batch in a range of offsets, until it returns

@@ -172,7 +172,8 @@ public final class PartitionSnapshots: SnapshotStore {
             let cuts = try partition.withTransactions { $0.cuts }
             guard let first = cuts.firstIndex(where: { $0.number >= cut }) else { return nil }
             guard first > 0 || cuts[0].number == cut || cuts.count < TransactionTable.cutsMax else {
-                throw SnapshotFailure("\(cuts.count) later backups have overtaken this one")
+                throw SnapshotFailure(
+                    "\(cuts.count) later backups have begun, so the partition has forgotten where this backup ends")
             }
             let log = partition.log
             guard cuts[first].markerOffset >= log.firstOffset else { return log.head.index }
@@ -234,7 +235,8 @@ public final class PartitionSnapshots: SnapshotStore {
             }
             let head = partition.log.head
             guard head.index > 0 else {
-                throw SnapshotFailure("the log of \(partition.title) begins with its first entry; nobody needs more")
+                throw SnapshotFailure(
+                    "the log of \(partition.title) begins with its first entry, so no snapshot is needed")
             }
             return try folder.checkpoint(
                 number, try known().table.encoded(for: group), at: SnapshotPoint(index: head.index, term: head.term),

@@ -112,8 +112,8 @@ struct ProducerHistory: Equatable, Sendable {
             return .refuse(
                 .invalid(
                     .staleProducerEpoch,
-                    "producer \(producer.id) goes on with epoch \(epoch), and this batch is of epoch "
-                        + "\(producer.epoch): another instance has taken over, so stop this one"))
+                    "producer \(producer.id) is at epoch \(epoch), but this batch has epoch \(producer.epoch): "
+                        + "another instance has taken over, so stop this one"))
         }
         guard producer.epoch == epoch else {
             return first == 0 ? .write : Self.gap(producer, expected: 0)
@@ -135,7 +135,7 @@ struct ProducerHistory: Equatable, Sendable {
         .refuse(
             .invalid(
                 .outOfOrderSequence,
-                "producer \(producer.id) sent sequence \(producer.baseSequence) where \(expected) is due, and the "
-                    + "batch was not written now: send the batches in order, or start again with a new producer id"))
+                "producer \(producer.id) sent sequence \(producer.baseSequence) where \(expected) was expected, so "
+                    + "this attempt wrote nothing: send the batches in order, or start again with a new producer id"))
     }
 }

@@ -56,8 +56,8 @@ public final class DiskWatermark: Sendable {
     var refusal: RequestError? {
         guard isLow.load(ordering: .relaxed) else { return nil }
         return .unavailable(
-            "the disk of \(directory) is nearly full; records are taken again once old ones are removed (retention.ms, "
-                + "retention.bytes, Server topics delete-records) or other files are")
+            "the disk of \(directory) is nearly full; records are refused until space is freed: remove old records "
+                + "(retention.ms, retention.bytes, Server topics delete-records) or other files")
     }
 
     /// The result of the last successful check; nil if there was none.
@@ -93,8 +93,8 @@ public final class DiskWatermark: Sendable {
         guard let inbox, inbox.followerRoom.exchange(capacity, ordering: .relaxed) > 0, capacity == 0 else { return }
         inbox.diagnostics.report(
             .diskFull,
-            "\(free(space)): as a follower this node takes no records and keys either; it votes and serves what it has "
-                + "until it has room and catches up")
+            "\(free(space)): this node refuses new records and keys as a follower too; it still votes and serves the "
+                + "data that it has, and catches up once space is free")
     }
 
     private func free(_ space: DiskSpace) -> String {
@@ -107,10 +107,10 @@ public final class DiskWatermark: Sendable {
         if now {
             inbox.diagnostics.report(
                 .diskLow,
-                "\(free(space)): no records and keys are taken until there is room; reads, deletions and retention go "
-                    + "on")
+                "\(free(space)): new records and keys are refused until space is free; reads, deletions and "
+                    + "retention continue")
         } else {
-            inbox.diagnostics.report(.diskHasRoom, "\(free(space)): records and keys are taken again")
+            inbox.diagnostics.report(.diskHasRoom, "\(free(space)): records and keys are accepted again")
         }
     }
 }

@@ -117,7 +117,7 @@ public enum ControllerSnapshotError: Error, Sendable, CustomStringConvertible {
     /// A message for the operator.
     public var description: String {
         switch self {
-        case .damaged(let path): "\(path) is damaged: it is no whole state of the controller"
+        case .damaged(let path): "\(path) is damaged: it does not hold a complete, valid state of the controller"
         case .newerVersion(let version, let path):
             "\(path) has format \(version), which a newer version of this program wrote: upgrade this node"
         case .unreadable(let error): error.description

@@ -90,7 +90,7 @@ public final class ControllerSnapshots: SnapshotStore {
     public func checkpoint(_ number: UInt64) throws(SnapshotFailure) -> SnapshotCheckpoint {
         let snapshot = view.snapshot
         guard snapshot.point.index > 0 else {
-            throw SnapshotFailure("the controller has applied nothing yet; its log has everything")
+            throw SnapshotFailure("the controller has applied nothing yet, so no snapshot is needed")
         }
         return try folder.checkpoint(number, try Self.encode(snapshot), at: snapshot.point)
     }

@@ -75,8 +75,8 @@ struct TransactionGrants {
         guard producer.epoch >= newest else {
             return .invalid(
                 .staleProducerEpoch,
-                "producer \(producer.id) goes on with epoch \(newest), and this batch is of epoch \(producer.epoch): "
-                    + "its transaction has timed out, or another instance has taken over")
+                "producer \(producer.id) is at epoch \(newest), but this batch has epoch \(producer.epoch): its "
+                    + "transaction has timed out, or another instance has taken over")
         }
         guard isTransactional else {
             guard table.open[producer.id] != nil else { return nil }

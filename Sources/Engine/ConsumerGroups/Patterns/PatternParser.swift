@@ -173,7 +173,7 @@ struct PatternParser {
         if let control = ["a": 7, "t": 9, "n": 10, "v": 11, "f": 12, "r": 13][next] as UInt8? {
             return Unicode.Scalar(control)
         }
-        guard next == "x" else { throw .invalidPattern("\\\(next) is no escape; RE2 has no backreferences") }
+        guard next == "x" else { throw .invalidPattern("\\\(next) is not a valid escape; RE2 has no backreferences") }
         let digits =
             try skip("{")
             ? text(upTo: "}") : String(String.UnicodeScalarView([rest.popFirst(), rest.popFirst()].map { $0 ?? " " }))

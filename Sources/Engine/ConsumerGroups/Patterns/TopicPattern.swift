@@ -29,7 +29,9 @@ package struct TopicPattern: Sendable {
     /// Returns the state in which the node begins.
     private mutating func add(_ node: PatternNode, before next: Int) throws(GroupError) -> Int {
         partCount += 1
-        guard max(partCount, states.count) <= Self.statesMax else { throw .invalidPattern("it repeats too much") }
+        guard max(partCount, states.count) <= Self.statesMax else {
+            throw .invalidPattern("it is too large when its repetitions are expanded")
+        }
         var first = next
         switch node {
         case .one(let set): first = add(.take(set, next: next))

@@ -97,7 +97,8 @@ struct HeldOffsets: Sendable {
         guard byteCount - (known?.byteCount ?? 0) + held.byteCount <= TransactionLimits.heldBytesMax else {
             return TransactionRefusal(
                 .policyViolation,
-                "open transactions hold \(byteCount) bytes of offsets here; end some, or send less metadata"
+                "open transactions hold \(byteCount) bytes of offsets at this coordinator; end some, or send less "
+                    + "metadata"
             )
         }
         serial += 1

@@ -108,7 +108,8 @@ package struct TransactionCoordinator: Sendable {
     private static let notAdded: TransactionAnswer = .refused(
         .invalidState, "the producer has no open transaction with this partition or group; add it to one first")
     private static let lapsed: TransactionAnswer = .refused(
-        .invalidState, "the backup's cut has lapsed, or a newer one came first; begin the backup again")
+        .invalidState,
+        "the backup's cut through the transactions has expired, or a newer backup came first; begin the backup again")
 
     /// Why an instance can't have this id and timeout; nil if it can.
     package static func refusal(
@@ -232,7 +233,7 @@ package struct TransactionCoordinator: Sendable {
         }
         guard id.isOpen else { return .number(number) }
         guard !commits || cuts.allSatisfy({ $0.renewals > 0 }) else {
-            return .refused(.concurrent, "a backup holds commits for a moment; try again")
+            return .refused(.concurrent, "commits are paused briefly while a backup begins; try again")
         }
         id.decide(commits: commits, cut: commits ? cuts.last?.number ?? 0 : 0)
         return .number(number)

@@ -40,7 +40,7 @@ extension ReplicatedGroups {
             let why: String
             switch result {
             case .success(0), .failure(.invalid): return completion(result.map { _ in })
-            case .success(let count): why = "\(count) commits lack their markers"
+            case .success(let count): why = "\(count) committed transactions are still writing their markers"
             case .failure(let error): why = "\(error)"
             }
             retry(until: end, orFail: completion, with: .unavailable("coordinator \(coordinator) is not ready: \(why)"))

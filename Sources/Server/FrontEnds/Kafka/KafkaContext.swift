@@ -86,7 +86,8 @@ final class KafkaContext: Sendable {
     func hindrance(_ codes: KafkaCalls.Codes) -> KafkaFailure? {
         if terms.isDeclined {
             note(RequestOutcome.rejected)
-            return KafkaFailure(codes.unavailable, "a rate is reached; nothing was stored; slow down and try again")
+            return KafkaFailure(
+                codes.unavailable, "a rate limit is reached; nothing was stored; slow down and try again")
         }
         return state.withLock { $0.refusal }.map { failure($0, codes) }
     }

@@ -71,22 +71,22 @@ extension Strata_V1_PeerIdentity {
     /// The reason to refuse an identity that exceeds a limit or has inconsistent member lists.
     var boundsRefusal: String? {
         if tcpPort > UInt32(UInt16.max) {
-            return "it names port \(tcpPort) for its TCP transport, and there is none above 65535"
+            return "it names port \(tcpPort) for its TCP transport, but the highest port is 65535"
         }
         guard runNumber <= NodeRun.numberMax, earlierNonces.count <= NodeRun.earlierMax else {
-            return "it tells of more starts than a data folder has or remembers"
+            return "it reports more starts of its data folder than a handshake may hold"
         }
         guard max(members.count, founders.count) <= PeerLimits.handshakeMembersMax else {
             return "it names more than \(PeerLimits.handshakeMembersMax) members"
         }
         let texts = [nodeID, incarnation, address, clusterID, tcpHost] + (members + founders).flatMap(\.texts)
         guard texts.allSatisfy({ $0.utf8.count <= PeerLimits.handshakeTextBytesMax }) else {
-            return "it names something with more than \(PeerLimits.handshakeTextBytesMax) bytes"
+            return "its handshake has a name or an address of more than \(PeerLimits.handshakeTextBytesMax) bytes"
         }
         for list in [members, founders] {
             guard !list.contains(where: { $0.raftID == 0 }), Set(list.map(\.raftID)).count == list.count,
                 Set(list.map(\.nodeID)).count == list.count
-            else { return "it names a member twice, or one without a number" }
+            else { return "it names a member twice, or one without a Raft id" }
         }
         return nil
     }

@@ -104,7 +104,8 @@ package struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
         if case .unauthenticated(let why) = trust { throw refuseCertificate(of: accepted, why) }
         var iterator = batches.makeAsyncIterator()
         guard let first = try await iterator.next(), first.hasIdentity else {
-            throw RPCError(code: .invalidArgument, message: "the first message of a peer stream says who opened it")
+            throw RPCError(
+                code: .invalidArgument, message: "the first message of a peer stream must identify its sender")
         }
         let view = first.identity.view
         if let why = trust.refusal(ofLaneFrom: view.member, in: directory.cluster) {

@@ -40,19 +40,21 @@ enum PeerTrust: Hashable, Sendable {
         case .unauthenticated(let why): return why
         case .node(let name):
             guard name == claim.name else {
-                return "it has the certificate of \(name) and calls itself otherwise; the CN must equal its --id"
+                return "it has the certificate of \(name) but gives another name; the CN must equal its --id"
             }
             // The host knows the sender of a message by its number alone.
             let known = cluster?.membership.member(named: name)?.member
             guard let known, known.incarnation == claim.incarnation, known.id != claim.id else { return nil }
-            return "it has the certificate of \(name) and the number of another node"
+            return "it has the certificate of \(name) but the Raft id of another node"
         }
     }
 
     /// Why the other end may not open a lane. A node that has no cluster yet can't check the claim, and no member
     /// opens a lane to it.
     func refusal(ofLaneFrom claim: Member, in cluster: FormedCluster?) -> String? {
-        if case .node = self, cluster == nil { return "it opens a lane before this node belongs to a cluster" }
+        if case .node = self, cluster == nil {
+            return "it opens a Raft connection before this node belongs to a cluster"
+        }
         return refusal(ofClaim: claim, in: cluster)
     }
 

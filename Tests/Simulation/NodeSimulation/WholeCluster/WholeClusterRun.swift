@@ -124,7 +124,7 @@ final class WholeClusterRun {
         for (kind, text) in server.node.reports.drain() {
             story.note(kind, text, from: server.name)
             // The scrub leaves `owner` alone, because it can't tell damage from a folder in the wrong place.
-            if text.contains("put both where they belong") { isMended = false }
+            if text.contains("move each log back to its own folder") { isMended = false }
             if isMended, kind == .damagedReplica { story.fail("the scrub finds what a start finds", text) }
             if kind == .tornTail { nemesis.noteTornWrite(text, at: server) }
             if text.contains("acknowledged writes are lost"), !mayHaveLostWrites {

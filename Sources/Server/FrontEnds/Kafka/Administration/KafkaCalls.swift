@@ -177,7 +177,7 @@ struct KafkaCalls: Sendable {
         let spent = begun.duration(to: ContinuousClock.now)
         let left = limitMilliseconds - Int64(spent / Duration.milliseconds(1))
         if left < 0 || spent > Self.abandonedTimeMax && context.end.isReached {
-            return .failure(.unavailable("the request's time is over; name fewer things in one request"))
+            return .failure(.unavailable("the request has timed out; put fewer items in one request"))
         }
         return await engine.call(kind, within: left, until: end, start)
     }

@@ -79,11 +79,13 @@ enum TopicHandlers {
     private static func problem(of topic: CreateTopicsRequest.Topic) -> KafkaFailure? {
         guard topic.assignments.isEmpty else {
             guard topic.partitions == -1, topic.replicationFactor == -1 else {
-                return KafkaFailure(.invalidRequest, "give -1 partitions and -1 replicas beside assignments")
+                return KafkaFailure(
+                    .invalidRequest, "with replica assignments, the partition count and replication factor must be -1")
             }
             let numbers = topic.assignments.map { Int($0.partition) }.sorted()
             return numbers.elementsEqual(numbers.indices)
-                ? nil : KafkaFailure(.invalidReplicaAssignment, "assign each partition once, from 0 on without a gap")
+                ? nil
+                : KafkaFailure(.invalidReplicaAssignment, "assign each partition once, numbered from 0 without gaps")
         }
         guard topic.partitions >= -1 else {
             return KafkaFailure(.invalidPartitions, "give 1 or more partitions, or -1 for the default")

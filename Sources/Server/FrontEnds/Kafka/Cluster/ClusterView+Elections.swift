@@ -20,7 +20,7 @@ extension ClusterView {
         let replica = areNew ? context.services.nodeName : nil
         guard
             let engine = try? context.services.admission.admit(.describeTopics([]), from: context.caller, rates: .paid)
-        else { return .failure(.unavailable("the caller's credentials no longer hold; connect again")) }
+        else { return .failure(.unavailable("the caller's credentials are no longer valid; connect again")) }
         var pause = pauses.lowerBound
         while true {
             let described = await engine.call(.read) {

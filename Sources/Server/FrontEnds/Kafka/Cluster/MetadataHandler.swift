@@ -177,7 +177,8 @@ struct MetadataHandler {
             !$0.offlineReplicas.isEmpty && $0.offlineReplicas.count * 2 < $0.replicas.count
         }
         if view.isCutOff ? !leaderless.isEmpty : mayBeLed && context.session.keepsMissingLeader() {
-            context.closeConnection(because: "other nodes may know more leaders", sendingAnswer: true)
+            context.closeConnection(
+                because: "other nodes may know leaders that this node does not", sendingAnswer: true)
         }
         if request.includeClusterAuthorizedOperations {
             response.clusterAuthorizedOperations = context.authorizedOperations(on: .cluster)

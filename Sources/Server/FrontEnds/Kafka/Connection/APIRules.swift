@@ -49,7 +49,7 @@ final class APIRules {
             return watchOffsets(on: connection)
         }
         if let producer { server.wokenProducers.insert(producer, now: now) }
-        connection.finish(because: "its producer may be waiting for a group's lost coordinator")
+        connection.finish(because: "its producer may be stuck waiting for a group coordinator that it has lost")
         connection.flow.proceed()
     }
 }

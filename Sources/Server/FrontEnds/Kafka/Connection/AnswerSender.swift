@@ -117,10 +117,12 @@ final class AnswerSender {
         isReading = false
         guard isSending else { return }
         switch result {
-        case .failure(let error): return cut("its answer can't be read again: \(error)")
+        case .failure(let error): return cut("the unsent rest of its answer can't be read again: \(error)")
         case .success(let found) where found.bytes.isEmpty:
             attempts += 1
-            guard attempts < Self.attemptsMax else { return cut("its answer was not read again in time") }
+            guard attempts < Self.attemptsMax else {
+                return cut("the unsent rest of its answer was not read again in time")
+            }
         case .success(let found):
             attempts = 0
             guard answer?.restore(found) == true else { return cut("its answer has changed while it was sent") }

@@ -194,7 +194,9 @@ extension KafkaConnection {
     private func nextLength() throws -> Int? {
         guard let length: Int = input.peekInteger(as: UInt32.self).map({ Int($0) }) else { return nil }
         let limit = rules.requestBytesMax(key: input.getInteger(at: input.readerIndex + KafkaFrame.lengthBytes))
-        guard length <= limit else { throw Violation(description: "a request has \(length) bytes; \(limit) may come") }
+        guard length <= limit else {
+            throw Violation(description: "a request has \(length) bytes; the limit is \(limit)")
+        }
         return length
     }
 

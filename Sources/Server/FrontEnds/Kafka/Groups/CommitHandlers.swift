@@ -201,7 +201,8 @@ enum CommitHandlers {
         let group = await offsets(of: request.groupID, in: request.topics, areStable: request.requireStable, calls)
         (response.topics, response.errorCode) = (group.topics, group.errorCode)
         if group.errorCode == .notCoordinator, request.topics == nil, context.version <= 3 {
-            context.closeConnection(because: "its client would take a failure for an empty group", sendingAnswer: false)
+            context.closeConnection(
+                because: "its client would mistake the error for a group without offsets", sendingAnswer: false)
         }
         return response
     }

@@ -60,7 +60,7 @@ enum ConsumerGroupHandlers {
         _ request: ConsumerGroupHeartbeatRequest, _ calls: KafkaCalls
     ) async -> Result<Void, KafkaFailure> {
         let problem =
-            request.memberEpoch < -2 ? KafkaFailure(.invalidRequest, "a member leaves with epoch -1 or -2") : nil
+            request.memberEpoch < -2 ? KafkaFailure(.invalidRequest, "a member must leave with epoch -1 or -2") : nil
         return await calls.change(.leaveGroup(request.groupID), unless: problem) {
             $0.groups.leave(
                 GroupMemberName(group: request.groupID, member: request.memberID),
@@ -103,7 +103,7 @@ enum ConsumerGroupHandlers {
         group name: String, withOperations: Bool, _ calls: KafkaCalls
     ) async -> ConsumerGroupDescribeResponse.Group {
         // Clients ask DescribeGroups after this code, and after no other.
-        let isClassic = KafkaFailure(.groupIDNotFound, "group \(name.excerpt) is no group of the consumer protocol")
+        let isClassic = KafkaFailure(.groupIDNotFound, "group \(name.excerpt) does not use the consumer protocol")
         let result = await calls.read(.describeGroup(name)) { $0.groups.describe(name, completion: $1) }
             .flatMap { $0.type == .consumer ? .success($0) : .failure(isClassic) }
         var answer = ConsumerGroupDescribeResponse.Group()

@@ -43,7 +43,7 @@ final class SnapshotReceivers: Sendable {
         } ended: { [weak self, inbox, logger] failure in
             self?.forget(peer, number)
             if let failure {
-                logger.debug("a peer's snapshot lane broke", metadata: ["peer": "\(peer)", "why": "\(failure)"])
+                logger.debug("a peer's snapshot connection broke", metadata: ["peer": "\(peer)", "why": "\(failure)"])
             }
             inbox.post(.disconnected(peer), lane: .control)
         }
