@@ -169,7 +169,7 @@ private struct FieldReader {
 
     private mutating func roleNames() throws -> [String] { try list(AccessLimits.rolesPerUserMax) { try $0.text() } }
 
-    /// Takes only the spelling that ``Permission/description`` writes, so that a change has one encoding.
+    /// Accepts only the spelling that ``Permission/description`` writes, so that a change has one encoding.
     private mutating func permissions() throws -> [Permission] {
         try list(AccessLimits.permissionsPerRoleMax) { fields in
             let text = try fields.text()

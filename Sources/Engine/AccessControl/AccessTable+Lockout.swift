@@ -21,7 +21,7 @@ extension AccessChange {
 
 extension AccessTable {
     /// Why the change would lock the administrators out; nil if it would not, or if the table refuses it anyway.
-    /// - Parameter certified: a user who is known to have a certificate. The table knows of none.
+    /// - Parameter certified: a user who is known to have a certificate. The table has no record of certificates.
     package func lockout(by change: AccessChange, nowSeconds: UInt64, certified: String?) -> AccessError? {
         var after = self
         guard (try? after.apply(change, at: version + 1)) != nil else { return nil }
@@ -40,7 +40,7 @@ extension AccessTable {
 
     private var administrators: [User] { users.filter { $0.roles.contains(Role.admin.name) } }
 
-    /// The first second in which none of these users can sign in; `.max` if there is none.
+    /// The first second in which none of these users can sign in; `.max` if one of them always can.
     private static func signIn(of users: [User]) -> UInt64 {
         users.flatMap { $0.password == nil ? $0.tokens.map { $0.expirySeconds ?? .max } : [.max] }.max() ?? 0
     }

@@ -59,7 +59,7 @@ public struct Grants: Hashable, Sendable {
     /// - Complexity: O(permissions of the user) for each permission that the interval needs.
     package func allows(_ action: Action, keysFrom from: [UInt8], to: [UInt8]?) -> Bool {
         if isAdministrator { return true }
-        // No key is empty.
+        // Keys are never empty, so the lowest key is one zero byte.
         var next = from.isEmpty ? [0] : from
         while true {
             var covering: Permission?

@@ -50,7 +50,7 @@ extension AccessChange {
     /// Whether the change sets a password with credentials for SCRAM.
     package var hasScram: Bool { password?.scram != nil }
 
-    /// The same change as members from before SCRAM can read it.
+    /// This change without its SCRAM credentials, for members that are too old to read them.
     package var withoutScram: AccessChange {
         guard var password else { return self }
         password.scram = nil

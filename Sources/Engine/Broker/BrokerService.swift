@@ -26,7 +26,7 @@ public enum BrokerLimits {
     public static let replicationFactorDefault: UInt32 = 3
     /// The maximum size of a record batch, unless its topic or the node has another. Each batch is one Raft entry.
     public static let batchBytesMax = 8 * 1024 * 1024
-    /// The size of a record batch that no setting can raise.
+    /// The upper bound on the size of a record batch, whatever the settings are.
     package static let raisedBatchBytesMax: Int = 32 * 1024 * 1024
     /// The upper bound on the `maxBytes` of a fetch. A larger value counts as this one. A fetch still returns a first
     /// batch that is larger.
@@ -185,10 +185,10 @@ public struct PartitionDescription: Hashable, Sendable {
     package var isLedHere = false
     /// Whether this node has lost contact with ``leader``, which is then only a guess.
     package var isLeaderLost = false
-    /// Those of ``replicas`` that this node does not know to be behind or away, and the leader. Only the leader knows
-    /// which are behind.
+    /// The in-sync replicas: the leader, and every replica that this node does not know to be behind or unreachable.
+    /// Only the leader knows which replicas are behind.
     package var inSync: [String] = []
-    /// Nil unless the partition is moving: those of ``replicas`` that are new, and the nodes that give theirs up.
+    /// The move that is under way: the nodes that get a replica, and the nodes that give theirs up. Nil without a move.
     package var move: Move?
     /// How far this node's replica is cleaned; nil without a replica, or if it neither has nor gets cleaned records.
     package var cleaning: CleaningStatus?
@@ -244,7 +244,7 @@ public struct ClusterDescription: Hashable, Sendable {
     public var controller: MemberAddress?
     /// The topics, sorted by name.
     public var topics: [TopicDescription]
-    /// The names of the members that this node did not hear at its last check, which is up to a second ago.
+    /// The names of the members that were silent at this node's last check, which was up to a second ago.
     package var away: [String] = []
     /// The racks of the members that have one, by name.
     package var racks: [String: String] = [:]

@@ -16,7 +16,8 @@ public struct BrokerStatistics: Sendable {
         public fileprivate(set) var logBytes: UInt64 = 0
         /// Readable records in the partitions that this node leads.
         public fileprivate(set) var records: UInt64 = 0
-        /// Of a compacted topic on this node: the size of the cleaned records, and of those that are left to clean.
+        /// The sizes of this node's cleaned records and of its records that are left to clean. Only a compacted topic
+        /// has them.
         package fileprivate(set) var cleaning: (baseBytes: UInt64, dirtyBytes: UInt64)?
     }
 

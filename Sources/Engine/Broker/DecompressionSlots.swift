@@ -1,6 +1,6 @@
 // Bounds how many batches a node decompresses at a time. A batch does not say how large its records are, and a codec
-// may need a buffer for all of them, even for a small batch. Small batches have their own turns, so that they never
-// wait for large ones. A turn never waits for anything but the processor.
+// may need a buffer for all of them, even for a small batch. Small batches have their own slots, so that they never
+// wait for large ones. A batch that holds a slot never waits for anything but the processor.
 import Cluster
 import Records
 import Synchronization
@@ -11,7 +11,7 @@ package final class DecompressionSlots: Sendable {
     private final class Queue: Sendable {
         private struct State {
             var freeCount: Int
-            /// The bounds on each connection's batches limit them.
+            /// The tasks that wait for a slot. The limits on each connection's batches bound their number.
             var waiting: [CheckedContinuation<Void, Never>] = []
 
             mutating func begin() -> Bool {
@@ -47,11 +47,11 @@ package final class DecompressionSlots: Sendable {
         }
     }
 
-    /// From this many turns on, only the number of threads bounds the small batches.
+    /// With this many slots or more, only the number of threads bounds the small batches.
     private static let smallSlotsMax: Int = 8
 
     private let large: Queue
-    /// Nil if small batches need no turn.
+    /// Nil if small batches need no slot.
     private let small: Queue?
 
     init(memory: MemoryBudget) {
@@ -60,7 +60,7 @@ package final class DecompressionSlots: Sendable {
         small = count < Self.smallSlotsMax ? Queue(count: count) : nil
     }
 
-    /// Runs `body` in its turn.
+    /// Waits for a slot, and runs `body`.
     package func run(batchBytes: Int, _ body: () -> Void) async {
         let queue = batchBytes > MemoryBudget.smallBytesMax ? large : small
         await queue?.begin()

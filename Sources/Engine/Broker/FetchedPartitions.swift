@@ -14,8 +14,9 @@ package struct FetchPosition: Hashable, Sendable {
     /// Whether the reader is known to hide a transaction's marker from its application.
     package var skipsMarkers: Bool = true
     package var replica: ReadReplica = .leader
-    /// The ``FetchedBatches/partitionID`` of an earlier read that has returned these batches. They are committed, so
-    /// this node's replica returns them again whatever its role, and waits for memory for all of `maxBytes`.
+    /// Set if this read repeats an earlier one, to that read's ``FetchedBatches/partitionID``. The batches are
+    /// committed, so this node's replica returns them again whatever its role. The read waits until there is memory for
+    /// all of `maxBytes`.
     package var repeatsReadOf: UInt64?
 
     package init(topic: String, partition: UInt32, offset: UInt64, maxBytes: Int) {

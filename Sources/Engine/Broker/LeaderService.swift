@@ -57,8 +57,9 @@ extension ReplicatedBroker: LeaderService {
         _ positions: [FetchPosition], maxBytes: Int, isolation: Isolation,
         completion: @escaping @Sendable (FetchedPartitions) -> Void
     ) {
-        // Two answers need a majority's word: that a partition does not exist, and that an offset is beyond the end.
-        // So does a follower of a compacted partition, which may have values whose tombstones are gone elsewhere.
+        // A majority must confirm two answers: that a partition does not exist, and that an offset is beyond the end.
+        // It must also confirm a read on a follower of a compacted partition, because that follower may still have
+        // values whose tombstones the other replicas have removed.
         let sources = positions.map { source(of: $0) }
         var doubted: Set<GroupID> = []
         for (position, source) in zip(positions, sources) {

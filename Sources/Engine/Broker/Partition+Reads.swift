@@ -36,13 +36,13 @@ extension Partition {
         return file.sizeOfRead(from: offset)
     }
 
-    /// What a reader takes.
+    /// The options of one read.
     struct ReadManner {
         let maxBytes: Int
         /// Whether a first batch of more than `maxBytes` is returned, or none.
         let mayExceed: Bool
         let isolation: Isolation
-        /// Whether batches may have holes, and markers and aborted records stay, as Kafka's clients know it.
+        /// Whether batches may have holes, and markers and aborted records are returned, as Kafka's clients expect.
         let keepsHoles: Bool
         /// See ``FetchPosition/skipsMarkers``.
         var skipsMarkers: Bool = true

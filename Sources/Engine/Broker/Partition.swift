@@ -271,7 +271,8 @@ public final class Partition: Sendable {
         state.withLock { $0.firstOffsetKept = max($0.firstOffsetKept, min(offset, $0.highWatermark)) }
     }
 
-    /// The same for an offset that is known to be committed, although the high watermark may not have reached it.
+    /// Hides the records before an offset that is known to be committed, although the high watermark may not have
+    /// reached it.
     func discard(beforeCommitted offset: UInt64) {
         state.withLock { $0.firstOffsetKept = max($0.firstOffsetKept, offset) }
     }
@@ -342,7 +343,7 @@ extension Partition {
         }
     }
 
-    /// A received snapshot has taken the log's place.
+    /// Adopts the producer table of a received snapshot, which has replaced the log.
     func install(_ table: ProducerTable, at point: SnapshotPoint, nextOffset: UInt64) {
         state.withLock { state in
             state.producers.replace(by: table)
@@ -377,7 +378,7 @@ extension Partition {
         }
     }
 
-    /// Looks at the transactions under the partition's lock. Blocks if they are not known yet.
+    /// Reads the transactions under the partition's lock. Blocks if they are not known yet.
     func withTransactions<Value: Sendable>(_ body: (TransactionTable) -> Value) throws(RequestError) -> Value {
         while true {
             if let value = withGrants({ _, table in table.map(body) }) { return value }

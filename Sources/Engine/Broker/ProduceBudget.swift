@@ -37,7 +37,7 @@ final class ProduceBudget: Sendable {
         private(set) var bytes: Int = 0
         /// The part of `bytes` that small batches have.
         private var smallBytes: Int = 0
-        /// Those in front of `head` are gone.
+        /// The queue. The elements before `head` have left it.
         private var waiting: [Waiting?] = []
         private var head: Int = 0
         private(set) var waitingBytes: Int = 0
@@ -101,7 +101,7 @@ final class ProduceBudget: Sendable {
     /// Bytes in use, and bytes that wait.
     var usage: (bytes: Int, waiting: Int) { state.withLock { ($0.bytes, $0.waitingBytes) } }
 
-    /// Half of what writes may hold now is left to keys.
+    /// Batches get at most half of the memory for writes. The other half is left to key-value writes.
     private var limit: Int { min(Self.bytesMax, memory.limitBytes(of: .writes) / 2) }
 
     private func hasCapacity(for count: Int, in state: State) -> Bool {
@@ -119,7 +119,8 @@ final class ProduceBudget: Sendable {
     /// Returns whether a batch may begin now. If not, call ``enter(bytes:in:begin:refuse:)``.
     func enterAtOnce(bytes: Int, in lane: Lane) -> Bool { state.withLock { enterAtOnce(bytes, in: lane, &$0) } }
 
-    /// Lets a batch begin when there is room: now, or later in order. Exactly one of the two closures is called.
+    /// Lets a batch begin when the budget has capacity: now, or later in order. Exactly one of the two closures is
+    /// called.
     func enter(
         bytes: Int, in lane: Lane, begin: @escaping @Sendable () -> Void,
         refuse: @escaping @Sendable (RequestError) -> Void
@@ -172,7 +173,7 @@ final class ProduceBudget: Sendable {
         }
     }
 
-    /// Refuses what has waited for too long, and begins what has room since other writes have ended.
+    /// Refuses the batches that have waited too long, and begins those that fit because other writes have ended.
     func expire(now: UInt64) {
         while let late = state.withLock({ $0.removeFirst { $0.deadline <= now } }) {
             memory.change(.requests, by: -late.bytes)

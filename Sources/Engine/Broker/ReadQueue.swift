@@ -1,4 +1,4 @@
-// Gives the reads of consumers their memory and their turn on the reader threads. A small read never waits here. Large
+// Gives the reads of consumers their memory and their slot on the reader threads. A small read never waits here. Large
 // reads run in order, and shrink to the memory that is available. A read that waits holds no memory and no thread.
 package import Cluster
 import SegmentedLog
@@ -46,13 +46,13 @@ final class ReadQueue: Sendable {
 
     private struct State {
         var waiting: ArraySlice<Read> = []
-        /// A read that has a turn may still wait for its memory.
+        /// The reads that hold a slot. Such a read may still wait for its memory.
         var slots: [(read: Read, ticket: MemoryBudget.Ticket?)] = []
         var newestNumber: UInt64 = 0
 
         mutating func assignSlot() -> Read? {
             guard slots.count < ReadQueue.slotsMax, let read = waiting.popFirst() else { return nil }
-            // A slice keeps the elements that it has dropped.
+            // A slice retains the elements that it has dropped, so copy it now and then.
             if waiting.startIndex > waiting.count { waiting = Array(waiting)[...] }
             slots.append((read, nil))
             return read

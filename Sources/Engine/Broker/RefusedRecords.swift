@@ -1,5 +1,5 @@
 // The records for which a topic refuses a whole batch. Kafka's producers fail only those for good, and report the rest
-// as worth a retry. A `RequestError` has only a text, so the places travel in it.
+// as worth a retry. A `RequestError` has only a text, so the records' positions travel in that text.
 package import Cluster
 import Records
 

@@ -92,7 +92,8 @@ extension Partition {
     /// the others.
     static let timedProducersMax: Int = 256
 
-    /// Those with an open transaction come first, because tools tell a hanging one by its time. Blocks.
+    /// Adds the timestamp of each producer's last batch. Producers with an open transaction come first, because tools
+    /// recognize a hanging transaction by its time. Blocks.
     fileprivate func addingTimes(to producers: [ProducerProgress]) -> [ProducerProgress] {
         var timed = producers
         func rank(_ place: Int) -> (Int, UInt64) {

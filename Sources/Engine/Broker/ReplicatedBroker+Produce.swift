@@ -144,7 +144,7 @@ extension ReplicatedBroker {
         }
     }
 
-    /// Proposes a batch that the budget has room for.
+    /// Proposes a batch that the budget has admitted.
     private func propose(_ batch: CheckedBatch, to group: GroupID) {
         let (count, records, acks, completion) = (batch.bytes.count, batch.records, batch.acks, batch.completion)
         let time = batch.appendTime
@@ -163,7 +163,7 @@ extension ReplicatedBroker {
         if acks == .none { completion(.success(ProduceReceipt(baseOffset: 0, recordCount: records))) }
     }
 
-    /// Refuses batches and reads that have waited for their turn for too long. Call it several times a second.
+    /// Refuses batches and reads that have waited too long in their queues. Call it several times a second.
     public func expireWaiting(now: UInt64) {
         budget.expire(now: now)
         reads.expire(now: now)
@@ -192,7 +192,8 @@ extension ReplicatedBroker {
         return .notLeader(leader: leader)
     }
 
-    /// Why a majority is fewer replicas than the topic asks for, as it is after members were removed.
+    /// Returns an error if a majority of the replicas is fewer than `min.insync.replicas`. That can happen after
+    /// members were removed.
     private func shortage(of partition: UInt32, in topic: TopicRecord) -> RequestError? {
         guard let least = topic.settings[.minInSyncReplicas], partition < topic.partitionCount else { return nil }
         let count = topic.isEverywhere ? members.current.voters.count : topic.partitions[Int(partition)].replicas.count

@@ -62,7 +62,7 @@ extension ReplicatedBroker {
         min(Int(factor == 0 ? BrokerLimits.replicationFactorDefault : factor), members.current.voters.count)
     }
 
-    /// Even empty partitions have files, which must not take the last of a full disk.
+    /// Even empty partitions have files, which must not use the last free space of a full disk.
     private var refusalOfPartitions: RequestError? { inbox.diskRoom == .full ? disk.refusal : nil }
 
     private func check(_ topic: NewTopic) -> RequestError? {
@@ -85,7 +85,7 @@ extension ReplicatedBroker {
         _ command: ControllerCommand, olderForm: [UInt8]? = nil,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
-        // It would wait here until the client has no time left for another node.
+        // Without the controller, the request would wait here until the client has no time left to try another node.
         guard !inbox.counters.lacksController.load(ordering: .relaxed) else {
             return completion(.failure(.unavailable("this node can't reach the controller's leader; ask another")))
         }

@@ -121,7 +121,8 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
                 if offset < local.end(for: isolation) || offset <= local.highWatermark && waitMilliseconds > 0 {
                     return fetch(local, position, isolation, waitMilliseconds, completion)
                 }
-                // "Nothing more" and "out of range" both name the end of the log.
+                // An empty answer and "out of range" both tell the client where the log ends, so confirm that end
+                // first.
                 confirmEnd(of: local, from: replica, offset: offset, completion) { [self] in
                     fetch($0, position, isolation, waitMilliseconds, completion)
                 }
@@ -211,7 +212,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
             do throws(RequestError) {
                 let local = try readable(local.group, local.topic, local.number, from: replica, offset: offset)
                 if case .failure = result, replica == .any, topics.record(local.topic)?.settings.compacts == true {
-                    // It may have values whose tombstones are gone everywhere else.
+                    // This replica may still have values whose tombstones all other replicas have removed.
                     throw .unavailable("the replica of \(local.title) on \(member.name) may be behind; ask the leader")
                 }
                 if case .failure = result, replica == .leader || offset > local.highWatermark {

@@ -36,8 +36,9 @@ public struct SnapshotFolder: Sendable {
         }
     }
 
-    /// The same for a snapshot with further files.
-    /// - Parameter fill: puts those into the folder, and returns the state and the checkpoint without the state's file.
+    /// Writes a checkpoint that has further files beside the state.
+    /// - Parameter fill: puts the further files into the folder, and returns the state and the checkpoint without the
+    ///   state's file.
     func checkpoint(
         _ number: UInt64, fill: (String) throws -> (state: [UInt8], checkpoint: SnapshotCheckpoint)
     ) throws(SnapshotFailure) -> SnapshotCheckpoint {

@@ -9,7 +9,7 @@ public final class TopicTable: Sendable {
         var topics: [String: TopicRecord] = [:]
         var names: [UInt64: String] = [:]
         var partitions: [GroupID: Partition] = [:]
-        /// The same, sorted by group.
+        /// The local partitions, sorted by group.
         var sorted: [Partition] = []
         /// By topic name. Topics beyond ``countedTopicsMax`` use `sharedCounters`.
         var counters: [String: TopicCounters] = [:]

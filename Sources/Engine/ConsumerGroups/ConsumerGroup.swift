@@ -129,8 +129,8 @@ struct ConsumerGroup: Hashable, Sendable {
         }
     }
 
-    /// The same for a transaction. As in Kafka, a producer need not name a member, and a member that has its new
-    /// generation need not wait for the assignments.
+    /// Checks that a transaction may commit these offsets. As in Kafka, a producer need not name a member, and a member
+    /// that has its new generation need not wait for the assignments.
     func check(inTransaction commit: OffsetCommit) throws(GroupError) {
         guard let id = commit.memberID else {
             let current = max(classic.generation, consumer.epoch)

@@ -24,11 +24,11 @@ struct ConsumerMember: Hashable, Sendable {
     var target = PartitionSet()
     /// When the member is removed because it still has not given up `revoking`.
     private(set) var revocationDeadline: UInt64?
-    /// A static member that left for a moment.
+    /// Whether this static member has left temporarily.
     private(set) var isAway = false
     /// Nil for Strata's own clients.
     var kafka: KafkaMember?
-    /// The partitions that such a member has got in its present epoch.
+    /// The partitions that a Kafka member was given in its current epoch.
     var gained: PartitionSet = PartitionSet()
 
     init(id: String, instanceID: String?) {
@@ -64,8 +64,8 @@ struct ConsumerMember: Hashable, Sendable {
         return member
     }
 
-    /// Kafka's clients commit with the epoch that they knew last. The one before the present is as good for the
-    /// partitions that the member has had since then (KIP-1251).
+    /// Kafka's clients commit with the epoch that they knew last. The previous epoch is accepted too, for the
+    /// partitions that the member has owned since that epoch (KIP-1251).
     func mayCommit(_ offsets: [OffsetToCommit], in named: Int32) -> Bool {
         guard named != epoch, kafka != nil, named == previousEpoch, named > 0 else { return named == epoch }
         let held = owned.subtracting(gained)

@@ -278,7 +278,8 @@ extension ConsumerMembership: GroupCoded {
 
     var hasKafkaMembers: Bool { members.values.contains { $0.kafka != nil } }
 
-    /// What version 2 of a group's record has behind the members, in their order.
+    /// Writes the members' Kafka fields, in the order of the members. Version 2 of a group's record has them after the
+    /// members.
     func writeKafkaMembers(to writer: inout ByteWriter) {
         for member in members.values.sorted(by: { $0.id < $1.id }) { writer.put(member.kafka, member.gained) }
     }

@@ -18,14 +18,14 @@ package enum ConsumerProtocol {
         package init(topic: String, numbers: [UInt32]) { (self.topic, self.numbers) = (topic, numbers) }
     }
 
-    /// The topics of a subscription; empty if the bytes are none.
+    /// The topics of a subscription; empty if the bytes are not a subscription.
     package static func topics(inSubscription bytes: [UInt8]) -> [String] {
         var reader = ByteReader(bytes[...])
         guard reader.read(Int16.self) != nil else { return [] }
         return reader.array(max: topicsMax) { $0.name() } ?? []
     }
 
-    /// The partitions of an assignment; empty if the bytes are none.
+    /// The partitions of an assignment; empty if the bytes are not an assignment.
     package static func partitions(inAssignment bytes: [UInt8]) -> [Partitions] {
         var reader = ByteReader(bytes[...])
         guard reader.read(Int16.self) != nil else { return [] }

@@ -25,7 +25,7 @@ package struct CoordinatorSettings: Hashable, Sendable {
         return writer.bytes + command
     }
 
-    /// Takes the settings from the front of a command's bytes; nil if there are none.
+    /// Parses and removes the settings at the front of a command's bytes; nil if there are none.
     package init?(removingFrom bytes: inout ArraySlice<UInt8>) {
         var reader = ByteReader(bytes)
         guard let tag = reader.read(UInt8.self), tag == Self.tag || tag == Self.archivingTag,

@@ -27,7 +27,8 @@ public struct GroupCoordinator: Sendable {
     /// A coordinator without groups.
     public init(limits: GroupLimits) { (self.limits, fixedLimits) = (limits, limits) }
 
-    /// Judges what follows by a leader's settings. Call it before each command, with those of that command.
+    /// Adopts a leader's settings as the limits for the next command. Call it before each command, with those of that
+    /// command.
     package mutating func adopt(_ new: CoordinatorSettings?) {
         if new != settings { (settings, limits) = (new, new.map(fixedLimits.applying) ?? fixedLimits) }
     }
@@ -84,7 +85,7 @@ public struct GroupCoordinator: Sendable {
             case .topicsChanged(let change): apply(change)
             case .deleteGroup(let name):
                 try existingGroup(name).requireNoMembers()
-                // The transaction's producer stands for a member.
+                // A transaction that holds offsets of the group counts as a member.
                 if held.holds(group: name) { throw .groupNotEmpty(group: name, members: 1) }
                 removeGroup(name)
             case .deleteOffsets(let name, let partitions):
@@ -225,7 +226,8 @@ public struct GroupCoordinator: Sendable {
         changes.append(GroupChange(key: key.bytes, value: writer.bytes))
     }
 
-    /// False only if the group exists, and no member subscribes to the topic of one of these offsets (KIP-496).
+    /// Whether the group may still read one of these partitions. It is false only if the group exists, and no member
+    /// subscribes to the topic of any of these offsets (KIP-496).
     private func readsAny(of partitions: [TopicPartition], in name: String) -> Bool {
         guard settings != nil, let offsets = groups[name]?.offsets.entries, let described = group(name),
             described.protocolType == ConsumerProtocol.type

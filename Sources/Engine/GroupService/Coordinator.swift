@@ -55,7 +55,7 @@ public final class Coordinator: Sendable {
 
     // MARK: the applied state
 
-    /// Looks at the groups as they are applied here.
+    /// Reads the groups as this node has applied them.
     func read<Value: Sendable>(_ body: (GroupCoordinator) -> Value) throws(StorageError) -> Value {
         try locked { body($0.groups) }
     }
@@ -134,7 +134,7 @@ public final class Coordinator: Sendable {
 
     // MARK: transactional ids that have left memory
 
-    /// Call it with the state's lock. Nil also for an id that is in memory.
+    /// Reads an id from the archive; nil if it is not there, or is in memory. Call it with the state's lock.
     private func archived(_ name: String) throws(StorageError) -> TransactionalID? {
         guard desk.withLock({ $0.transactions[name] == nil }), name.utf8.count <= TransactionLimits.idBytesMax else {
             return nil
@@ -176,13 +176,13 @@ public final class Coordinator: Sendable {
         }
     }
 
-    /// An entry of this term is applied. Any thread.
+    /// Records that an entry of this term is applied. Any thread may call it.
     func note(term new: UInt64) { term.store(new, ordering: .releasing) }
 
-    /// A snapshot was installed. Any thread.
+    /// Records that a snapshot was installed, so the state in memory is outdated. Any thread may call it.
     func outdate() { installCount.add(1, ordering: .releasing) }
 
-    /// Whether the desk has every entry before those of a term. Any thread.
+    /// Whether `desk` covers all entries of the terms before this one. Any thread may call it.
     func isCurrent(in current: UInt64) -> Bool {
         term.load(ordering: .acquiring) == current
             && installCount.load(ordering: .acquiring) == loadedInstalls.load(ordering: .acquiring)

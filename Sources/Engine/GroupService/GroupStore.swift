@@ -1,5 +1,6 @@
 // Each coordinator has a small store of its own; Docs/Formats/consumer-groups.md describes the records. Loading reads
-// all records into memory, but for the archive of transactional ids. The store also serves snapshots for new replicas.
+// all records into memory, except for the archive of transactional ids. The store also serves snapshots for new
+// replicas.
 import Base
 import ConsumerGroups
 import Storage

@@ -3,7 +3,7 @@
 import Base
 
 enum JoinedCommands {
-    /// Follows the tags of single commands.
+    /// The first byte of joined commands. No single command has this tag.
     private static let tag: UInt8 = 11
 
     static func join(_ commands: [[UInt8]]) -> [UInt8] {

@@ -11,7 +11,7 @@ extension ReplicatedGroups {
 
     package var storeMemories: [StoreMemory] { all.map(\.store.memory) }
 
-    /// What the coordinators' stores hold only in memory.
+    /// The bytes that the coordinators' stores hold only in memory.
     package var unwrittenBytes: Int { storeMemories.reduce(0) { $0 + $1.unwrittenBytes } }
 
     /// The refusal of a request that would add a group, an offset or metadata to a full disk.

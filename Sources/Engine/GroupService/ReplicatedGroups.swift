@@ -85,7 +85,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
         return status.term
     }
 
-    /// What this node gives its commands; nil while some member could not read that.
+    /// The settings that this node puts in front of its commands; nil while some member could not read them.
     var settings: CoordinatorSettings? {
         guard inbox.allows(FeatureLevel.coordinatorSettings) else { return nil }
         var settings = ownSettings
@@ -326,7 +326,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
             if let command {
                 propose(command, to: coordinator) { finish($0.map { _ in }) }
             } else {
-                // It only keeps the member alive.
+                // The heartbeat only keeps the member alive, so it needs no log entry.
                 confirm(coordinator, term: term, finish)
             }
         }
@@ -453,7 +453,7 @@ private final class ListingInProgress: Sendable {
 }
 
 extension Result where Failure == RequestError {
-    /// Goes on after a success, and passes a failure on.
+    /// Continues after a success, and passes a failure to `completion`.
     func proceed<Value>(orFail completion: (Result<Value, RequestError>) -> Void, _ body: (Success) -> Void) {
         switch self {
         case .success(let value): body(value)

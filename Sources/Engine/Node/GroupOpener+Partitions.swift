@@ -98,7 +98,7 @@ extension GroupOpener {
             let base = try PartitionBase(folder, before: group.log, counters: cleaning)
             return .records(group, base, trims: try RecordedTrim.all(in: group.log))
         } catch {
-            // With a damage, the replica has begun with an empty folder.
+            // If `damage` is set, the replica has just begun with an empty folder, so another attempt can't help.
             guard error.isDamage, damage == nil else { throw .log(error) }
             return try openRecords(of: id, files, damage: ReplicaDamage("\(error)"))
         }

@@ -60,7 +60,7 @@ struct GroupOpener: Sendable {
         var hardStateFile: HardStateFile
         var hardState: HardState { HardState(hardStateFile.record) }
         var history: MembershipHistory
-        /// Where the log ended that a recovering replica has lost, if that is known.
+        /// The last entry of the log that a recovering replica has lost, if it is known.
         var lostEnd: LogFloor?
 
         func start(_ id: GroupID, on host: ClusterHost, machine: any StateMachine, durability: WriteDurability) {
@@ -154,15 +154,15 @@ struct GroupOpener: Sendable {
                         + "its place", path: state.path)
             }
             let history = try members(of: files, log)
-            // An end that was noted earlier covers neither another loss nor a later recovery.
+            // A stored end of a lost log is valid only during the same recovery, and only if nothing more was lost.
             let isCovered = record.isRecovering && !state.mayHaveLostWrites && log.lastIndex >= record.floor.index
             let lostEnd = try lostEnd(of: files, isCovered: isCovered)
             var reached = record
             // Opening has synced the log.
             reached.unsyncedIn = 0
             if !record.isRecovering {
-                // With this floor, later damage at the log's end can't pass for a torn write. The sync marker and the
-                // state file's other slot are written once the log is idle.
+                // Record the log's durable end, so that later damage there is not mistaken for a torn write. The sync
+                // marker and the state file's other slot are written once the log is idle.
                 reached.floor = log.durableEnd
                 if state.mayHaveLostWrites { noteLostWrites(of: files, log, history, in: &reached) }
             }

@@ -43,7 +43,7 @@ public final class GroupRegistry: Sendable {
             return GroupRegistry(path: path, fileSystem: fileSystem, names: names)
         }
         let groups = try statesNames(in: directory, fileSystem)
-        // Only versions that keep a registry write a floor into their state files.
+        // Only versions that keep a registry record the log's durable end in their state files.
         let isNewer = groups.contains {
             HardStateFile.keepsFloor(path: "\(directory)/node/raft/\($0)\(stateSuffix)", fileSystem: fileSystem)
         }

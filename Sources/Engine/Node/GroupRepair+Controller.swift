@@ -38,7 +38,7 @@ extension GroupRepair {
             throw .log(error)
         }
         let lastKept = log.lastIndex
-        // A log without a state file means nothing without the founders.
+        // Without a state file, the log can be replayed only if the founders are known.
         if snapshot != nil || cluster != nil {
             let state = try ReplicaNames.controllerState(
                 in: directory, founders: cluster?.founders ?? [], fileSystem: fileSystem)

@@ -87,7 +87,7 @@ extension GroupRepair {
             guard var record = try HardStateFile.read(path: path, fileSystem: fileSystem), record.isRecovering else {
                 return false
             }
-            // Otherwise the next start would take these for signs of another loss.
+            // Otherwise the next start would mistake these fields for signs of another loss.
             (record.unsyncedIn, record.floor) = (0, .none)
             try HardStateFile.replace(path: path, with: record, fileSystem: fileSystem)
         } catch {

@@ -40,7 +40,7 @@ extension GroupRepair {
             try jump(StoppedStore(store, log: $0))
         }
         do throws(StorageError) {
-            // For a store that could not jump.
+            // If the store's numbers could not jump, the store must still skip the lost entries.
             try StoppedStore(store, log: log).skipLostFront()
         } catch {
             throw .storage(error)

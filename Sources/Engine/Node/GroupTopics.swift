@@ -37,7 +37,7 @@ final class GroupTopics: TopicDirectory {
                 name: TopicRecord.consumerGroups, partitions: Coordinator.count,
                 replicationFactor: BrokerLimits.replicationFactorDefault, settings: settings))
         var proposal = Proposal(payload: command.encoded) { result in
-            // Somebody else was first.
+            // Another request has created the topic first.
             if case .failure(.invalid(.topicExists, _)) = result { return completion(.success(())) }
             completion(result.map { _ in })
         }

@@ -1,5 +1,6 @@
-// Enters into the node's budget what never asks for memory: the stores, which keep their own bounds, and the state of
-// the groups. The other uses then have less to borrow. It may wait for a store's lock, so it never runs in a turn.
+// Charges the node's memory budget for the parts that never ask it for memory: the stores, which keep their own bounds,
+// and the state of the groups. The other uses then have less to borrow. The count may wait for a store's lock, so it
+// never runs in a turn of the host.
 import Broker
 import Cluster
 import GroupService
@@ -8,7 +9,8 @@ import Synchronization
 
 /// Counts the stores and groups of one node. Any thread may use it.
 package final class MemoryCensus: Sendable {
-    /// What an open group takes without its entries: Raft's state, its log's files, and its rows in the node's tables.
+    /// The memory that an open group takes without its entries: Raft's state, its log's files, and its rows in the
+    /// node's tables.
     static let groupBytes: Int = 16 << 10
 
     private let store: (any KeyValueStore)?

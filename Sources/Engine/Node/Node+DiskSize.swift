@@ -19,7 +19,7 @@ extension Node.Options {
         if let bytes = journal?.fileBytes { options.journal?.fileBytes = min(bytes, Int(reserve / 4) / 4096 * 4096) }
         options.log.segmentBytes = min(log.segmentBytes, reserve)
         options.storage.lsm.memtableBytes = min(storage.lsm.memtableBytes, Int(reserve / 4))
-        // The memory that this saves spares writers the wait for each of the many flushes.
+        // Smaller memtables are flushed more often. Use the saved memory to keep writers from waiting for each flush.
         options.storage.lsm.overlapBytes = storage.lsm.memtableBytes - options.storage.lsm.memtableBytes
         options.storage.lsm.tableBytes = min(storage.lsm.tableBytes, reserve / 4)
         options.storage.lsm.levelBaseBytes = min(storage.lsm.levelBaseBytes, reserve)

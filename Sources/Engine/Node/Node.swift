@@ -98,7 +98,7 @@ public final class Node {
     public let statuses: StatusTable
     /// Makes small appends to many logs durable with one write.
     package let journal: LogJournal?
-    /// Its owner must take it now and then.
+    /// Counts the memory of stores and groups. The node's owner must call ``MemoryCensus/take()`` regularly.
     package private(set) lazy var census: MemoryCensus = MemoryCensus(
         store: store, coordinators: consumerGroups, statuses: statuses, topics: topics, memory: host.inbox.memory)
     let controller: ControllerView
@@ -254,7 +254,7 @@ extension TopicTable {
 }
 
 extension Node.Options {
-    /// The command with which an operator goes on without what a replica has lost.
+    /// The advice, with its command, that lets an operator continue after a replica has lost data.
     fileprivate func words(for remedy: Remedy, of name: String, isKeys: Bool) -> String {
         let (repair, replica) = ("Server storage repair", "\(name) --data \(directory.shellWord)")
         switch remedy {

@@ -25,8 +25,8 @@ final class PartitionKeeper: Sendable {
         /// The last known description, kept for deleting the files.
         var known: HeldPartition
         var phase = Phase.closed
-        /// Set while the replica is refused, and no peer is known to have the records; with the damage that was found
-        /// while it ran. Replay may have shown an outdated assignment, or a peer may turn out to lead.
+        /// Set while the replica is refused and no peer is known to have the records. `damage` is any damage that was
+        /// found while the replica ran. Replay may have shown an outdated assignment, or a peer may turn out to lead.
         var refusal: (held: HeldPartition, damage: ReplicaDamage?)?
     }
 
@@ -199,7 +199,7 @@ final class PartitionKeeper: Sendable {
             state.slots[group]?.phase = .opening
             return .reopen(wanted, damage: refusal.damage)
         case (.open, nil):
-            // It may be given back by an entry that is not applied yet.
+            // An entry that is not applied yet may assign the partition to this node again.
             guard state.isCurrent else { return nil }
             state.slots[group]?.phase = .removing
             return .remove(slot.known)

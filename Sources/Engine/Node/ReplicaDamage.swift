@@ -1,13 +1,13 @@
-// Why a replica is rebuilt, and where its log ended. With the end it can still vote; with one that is too low, its
-// vote could cost acknowledged entries.
+// Why a replica is rebuilt, and where its log ended. A replica that knows this end can still vote. If the end were too
+// low, its vote could cost acknowledged entries.
 import SegmentedLog
 
 struct ReplicaDamage: Sendable {
     enum LogEnd: Sendable {
-        /// The files show it. That holds only right after they were opened: the newest entries of a running log may
-        /// be in the journal alone, and its floor is seconds old.
+        /// The files show the end. That is true only right after they were opened: the newest entries of a running log
+        /// may be in the journal alone, and the durable end in its state file is seconds old.
         case inFiles
-        /// The replica knew it while it ran.
+        /// The running replica knew the end.
         case known(LogFloor)
         /// Files of the log were deleted, cut or replaced.
         case unknown

@@ -14,7 +14,7 @@ struct ReplicaNames: Hashable, Sendable {
     var title: String
     /// The base name of its files in `node/raft`.
     var stem: String
-    /// These two are known for the partitions in the controller's state.
+    /// `group` and `partition` are known only for the partitions in the controller's state.
     private(set) var group: GroupID?
     private(set) var partition: TopicPartition?
 

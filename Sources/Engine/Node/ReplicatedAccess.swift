@@ -53,7 +53,8 @@ public final class ReplicatedAccess: AccessService {
         var proposal = Proposal(
             payload: payload(change), requiredLevel: ControllerCommand.access(change).requiredLevel,
             completion: completion)
-        // An older form waits for no level. So a new cluster gets none, and its first administrator waits for SCRAM.
+        // A proposal with an older form does not wait for its feature level. In a new cluster it gets no older form, so
+        // the first administrator is created only once SCRAM credentials can be stored.
         if change.hasScram,
             controller.access.wasBootstrapped || controller.current.featureLevel >= FeatureLevel.accessControl
         {
@@ -83,7 +84,7 @@ extension ReplicatedAccess: GuardedAccessService {
     /// How often a change is checked and proposed while other entries of the controller keep coming first. Then it
     /// fails as unavailable.
     private static var judgementsMax: Int { 40 }
-    /// Nanoseconds between them, in which such an entry can commit.
+    /// Nanoseconds between two attempts, in which the other entry can commit.
     private static var judgementPause: UInt64 { 20_000_000 }
 
     package func change(
@@ -107,7 +108,8 @@ extension ReplicatedAccess: GuardedAccessService {
                     .request(
                         refused: { completion(.failure(AccessError($0))) },
                         body: { $0.after(Self.judgementPause, again) }), lane: .control)
-            // An older leader knows no conditions.
+            // A leader of an older version can't read a conditional command, so propose the change without the
+            // condition.
             case .failure(.invalid(.corruptBatch, _)): self.change(change, completion: completion)
             case .failure(let error): completion(.failure(AccessError(error)))
             }

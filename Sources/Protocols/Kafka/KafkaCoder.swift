@@ -32,7 +32,7 @@ package struct KafkaCoder {
     /// Where such content belongs in the buffer, and its size.
     private(set) var gaps: [Int] = []
     private(set) var gapBytes: Int = 0
-    /// Each once; nil without errors.
+    /// The distinct error codes that were written; nil if there were none.
     private(set) var writtenCodes: [WrittenCode]?
     private var level: Int = -1
 
@@ -112,8 +112,8 @@ package struct KafkaCoder {
         }
         guard let count = readLength(isShort: true) else { return value = nil }
         guard count <= Self.stringBytesMax else { return fail(.invalidLength) }
-        // A repaired name would be another name.
-        // Unsafe: the bytes are copied during the call.
+        // Invalid UTF-8 is not repaired, because that would change the name. Unsafe: the bytes are copied during the
+        // call.
         value = buffer.withUnsafeReadableBytes { String(wire: UnsafeRawBufferPointer(rebasing: $0[..<count])) }
         if value == nil { fail(.invalidText) }
         buffer.moveReaderIndex(forwardBy: count)

@@ -107,7 +107,7 @@ package struct KafkaUUID: Hashable, Sendable {
     package init(high: UInt64, low: UInt64) { (self.high, self.low) = (high, low) }
 }
 
-/// Why bytes are no message, or why a message can't be written.
+/// Why bytes are not a valid message, or why a message can't be written.
 package enum KafkaCodingError: Error, Hashable, Sendable, CustomStringConvertible {
     case truncated, invalidLength, invalidText, tooManyElements, unsupportedVersion
 

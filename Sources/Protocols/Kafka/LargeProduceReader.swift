@@ -1,20 +1,21 @@
 // Reads a large Produce request while it arrives. Each batch goes straight into an array of its size, so the node never
-// holds the whole frame. Batches for which there is no room are skipped, so that the request can still be answered.
+// holds the whole frame. Batches that don't fit the memory limit are skipped, so that the request can still be
+// answered.
 package import NIOCore
 
-/// One request, from what follows its length on.
+/// Reads one request, starting after its length field.
 package struct LargeProduceReader {
     /// The records of one partition.
     package struct Batch: Sendable {
-        /// The size that the request gives them.
+        /// The size of the records, as the request declares it.
         package let byteCount: Int
-        /// All of them, or only the first ones.
+        /// All bytes of the records, or only the first bytes if the batch is skipped.
         package fileprivate(set) var bytes: [UInt8] = []
 
         package var isSkipped: Bool { bytes.count < byteCount }
     }
 
-    /// What comes next.
+    /// The part of the request that comes next.
     private enum Step {
         case header, topic, partition
         /// The bytes that are still to keep, and those to skip after them.
@@ -34,7 +35,7 @@ package struct LargeProduceReader {
     /// In the request's order.
     package private(set) var batches: [Batch] = []
     private var header: KafkaRequestHeader?
-    /// Its partitions have no records.
+    /// The request as far as it was read, without the records of its partitions.
     private var request: ProduceRequest = ProduceRequest()
     private var step: Step = .header
     private var unreadBytes: Int
@@ -44,8 +45,8 @@ package struct LargeProduceReader {
     private let batchBytesMax: Int
 
     /// - Parameters:
-    ///   - keptBytesMax: the room for all batches together.
-    ///   - batchBytesMax: a larger batch is skipped, and leaves the room to others.
+    ///   - keptBytesMax: the memory limit for all batches together.
+    ///   - batchBytesMax: a larger batch is skipped, and leaves that memory to the others.
     package init(length: Int, keptBytesMax: Int, batchBytesMax: Int) {
         (unreadBytes, self.keptBytesMax, self.batchBytesMax) = (length, keptBytesMax, batchBytesMax)
     }

@@ -30,7 +30,7 @@ enum PeerLimits {
         case .snapshot: 32 * 1024 * 1024
         }
     }
-    /// How often a receiver that has stopped reading a bulk lane looks whether the host has space again.
+    /// How often a receiver that has stopped reading a bulk lane checks whether the host has capacity again.
     static let backlogCheckMilliseconds: Int64 = 2
     /// Bytes joined into one gRPC message.
     static let batchBytesMax = 4 * 1024 * 1024

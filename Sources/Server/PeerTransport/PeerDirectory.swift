@@ -296,7 +296,7 @@ package final class PeerDirectory: Sendable {
         return nil
     }
 
-    /// One sentence about a cluster that has not formed yet, for clients that ask too early.
+    /// The message about a cluster that has not formed yet, for clients that ask too early.
     package var formingMessage: String {
         if isJoining {
             return

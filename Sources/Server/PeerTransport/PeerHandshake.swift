@@ -57,7 +57,8 @@ package struct PeerHandshake: Sendable {
             }, eventLoopGroup: PeerLoops.group)
     }
 
-    /// Replaces the host's name by an IP address. Of several, it takes the first that accepts a connection.
+    /// Replaces the host's name by an IP address. If the name has several, it chooses the first that accepts a
+    /// connection.
     /// - Parameters:
     ///   - isSure: pass false to try a single address too.
     ///   - timeout: how long to wait for a name that has never been resolved.

@@ -5,9 +5,10 @@ import NIOCore
 package import NIOPosix
 
 package enum PeerLoops {
-    /// They read the connections that peers have made.
+    /// The loops that read the connections which peers have opened.
     package static let incoming: SocketLoopGroup = SocketLoopGroup(name: "strata-peer")
-    /// They connect, and write what the host's thread leaves. As many as `--threads` start with their first use.
+    /// The loops that connect to peers, and write the bytes that the host's thread does not write itself. Their number
+    /// is `--threads`, and they start at their first use.
     package static let group: MultiThreadedEventLoopGroup = MultiThreadedEventLoopGroup(
         numberOfThreads: NIOSingletons.groupLoopCountSuggestion)
 }

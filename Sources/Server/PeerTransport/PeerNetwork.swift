@@ -63,7 +63,7 @@ package final class PeerNetwork: PeerTransport {
     private let failures = Mutex<[ListenAddress: String]>([:])
     /// The pause before the next dial of each address that has no link.
     private let pauses: Mutex<[ListenAddress: Task<Void, any Error>]> = Mutex([:])
-    /// Counts what waits on the lanes that the host does not watch.
+    /// Counts the bytes that wait on the lanes that the host does not watch.
     private let backlog: PeerBacklog
     private let refusedCertificates = RefusedPeers()
     private let sends = Atomic<UInt64>(0)

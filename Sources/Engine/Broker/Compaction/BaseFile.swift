@@ -21,7 +21,7 @@ struct BaseFile: Hashable, Sendable {
     private static let entryBytes: Int = 16
 
     let number: UInt64
-    /// From its first batch to its last.
+    /// The offsets from the file's first batch to its last.
     let offsets: Range<UInt64>
     let byteCount: UInt64
     /// The CRC-32C of the whole file.

@@ -5,7 +5,8 @@ import Cluster
 
 /// The content of the file `base`.
 struct BaseManifest: Hashable, Sendable {
-    /// Since when the values that tombstones before `end` delete are gone from this replica.
+    /// Records when this replica finished a round up to `end`. Since that time, the replica has no value that a
+    /// tombstone before `end` deletes.
     struct Mark: Hashable, Sendable {
         let end: UInt64
         /// When the round was proposed, and when this replica finished it, in milliseconds since 1970.
@@ -38,7 +39,7 @@ struct BaseManifest: Hashable, Sendable {
     /// The newest round that was applied.
     private(set) var round: CleaningRound = CleaningRound()
     private(set) var finished: CleaningRound.Goal = CleaningRound.Goal()
-    /// Whether a part of a later round than `finished` is carried out.
+    /// Whether a round after `finished` is partly carried out.
     private(set) var isPartial: Bool = false
     private(set) var nextNumber: UInt64 = 1
     /// Ascending, without overlap.
@@ -48,7 +49,7 @@ struct BaseManifest: Hashable, Sendable {
 
     init() {}
 
-    /// Whether any readable offset is the base's. Otherwise the log alone is the partition.
+    /// Whether the base holds any readable offset. Otherwise all of the partition's records are in the log.
     var holdsOffsets: Bool { end > start }
     var byteCount: UInt64 { files.reduce(0) { $0 + $1.byteCount } }
     var firstTombstone: UInt64 { files.lazy.map(\.firstTombstone).min() ?? .max }
@@ -61,7 +62,7 @@ struct BaseManifest: Hashable, Sendable {
 
     // MARK: Changes
 
-    /// Takes over what the log's entries say, and drops the files before the start.
+    /// Records the start offset and the round that the log's entries have set, and drops the files before the start.
     mutating func note(start: UInt64, round: CleaningRound) {
         self.start = max(self.start, start)
         self.round = round
@@ -122,7 +123,7 @@ struct BaseManifest: Hashable, Sendable {
     }
 
     /// Nil if the bytes are damaged, or another group's.
-    /// - Parameter group: nil takes any group's.
+    /// - Parameter group: nil accepts the manifest of any group.
     init?(encoded bytes: [UInt8], for group: GroupID?) {
         var (reader, tail) = (ByteReader(bytes.dropLast(4)), ByteReader(bytes.suffix(4)))
         guard tail.read(UInt32.self) == bytes.dropLast(4).checksum(), reader.read(UInt64.self) == Self.magic,

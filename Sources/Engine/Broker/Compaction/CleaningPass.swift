@@ -32,7 +32,8 @@ struct CleaningPass {
     /// The records before this offset are cleaned, in the base or in `output`.
     private var position: UInt64 = 0
     private var output: Output?
-    /// How far a file was read without a record that has to go. Such a file stays as it is.
+    /// The offset up to which the current file was read without finding a record to remove. A file without such a
+    /// record is not rewritten.
     private var probed: UInt64?
     private var bytesLeft: Int = 0
     private(set) var isDone: Bool = false
@@ -107,7 +108,7 @@ struct CleaningPass {
                 || header.endOffset - mapped.lowerBound > limits.offsetsMax
             if isFull, !mapped.isEmpty { return isMapping = false }
             let first = mapped.upperBound
-            // What is not in the map replaces nothing, and is not copied.
+            // Markers and aborted batches stay out of the map, so they replace no record and are not copied.
             if !hidden.contains(frames.payload(place), at: header.baseOffset) {
                 mapKeys(of: frames.payload(place), from: first)
             }
@@ -163,7 +164,7 @@ struct CleaningPass {
 
     // MARK: The base
 
-    /// Reads on in a file. Small files are joined; a large one is written only if a record has to go.
+    /// Continues to clean a file. Small files are joined; a large one is rewritten only if it loses a record.
     private mutating func clean(_ file: BaseFile) throws(SegmentedLogError) {
         if file.offsets.upperBound <= start { return position = file.offsets.upperBound }
         if position <= file.offsets.lowerBound, probed == nil {
@@ -181,7 +182,7 @@ struct CleaningPass {
             var isKept = true
             if let records = SparseRecords(batch) {
                 isKept = map.replaced(in: records).isEmpty
-                // The other reasons to go need no lookup, and few batches have one.
+                // A record may also have expired. That check needs no lookup in the map, and few batches need it.
                 if isKept, batch.offsets.lowerBound < start || file.firstTombstone < round.goal.tombstonesEnd {
                     records.visit { entry in
                         isKept = !hasExpired(entry)
@@ -217,7 +218,7 @@ struct CleaningPass {
 
     // MARK: Records
 
-    /// Whether a record goes even if it is the newest of its key.
+    /// Whether a record is removed even if it is the newest of its key.
     private func hasExpired(_ entry: SparseRecords.Entry) -> Bool {
         entry.offset < start || entry.isTombstone && entry.offset < round.goal.tombstonesEnd
     }

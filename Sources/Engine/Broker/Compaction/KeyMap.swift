@@ -102,7 +102,7 @@ struct KeyMap {
         insert(&waiting)
     }
 
-    /// Adds an offset that nothing replaces, unless its key is added too.
+    /// Marks an offset as the newest. No later record replaces it, unless its key is added to the map too.
     mutating func keep(_ offset: UInt64) {
         let place = Int(offset - start)
         while newest.count <= place / 64 { newest.append(0) }

@@ -72,11 +72,11 @@ package final class LogCleaner: Sendable {
         }
     }
 
-    /// What decides the rest after a step.
+    /// The figures that decide how long the cleaner pauses after a step.
     package struct Load {
         /// Changes whenever the node writes for its clients.
         package let activity: UInt64
-        /// From 1 while cleaning is not urgent, to 0.
+        /// How much cleaning can wait: 1 while it is not urgent, falling to 0 when it is urgent.
         package let slack: Double
     }
 
@@ -205,7 +205,7 @@ package final class LogCleaner: Sendable {
         let bytes = min(max(segmentBytes, base.view.manifest.byteCount / 256), (disk.space?.reserveBytes ?? .max) / 4)
         let memory = inbox.memory
         let available = max(memory.availableBytes(for: .maintenance) + grant.bytes, memory.shareBytes(of: .maintenance))
-        // The rest is for the reads and the output of a step.
+        // The remaining memory is for the reads and the output of a step.
         let map = KeyMap.capacity(bytes: available - min(available / 2, 1 << 20))
         var fitted = Limits(
             keysMax: min(limits.keysMax, map.keys), stepBytes: min(limits.stepBytes, max(available / 8, 4096)),

@@ -86,8 +86,8 @@ extension Partition {
             if batches.isEmpty {
                 found.nextOffset = end
                 if end < limit { continue }
-                // The base holds no markers, so the last one is made anew. Without transactions, the holes are those of
-                // a last tombstone that 0.17 removed, and a reader that shows markers must not see one.
+                // The base holds no markers, so the last one is made anew. Without transactions, the only such hole is
+                // where version 0.17 removed a last tombstone, and a reader that shows markers must not see one.
                 if keepsHoles, manner.skipsMarkers || (try? withTransactions(\.isUsed)) == true {
                     found.bytes = SparseBatch.marker(at: end - 1)
                 }

@@ -32,7 +32,7 @@ package final class PartitionBase: Sendable {
 
         var isDue: Bool { round.goal != manifest.finished }
 
-        /// The newest round once the one that is being carried out is finished, or while it is not.
+        /// The newest round. With `isFinished`, it has the late time that applies after the running round has finished.
         func newestRound(isFinished: Bool) -> CleaningRound {
             isFinished ? CleaningRound(round.goal, time: round.time, lateTime: nextLateTime) : round
         }
@@ -44,7 +44,7 @@ package final class PartitionBase: Sendable {
     private let state: Mutex<State>
     /// Held while files in the folder change. Lock order: this one, then those of the log and of `state`.
     private let files: Mutex<Void> = Mutex(())
-    /// Spares the lock to partitions that have never seen a round.
+    /// Lets a partition that has never had a round skip the lock.
     private let isUsed: Atomic<Bool>
 
     /// Opens the base in front of a log that was just opened. Blocks.
@@ -79,7 +79,7 @@ package final class PartitionBase: Sendable {
 
     // MARK: Rounds
 
-    /// Takes a committed round. Safe on the host's thread.
+    /// Records a committed round. Safe on the host's thread.
     func note(_ next: CleaningRound) {
         isUsed.store(true, ordering: .releasing)
         state.withLock { state in

@@ -7,7 +7,7 @@ struct RoundPlanner {
     /// Calls its second argument with the newest time and the end of each batch in a range, until that returns false.
     typealias Visit = (Range<UInt64>, (_ newest: Int64, _ end: UInt64) -> Bool) -> Void
 
-    /// A partition at one check.
+    /// The state of a partition at one check.
     struct Input {
         let manifest: BaseManifest
         /// The committed offsets that are not cleaned.
@@ -29,10 +29,10 @@ struct RoundPlanner {
 
     /// The end at the last check. Later records stay, so that a consumer who keeps up sees every one.
     private var lastEnd: UInt64 = 0
-    /// The records before this offset are older than the least lag that `ripeLag` names.
+    /// The records before this offset are older than `ripeLag`, the `min.compaction.lag.ms` of the last check.
     private var ripeEnd: UInt64 = 0
     private var ripeLag: UInt64 = 0
-    /// An end that was seen at some time. It gives an age to records whose own time says nothing.
+    /// An end offset, and the time at which it was seen. It gives an age to records without a usable timestamp.
     private var seen: (end: UInt64, time: Int64)?
     /// The first offset that is not cleaned, and the time from which it ages.
     private var oldest: (offset: UInt64, time: Int64)?

@@ -67,7 +67,7 @@ public final class PartitionSnapshots: SnapshotStore {
         return min(cleaned, max(kept, holds.withLock { $0.min() } ?? .max))
     }
 
-    /// Whether the log alone is the partition, from its first entry on.
+    /// Whether the log holds the whole partition, from its first entry on.
     package var isLogWhole: Bool { partition.log.firstIndex == 1 && partition.baseEnd == 0 }
 
     /// Keeps cleaning from trimming the log until the returned closure is called. Retention still trims it.

@@ -89,7 +89,7 @@ struct ProducerHistory: Equatable, Sendable {
 
     private mutating func append(_ batch: Batch) {
         let before = batchCount > 0 && newest.endSequence == batch.firstSequence ? writtenCount : 0
-        // Sequence numbers wrap: only half of them can be the past.
+        // Sequence numbers wrap, so at most half of them can count as already written.
         writtenCount = UInt32(min(UInt64(before) + UInt64(batch.count), UInt64(Self.sequenceMask / 2)))
         if batchCount == Self.batchesMax {
             for place in 1..<batchCount { slots[place - 1] = slots[place] }

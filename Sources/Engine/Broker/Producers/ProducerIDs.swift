@@ -55,7 +55,7 @@ package final class ProducerIDs: Sendable {
             let command = ControllerCommand.topics(.allocateProducers(count: count))
             var proposal = Proposal(payload: command.encoded, completion: completion)
             proposal.requiredLevel = command.requiredLevel
-            // During an upgrade producers go on without ids, as before it.
+            // During an upgrade the request fails at once, and producers continue without ids.
             proposal.waitsForLevel = false
             inbox.post(.propose(.controller, proposal))
         }

@@ -27,20 +27,20 @@ struct ProducerLedger {
 
     /// Counts the events after which an unread log may hold transactions.
     private(set) var doubts: UInt64 = 0
-    /// The count of `doubts` at which the log was found to have none.
+    /// The value of `doubts` when the log was last found to have no transactions.
     private var plainAt: UInt64?
 
-    /// Nil until it was read.
+    /// The producer table; nil until it is loaded.
     var table: ProducerTable? { phase == .known ? storage : nil }
     var isUnread: Bool { phase == .unread }
     var isKnown: Bool { phase == .known }
 
-    /// Nil also until the table was read.
+    /// A producer's history; nil if the producer is unknown, or the table is not loaded.
     func history(of producer: Int64) -> ProducerHistory? { storage.history(of: producer) }
 
     /// Whether ``transactions`` is complete. For a log without transactions, the table need not be read.
     var knowsTransactions: Bool { phase == .known || plainAt == doubts }
-    /// Empty unless they are known.
+    /// The partition's transactions; empty unless ``knowsTransactions``.
     var transactions: TransactionTable { storage.transactions }
 
     var hasHadTransactions: Bool { storage.transactions.isUsed }

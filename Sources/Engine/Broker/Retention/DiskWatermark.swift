@@ -5,7 +5,7 @@ public import Cluster
 public import FileIO
 import Synchronization
 
-/// Knows whether a disk has room for more records.
+/// Knows whether a disk has free space for more records.
 public final class DiskWatermark: Sendable {
     /// The space reserved for the node's own writes. Small disks reserve 1/20 of their size.
     public static let reservedBytesMax: UInt64 = DiskSpace.reserveBytesMax
@@ -76,7 +76,7 @@ public final class DiskWatermark: Sendable {
             let unwritten = UInt64(unwrittenBytes())
             // The next write reports a failing disk.
             let found = try? fileSystem.space(at: directory)
-            // The grant comes last, so that commands which wait for it meet the new refusals.
+            // Renew the disk budget last, so that commands which wait for it see the result of this check.
             defer { inbox?.diskBudget.renew(found?.using(unwritten)) }
             guard let space = found?.using(unwritten) else { return }
             lastSpace.withLock { $0 = found }

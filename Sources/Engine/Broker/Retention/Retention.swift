@@ -125,7 +125,8 @@ public final class Retention: Sendable {
         let isBaseExpired = policy.isExpired(partition.base?.view.manifest.round.time, at: time)
         partition.visitTimes(in: start..<end, bytesMax: SegmentAges.bytesPerCheck) { newest, _, next in
             last = next
-            // A batch whose time says nothing is as old as the newest round, or goes with the next one that expires.
+            // A batch without a usable timestamp counts as old as the newest round, or is removed with the next batch
+            // that expires.
             let hasTime = SegmentAges.counts(newest, arrival: time)
             if hasTime ? policy.isExpired(newest, at: time) : isBaseExpired { expired = next }
             return expired == next || !hasTime

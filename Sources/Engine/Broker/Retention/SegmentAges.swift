@@ -72,7 +72,8 @@ struct SegmentAges {
     /// The time by which all records of a segment had arrived. It stays right if the date is corrected meanwhile.
     private func arrival(of age: Age) -> Int64 { time &- Int64((now - min(age.heldSince, now)) / 1_000_000) }
 
-    /// Reads on until the segment ends or a record keeps it. Returns nil if neither is reached.
+    /// Continues to read until the segment ends, or until a record is young enough to keep the segment. Returns nil if
+    /// neither is reached.
     private mutating func read(
         _ segment: SegmentedLog.Extent, in partition: Partition, _ policy: RetentionPolicy
     ) -> Age? {
@@ -92,7 +93,7 @@ struct SegmentAges {
         bytesLeft -= partition.log.visitBatches(in: age.readTo..<segment.endOffset, bytesMax: bytesLeft) { batch, end in
             let newest = batch.newestTimestamp
             note(newest)
-            // A record in the future may hide a young one.
+            // The batch's newest timestamp lies in the future and may hide a young record, so read the records.
             if !Self.counts(newest, arrival: arrival), var reader = try? batch.readerWithoutHeaders() {
                 while let record = try? reader.next() { note(record.timestamp) }
             }

@@ -95,8 +95,8 @@ public enum TopicCommand: Hashable, Sendable {
     case createAssigned(name: String, replicas: [[NodeID]], settings: TopicSettings)
     /// Raises a topic's number of partitions to `count`, with these nodes for each new one.
     case addAssigned(id: UInt64, count: UInt32, replicas: [[NodeID]])
-    /// Moves partitions, all or none. No nodes cancel a partition's move. If all partitions then have equally many
-    /// replicas, that becomes the topic's replication factor.
+    /// Moves partitions, all or none. An empty list of nodes cancels a partition's move. If all partitions then have
+    /// equally many replicas, that becomes the topic's replication factor.
     case reassign(id: UInt64, replicas: [UInt32: [NodeID]])
 
     /// The first byte of an encoded command from before feature level 9.

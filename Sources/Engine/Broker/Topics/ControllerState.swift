@@ -112,7 +112,7 @@ public struct ControllerState: Hashable, Sendable {
 
     // MARK: users
 
-    /// Refuses users while a member may be unable to read a state that has them.
+    /// Refuses changes of users while a member may be unable to read a state that has users.
     var accessFence: RequestError? {
         guard featureLevel < FeatureLevel.accessControl else { return nil }
         return .unavailable("users need feature level \(FeatureLevel.accessControl); upgrade all members and try again")

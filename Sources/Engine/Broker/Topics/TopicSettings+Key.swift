@@ -95,9 +95,9 @@ extension TopicSettings.Key {
         case limit(least: UInt64)
         /// A number that may be negative, stored as its distance from the lowest.
         case signed(ClosedRange<Int64>)
-        /// A number from 0 on, stored as what it lacks of the highest, which was the only value at level 7.
+        /// A number from 0 on, stored as its distance from `Int64.max`. Feature level 7 allowed only `Int64.max`.
         case distance
-        /// Any text. It says nothing outside Kafka, and is not stored.
+        /// Any text. It has no meaning outside Kafka, and is not stored.
         case dropped
         /// A number from 0 to 1, stored as its bits.
         case ratio
@@ -259,7 +259,7 @@ extension TopicSettings.Key {
         switch definition.form {
         case .number: value = UInt64(plain)
         case .limit:
-            // Kafka takes any negative size, and of times only -1.
+            // Kafka accepts any negative size as "no limit". For a time it accepts only -1.
             let isUnlimited = plain == "-1" || self == .retentionBytes && Int64(plain) ?? 0 < 0
             value = isUnlimited ? TopicSettings.unlimited : UInt64(plain).map { min($0, range.upperBound) }
             advice += ", or -1 for no bound"

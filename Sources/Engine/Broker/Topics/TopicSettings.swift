@@ -118,7 +118,7 @@ public struct TopicSettings: Hashable, Sendable {
         return key == .minInSyncReplicas ? "\(replicas / 2 + 1)" : key.definition.fallback
     }
 
-    /// Why these settings promise what a topic with this many replicas would not do; nil if they don't.
+    /// Returns an error if the settings contradict each other, or need more replicas than the topic has.
     package func problem(replicas: Int) -> RequestError? {
         if let least = values[.minInSyncReplicas], least > replicas / 2 + 1 {
             return .invalid(

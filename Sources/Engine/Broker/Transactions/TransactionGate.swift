@@ -22,7 +22,7 @@ package protocol TransactionCoordinators: Sendable {
 }
 
 final class TransactionGate: Sendable {
-    /// Takes a batch further, or refuses it.
+    /// Lets a waiting batch continue, or refuses it with the error.
     typealias Passage = @Sendable (RequestError?) -> Void
 
     /// An empty frame of this kind announces transactions. A replica without one need not search its log for them.
@@ -106,7 +106,8 @@ final class TransactionGate: Sendable {
             return open(key, .invalid(.tooManyTransactions, why))
         }
         if isAnnounced { return open(key, nil) }
-        // If this fails, the batches are refused for the same reason, or for the lack of the note.
+        // If this proposal fails, the batches fail too: for the same reason, or because the log does not announce
+        // transactions.
         var note = Proposal(payload: []) { [self] _ in open(key, nil) }
         note.frameKind = Self.noteKind
         inbox.post(.propose(key.group, note))

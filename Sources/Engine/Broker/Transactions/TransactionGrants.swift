@@ -9,7 +9,7 @@ struct TransactionGrants {
     private struct Grant {
         let epoch: Int16
         let number: UInt64
-        /// A sweep has seen it.
+        /// Set by the first sweep that sees the grant. The next sweep removes it.
         var isOld: Bool = false
     }
 
@@ -23,7 +23,7 @@ struct TransactionGrants {
 
     mutating func note(endedCut number: UInt64) { endedCut = max(endedCut, number) }
 
-    /// The coordinator has the partition in this transaction, so its marker will come or has come.
+    /// Records that the coordinator has the partition in this transaction, so its marker will come or has come.
     /// - Returns: false if the partition has too many transactions.
     mutating func insert(_ producer: ProducerIdentity, number: UInt64, beside table: TransactionTable?) -> Bool {
         let open = table?.open ?? [:]

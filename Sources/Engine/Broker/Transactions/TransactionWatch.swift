@@ -1,4 +1,4 @@
-// Looks at the open transactions of this node's partitions every few seconds. A leader asks the coordinator about one
+// Checks the open transactions of this node's partitions every few seconds. A leader asks the coordinator about one
 // that stays open, and aborts it if no marker will come, as after a restore. So no transaction can hang. It also finds
 // out when a backup has ended, which holds cleaning back. Nothing here waits for the disk.
 import Cluster
@@ -7,7 +7,7 @@ import Records
 import Synchronization
 
 final class TransactionWatch: Sendable {
-    /// Nanoseconds between two looks.
+    /// Nanoseconds between two checks.
     static let interval: UInt64 = 2_500_000_000
 
     private struct Key: Hashable {
@@ -31,7 +31,7 @@ final class TransactionWatch: Sendable {
         (self.topics, self.statuses, self.inbox, self.coordinators) = (topics, statuses, inbox, coordinators)
     }
 
-    /// In nanoseconds, at the last look.
+    /// The age of the oldest open transaction at the last check, in nanoseconds.
     var oldestAge: UInt64 { state.withLock { $0.oldestAge } }
 
     /// - Parameters:
@@ -62,14 +62,15 @@ final class TransactionWatch: Sendable {
             for transaction in open.sorted(by: { $0.firstOffset < $1.firstOffset }) {
                 let key = Key(group: partition.group, firstOffset: transaction.firstOffset)
                 seen[key] = before[key] ?? now
-                // Without an announcement of this leader, the transaction is an earlier one's.
+                // If this leader has not announced transactions, the transaction began under an earlier leader.
                 if before[key] != nil || announcedTerm != status.term { check(transaction, of: partition, time: time) }
             }
         }
         state.withLock { ($0.seen, $0.oldestAge) = (seen, now - min(seen.values.min() ?? now, now)) }
     }
 
-    /// After a failure the next look asks again.
+    /// Asks the coordinator about an open transaction, and aborts it if no marker will come. After a failure, the next
+    /// check asks again.
     private func check(_ open: TransactionTable.Open, of partition: Partition, time: Int64) {
         let producer = ProducerIdentity(id: open.producerID, epoch: open.epoch)
         coordinators?.awaitsMarker(of: producer, in: partition) { [inbox] result in

@@ -35,7 +35,7 @@ struct PatternParser {
         return true
     }
 
-    /// Takes the text up to `end`, and `end` too.
+    /// Consumes the text up to and including `end`.
     private mutating func text(upTo end: Unicode.Scalar) throws(GroupError) -> String {
         let text = rest.prefix { $0 != end }
         guard text.count < rest.count else { throw .invalidPattern("a \(end) is missing") }
@@ -202,7 +202,7 @@ extension ASCIISet {
         "punct": range("!", "~") & ~(letter | digit), "space": space, "upper": upper, "word": word,
         "xdigit": digit | range("A", "F") | range("a", "f"),
     ]
-    /// As far as the characters of names go.
+    /// Unicode classes, reduced to the characters that a topic's name can have.
     fileprivate static let unicodeClasses: [String: ASCIISet] = [
         "Any": .max, "L": letter, "Latin": letter, "Lu": upper, "Ll": lower, "N": digit, "Nd": digit,
         "P": only(".") | only("_") | only("-"),

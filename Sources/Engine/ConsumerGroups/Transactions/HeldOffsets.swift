@@ -16,7 +16,7 @@ package struct HeldTransaction: Hashable, Sendable {
     /// False once its marker has come.
     let isOpen: Bool
     let offsets: [Offset]
-    /// Of its last change.
+    /// The serial number of the transaction's last change.
     let serial: UInt64
 
     /// About the size of its record.
@@ -39,9 +39,10 @@ struct HeldOffsets: Sendable {
     /// The producers that hold offsets of each group.
     private var producers: [String: Set<Int64>] = [:]
     private var serial: UInt64 = 0
-    /// Of all held offsets.
+    /// The size of all held offsets.
     private var byteCount: Int = 0
-    /// Each is encoded once for an entry, however many of its commands have changed it.
+    /// The producers whose transaction has changed. Each is encoded once per log entry, however many commands of the
+    /// entry have changed it.
     private var changed: Set<Int64> = []
 
     /// Returns the store changes since the last call.
@@ -72,7 +73,7 @@ struct HeldOffsets: Sendable {
         return true
     }
 
-    /// Adds offsets to a transaction. Those of an earlier one, whose marker was lost, are dropped.
+    /// Adds offsets to a transaction. Drops the offsets of an earlier transaction whose marker was lost.
     mutating func hold(
         _ offsets: [CommittedOffset], of group: String, in transaction: TransactionNumber, epoch: Int16
     ) -> TransactionRefusal? {

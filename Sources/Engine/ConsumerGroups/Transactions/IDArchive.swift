@@ -5,7 +5,7 @@ import Base
 package struct IDArchive: Sendable {
     /// The records of archived ids. A coordinator does not load them.
     package static let keys: (from: [UInt8], to: [UInt8]) = ([UInt8(ascii: "e")], [UInt8(ascii: "g")])
-    /// Those of ``keys`` from here on are in the order of last use.
+    /// The keys from here to the end of ``keys`` are in the order of last use.
     package static let firstAgeKey: [UInt8] = [UInt8(ascii: "f")]
     /// The ids that one entry of the log deletes.
     package static let sweptIDsMax: Int = 4096
@@ -30,7 +30,8 @@ package struct IDArchive: Sendable {
         lastUse.after(TransactionLimits.idRetentionMs) <= time
     }
 
-    /// Takes the floor's record, or the first record in the order of last use. Returns false if it can't be read.
+    /// Loads the record of `voidBefore`, or the first record in the order of last use. Returns false if it can't be
+    /// read.
     mutating func load(key: [UInt8], value: [UInt8]) -> Bool {
         guard key == Self.voidBeforeKey else {
             oldestUse = Self.lastUse(in: key)

@@ -24,9 +24,9 @@ package enum TransactionCommand: Hashable, Sendable {
     /// Aborts what has timed out, and finishes the transactions whose markers are all written.
     case tick(time: UInt64, marked: [TransactionNumber], expiresIDs: Bool)
     case cut(CutStep, number: UInt64)
-    /// For a group's coordinator: keeps offsets until the marker comes.
+    /// Makes a group's coordinator keep offsets until the transaction's marker comes.
     case holdOffsets(OffsetCommit, TransactionNumber, epoch: Int16)
-    /// For a group's coordinator: the marker.
+    /// Gives a group's coordinator the transaction's marker.
     case mark(TransactionNumber, commits: Bool)
 
     /// Whether bytes begin with the tag of one of these commands.
@@ -96,7 +96,7 @@ package enum TransactionQuestion: Hashable, Sendable {
     case number(producerID: Int64, epoch: Int16, TopicPartition)
     /// Refused unless the participant can still expect a marker.
     case awaitsMarker(producerID: Int64, epoch: Int16, TopicPartition)
-    /// How many commits from before a held cut lack markers.
+    /// The number of transactions that were committed before a held cut and still lack markers.
     case commitsUnderWay(cut: UInt64)
     /// Refused unless a backup with this or a lower number is running.
     case hasCut(through: UInt64)

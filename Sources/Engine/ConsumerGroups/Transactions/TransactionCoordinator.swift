@@ -6,7 +6,7 @@ package struct TransactionCoordinator: Sendable {
     /// A backup that is running.
     package struct Cut: Hashable, Sendable {
         package let number: UInt64
-        /// How often the backup has asked to keep it. Commits are held until the first time.
+        /// How often the backup has renewed its cut. Commits are paused until the first renewal.
         package let renewals: UInt32
     }
 
@@ -17,7 +17,8 @@ package struct TransactionCoordinator: Sendable {
     private static let cutsKey: [UInt8] = [UInt8(ascii: "c")]
 
     private var ids: [Name: TransactionalID] = [:]
-    /// Has each id's producer, and that of its decision.
+    /// The transactional ids by producer id. An id is listed under its current producer, and under the producer of its
+    /// decision.
     private var names: [Int64: Name] = [:]
     private var unfinishedNames: Set<Name> = []
     /// In the order of their numbers.
@@ -39,7 +40,7 @@ package struct TransactionCoordinator: Sendable {
         key == IDArchive.voidBeforeKey || key.starts(with: IDArchive.firstAgeKey)
     }
 
-    /// Adds a stored record. Of ``IDArchive/keys`` it takes only the first one in the order of last use.
+    /// Adds a stored record. Among ``IDArchive/keys``, pass only the first record in the order of last use.
     package mutating func load(key: [UInt8], value: [UInt8]) throws(GroupError) {
         var reader = ByteReader(value[...])
         if key == Self.cutsKey, let stored = reader.take(UInt64.self, [Cut].self), reader.isAtEnd {
@@ -83,7 +84,8 @@ package struct TransactionCoordinator: Sendable {
         !id.isUnfinished && id.usedAt.after(TransactionLimits.idRetentionMs) <= time
     }
 
-    /// A number is true even if this state is outdated. A refusal holds only if it is current.
+    /// Answers a participant's question. A number is correct even if this state is outdated. A refusal is correct only
+    /// if the state is current.
     package func answer(_ question: TransactionQuestion) -> TransactionAnswer {
         switch question {
         case .number(let producerID, let epoch, let participant):

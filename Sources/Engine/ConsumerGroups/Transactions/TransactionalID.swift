@@ -16,13 +16,14 @@ package struct TransactionalID: Hashable, Sendable {
     private enum Outcome: UInt8 { case none, committed, aborted }
 
     package private(set) var producer: TransactionalProducer
-    /// The caller that has asked for the present epoch, and may ask again; -1 for both if it had no identity.
+    /// The former producer id and epoch of the caller that asked for the current epoch, so that it may repeat its
+    /// request. Both are -1 if it had none.
     private var formerID: Int64 = -1
     private var formerEpoch: Int16 = -1
     package private(set) var timeoutMs: Int32
-    /// Of the newest transaction; 0 before the first.
+    /// The number of the newest transaction; 0 before the first.
     package private(set) var number: UInt64 = 0
-    /// Of the transaction that is open or decided.
+    /// The participants of the transaction that is open or decided.
     private var members: PartitionSet = PartitionSet()
     package private(set) var isOpen: Bool = false
     package private(set) var decision: Decision?

@@ -1,5 +1,6 @@
-// A backup's cut through all transactions. While every coordinator holds new commits and has finished the earlier ones,
-// each transaction is either whole or uncommitted everywhere. The markers of later commits name the cut.
+// A backup's cut: a consistent point across all transactions. While every coordinator pauses new commits and has
+// finished the earlier ones, each transaction is either whole or uncommitted everywhere. The markers of later commits
+// name the cut.
 package import Cluster
 package import ConsumerGroups
 import Synchronization

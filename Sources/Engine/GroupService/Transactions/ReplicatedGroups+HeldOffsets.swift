@@ -42,7 +42,7 @@ extension ReplicatedGroups {
                     commit, TransactionNumber(producerID: id, number: number), epoch: epoch)
                 propose(command, to: coordinator) { completion($0.map { _ in }) }
             case .failure(.invalid(let kind, let why)): completion(.failure(.invalid(kind, why)))
-            // It must not look as if the group's coordinator had moved.
+            // The error must not suggest that the group's coordinator has moved.
             case .failure(let error):
                 completion(.failure(.unavailable("the transaction's coordinator did not answer (\(error))")))
             }

@@ -273,7 +273,7 @@ extension ReplicatedGroups: TransactionService {
 }
 
 extension TransactionProof {
-    /// Whether the request can only be meant for the id's newest transaction.
+    /// Whether the request certainly means the id's newest transaction, and not an earlier one.
     /// - Parameters:
     ///   - time: of the coordinator, in milliseconds.
     ///   - now: of the node, in nanoseconds.

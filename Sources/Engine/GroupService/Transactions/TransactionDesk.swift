@@ -1,5 +1,5 @@
 // One coordinator's transactional ids, with what its leader keeps beside them: the markers under way, the requests that
-// wait for those, and the timers. It sends nothing and calls nobody: it returns what is to be done.
+// wait for those, and the timers. It does no I/O and runs no callbacks: it returns the work to its caller.
 import ConsumerGroups
 import ReplicatedStore
 
@@ -27,7 +27,8 @@ struct TransactionDesk: Sendable {
     /// The most requests that wait for the markers of one transaction. A further one is answered at once, as if its
     /// wait were over.
     private static let waitersMax: Int = 64
-    /// A new leader goes on from the log's newest time. With an open transaction, the log gets the time this often.
+    /// How often the leader writes the time to the log while a transaction is open. A new leader's clock continues from
+    /// the log's newest time.
     private static let openTimeInterval: UInt64 = 500
     private static let idleTimeInterval: UInt64 = 3_600_000
     private static let expiryInterval: UInt64 = 60_000

@@ -132,14 +132,14 @@ package protocol TransactionService: AnyObject, Sendable {
     /// Fails with `unavailable` while a coordinator on this node has no leader.
     func listTransactions(completion: @escaping @Sendable (Result<TransactionListing, RequestError>) -> Void)
 
-    /// Takes a step of a backup's cut at all coordinators. Any node may be asked.
+    /// Carries out a step of a backup's cut at all coordinators. Any node may be asked.
     ///
     /// Completes with false if the cluster has no coordinators, or can't have transactions yet. Fails with the reason
     /// `invalidState` if the backup must begin again with a higher number.
     /// - Parameter number: above 0; Unix milliseconds times 65,536, plus a random part.
     func cut(_ step: CutStep, number: UInt64, completion: @escaping @Sendable (Result<Bool, RequestError>) -> Void)
 
-    /// Returns at once.
+    /// The statistics of the coordinators that this node leads. Returns at once.
     var transactionStatistics: TransactionStatistics { get }
 }
 

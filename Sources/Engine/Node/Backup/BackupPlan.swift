@@ -60,7 +60,7 @@ package struct BackupPlan: Sendable {
         return coordinators
     }
 
-    /// Takes a newer state of the controller, at any time.
+    /// Adopts a newer state of the controller, at any time.
     package mutating func learn(_ state: ControllerState) {
         let all = state.membership.members
         members = (all.filter { $0.role == .voter } + all.filter { $0.role != .voter }).map(\.member)

@@ -1,7 +1,7 @@
 // Builds the data folder of a new cluster's first node from a backup. Each group starts from the backup's state or log,
 // with this node as its only member. Nodes added later get their replicas as usual. The groups were copied at different
-// times, so no counter goes on where it stood (NumberGaps.swift), and no committed offset stays beyond its log's end.
-// The folder must be empty and unused, and the caller must have verified the files' checksums. Blocks.
+// times, so every counter jumps ahead (NumberGaps.swift), and no committed offset stays beyond its log's end. The
+// folder must be empty and unused, and the caller must have verified the files' checksums. Blocks.
 import Base
 public import Broker
 public import Cluster
@@ -213,7 +213,7 @@ public struct ClusterRestore {
     private func keys(in folder: String, on log: SegmentedLog) throws -> StoppedStore? {
         if let store = try StoppedStore(in: folder, log: log, fileSystem: fileSystem) { return store }
         guard log.firstIndex == 1 else { return nil }
-        // Otherwise the node would make the store anew from this log, without a jump.
+        // Create the store here. Otherwise the node would rebuild it from this log, and its revisions would not jump.
         let kind = try GroupRepair.kindOfStore(in: folder, nil, fileSystem)
         var kept: [String] = []
         return StoppedStore(try GroupRepair.openStore(kind, "\(folder)/\(kind.rawValue)", &kept, fileSystem), log: log)

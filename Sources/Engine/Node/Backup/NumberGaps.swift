@@ -3,13 +3,13 @@
 // each counter jumps to the reading of a clock that runs faster than it. See Docs/Formats/backup.md.
 import Base
 
-/// Where each counter goes on.
+/// The value at which each counter continues.
 struct NumberGaps {
     /// The start of 2025, in Unix milliseconds.
     private static let origin: Int64 = 1_735_689_600_000
     /// 64 years. Until then counters stay below 2^53, and so are exact as doubles, and epochs fit an `Int32`.
     private static let spanMilliseconds: Int64 = 64 * 365 * 86_400_000
-    /// More than a cluster gives out, on average since its last jump.
+    /// The pace of the clock for counters. It is more than a cluster gives out, on average since its last jump.
     private static let numbersPerMillisecond: UInt64 = 4096
     /// Lua writes a number with 14 digits, and its clients send revisions back. This pace keeps them exact until 2056.
     private static let revisionsPerMillisecond: UInt64 = 100
@@ -30,12 +30,12 @@ struct NumberGaps {
     /// seconds.
     var epoch: Int32 { Int32(elapsed / 1000) }
 
-    /// Where a counter of 64 bits goes on. The jump has no minimum, because that would put the counter ahead of the
-    /// clock, and so ahead of the next restore.
+    /// The value at which a counter of 64 bits continues. The jump has no minimum, because that would put the counter
+    /// ahead of the clock, and so ahead of the next restore.
     func number(after last: UInt64) -> UInt64 { jump(from: last, to: elapsed * Self.numbersPerMillisecond) }
 
-    /// Where a counter of the keys goes on. One that has 15 digits already, as after a restore by 0.17, stays with the
-    /// faster clock, because only that orders it.
+    /// The value at which a counter of the key-value store continues. A counter that already has 15 digits, as after a
+    /// restore by version 0.17, uses the faster clock of ``number(after:)``, because only that clock is ahead of it.
     func revision(after last: UInt64) -> UInt64 {
         let reading = elapsed * Self.revisionsPerMillisecond
         return Self.exactInLua.contains(max(last, reading)) ? jump(from: last, to: reading) : number(after: last)

@@ -33,7 +33,7 @@ package struct RecoveryPreview: Sendable {
     package private(set) var coordinatorCount: Int = 0
     /// The consumer groups of the coordinators that are here, sorted.
     package private(set) var consumerGroups: [String] = []
-    /// One sentence for each damage that was found. Old segments and the store of the keys are not checked.
+    /// One message for each damage that was found. Old segments and the store of the keys are not checked.
     package private(set) var damage: [String] = []
 
     /// Reads a survivor's data folder. The parameters are those of `ClusterRestore.takeOver`.

@@ -41,7 +41,7 @@ struct StoppedStore {
         self.log = log
     }
 
-    /// Takes an open store. Entries between its end and the log's start count as lost.
+    /// Adopts an open store. Entries between its end and the log's start count as lost.
     init(_ store: any KeyValueStore, log: SegmentedLog) {
         self.store = store
         self.log = log
@@ -51,7 +51,7 @@ struct StoppedStore {
     /// begins behind the jump, so a watch from before is told that it missed changes.
     func skipRevisions(_ gaps: NumberGaps) throws {
         defer { store.close() }
-        // Entries behind a loss can't get their old revisions, and must not get those of other entries.
+        // Entries after lost ones can't get their old revisions, and must not get those of other entries.
         let front = lostFront
         if let front { _ = try store.apply(jump(gaps), at: front) }
         try applyLog(to: KeyValueMachine(store: store, clock: { 0 }))

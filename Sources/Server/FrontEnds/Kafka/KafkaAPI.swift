@@ -59,12 +59,12 @@ struct KafkaAPI: Sendable {
     /// Whether the answer is this node's own view, which a node that is cut off from the others must give too.
     var showsOwnView: Bool { model?.effect == .showsOwnView }
 
-    /// Whether an operator may need it while clients use up the node's rate.
+    /// Whether an operator may need this API while clients use up the node's rate.
     var isUrgent: Bool { model?.isUrgent == true }
 }
 
 extension KafkaAPIKey {
-    /// Whether clients send it to a broker of their choice, so that no error code leads them to another.
+    /// Whether clients send this API to a broker of their choice, so that no error code leads them to another.
     fileprivate var goesToAnyBroker: Bool {
         switch self {
         case .findCoordinator, .initProducerID, .describeConfigs, .alterConfigs, .incrementalAlterConfigs,

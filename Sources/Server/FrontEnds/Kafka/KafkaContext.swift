@@ -147,7 +147,7 @@ final class KafkaContext: Sendable {
     }
 
     /// Closes the connection if the request has failed on a node that is cut off. Clients prefer an open connection, so
-    /// they would repeat the request here for as long as the cut lasts.
+    /// they would repeat the request here for as long as the node is cut off.
     func closeConnectionIfCutOff() {
         let outcome = state.withLock { $0.outcome }
         guard outcome != .ok, outcome != .rejected else { return }

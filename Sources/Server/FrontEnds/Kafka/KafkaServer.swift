@@ -25,7 +25,7 @@ package final class KafkaEngine: Sendable {
     }
 }
 
-/// What the handlers work with: this node's own view, and the admission for all else.
+/// The handlers' access to the node. They may read this node's own view directly; everything else needs an admission.
 package final class KafkaServices: Sendable {
     let nodeName: String
     /// The absolute path of the node's data folder.
@@ -57,12 +57,12 @@ package final class KafkaServices: Sendable {
         admission = ServiceAdmission(to: engine) { engine.current?.groups.topicName($0) }
     }
 
-    /// The way to the broker for a connection whose first batch is admitted.
+    /// Returns the service that passes a connection's batches to the broker, once its first batch is admitted.
     func batches(to admitted: KafkaEngine.Handle) -> ProduceRequests.Service {
         ProduceRequests.Service(broker: admitted.map { $0.broker }, inbox: inbox, metrics: produceMetrics)
     }
 
-    /// Whether this node did not hear some member at its last check.
+    /// Whether some member was silent at this node's last check.
     var isAnyMemberAway: Bool { inbox?.counters.missingReplicas.withLock { !$0.silent.isEmpty } ?? false }
 
     /// Empty until the node runs.
@@ -81,7 +81,7 @@ package final class KafkaServer: SharedPortProtocol {
     final class Entry: Sendable {
         let api: KafkaAPI
         let metrics: OperationMetrics
-        /// Those that were logged.
+        /// The unlisted error codes that were already logged.
         let unlistedCodes: Mutex<Set<KafkaCoder.WrittenCode>> = Mutex([])
 
         init(api: KafkaAPI, metrics: OperationMetrics) { (self.api, self.metrics) = (api, metrics) }
@@ -100,7 +100,8 @@ package final class KafkaServer: SharedPortProtocol {
     let produceBytesMax: Int
     /// The Fetch requests that run or wait.
     let fetches: Atomic<Int> = Atomic(0)
-    /// Whether this node's view of the topics has been current since its start. Before, it replays old ones.
+    /// Whether this node's view of the topics has been current since its start. Until then, the node replays old
+    /// changes of topics.
     let hasKnownTopics: Atomic<Bool> = Atomic(false)
     let wokenProducers: WokenProducers = WokenProducers()
 

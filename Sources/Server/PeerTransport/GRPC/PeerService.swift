@@ -1,5 +1,5 @@
-// The receiving side of the gRPC peer transport: admits peers by their identity and posts their messages to the host. A
-// unauthenticated connection gets a refusal that names no member, and its messages never reach the host; the log has
+// The receiving side of the gRPC peer transport: admits peers by their identity and posts their messages to the host.
+// An unauthenticated connection gets a refusal that names no member, and its messages never reach the host; the log has
 // the reason. Each call checks its connection's certificate here, because no interceptor guards this service.
 import Base
 package import Cluster

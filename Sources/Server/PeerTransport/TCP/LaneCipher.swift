@@ -22,7 +22,7 @@ final class LaneCipher: Sendable {
     /// Completes when the peer's name is checked. Nothing may be sealed before.
     var verified: EventLoopFuture<Void> { channel.verified }
 
-    /// Encrypts bytes. Nothing is left of them once the session has ended.
+    /// Encrypts bytes. The result is empty once the session has ended.
     func seal(_ bytes: ByteBuffer) -> ByteBuffer { channel.loop.locked { channel.seal(bytes) } }
 }
 
@@ -51,7 +51,7 @@ private final class LockLoop: EventLoop {
 
     init(_ real: any EventLoop) { self.real = real }
 
-    /// Only ``locked(_:)`` leads to anything that asks.
+    /// Always true: all code that asks runs inside ``locked(_:)``.
     var inEventLoop: Bool { true }
 
     func locked<Value: Sendable>(_ body: () throws -> Value) rethrows -> Value { try lock.withLock { _ in try body() } }
@@ -77,7 +77,8 @@ private final class LockLoop: EventLoop {
     }
 }
 
-/// A channel whose output stays in memory. It never calls the socket's channel under the lock, which could lead back.
+/// A channel whose output stays in memory. It never calls the socket's channel under the lock, because that call could
+/// come back here.
 ///
 /// Unchecked: all that changes is used under the lock of `loop`.
 private final class RecordChannel: Channel, ChannelCore, @unchecked Sendable {

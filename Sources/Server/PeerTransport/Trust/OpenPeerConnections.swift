@@ -30,7 +30,7 @@ package final class OpenPeerConnections: Sendable {
 
     func forget(_ number: UInt64) { entries.withLock { $0[number] = nil } }
 
-    /// Counts one look, and closes the connections whose time is over.
+    /// Counts one check, and closes the connections whose time is over.
     /// - Returns: the peers that have lost connections.
     package func check(unneeded: Set<NodeID>) -> Set<NodeID> {
         let due = entries.withLock { entries -> [Entry] in

@@ -1,6 +1,6 @@
 // Decides what a certificate entitles the other end of a connection to, in both directions. TLS has verified the chain
-// before. These are pure functions. They must never take a name or a number from a node's words that its certificate
-// does not support.
+// before. These are pure functions. They must never accept a name or a Raft id that a node claims and that its
+// certificate does not support.
 import Cluster
 import FrontEndKit
 import Raft
@@ -8,14 +8,14 @@ import ServerConfig
 
 /// What the transport has proved about the other end of a connection.
 enum PeerTrust: Hashable, Sendable {
-    /// The connection has no TLS, and this node accepts that: the other end is taken at its word.
+    /// The connection has no TLS, and this node accepts that: the other end's claims are believed.
     case unverified
     /// The other end has the certificate of the node of this name.
     case node(String)
     /// The other end is no peer, whatever it says.
     case unauthenticated(why: String)
 
-    /// The sentence that `PeerService` answers when it refuses a certificate, whatever the reason.
+    /// The message that `PeerService` answers when it refuses a certificate, whatever the reason.
     static let refusalMessage = "peers need TLS and a node certificate for their own name"
 
     /// - Parameter mode: of this node; nil without TLS.
@@ -42,7 +42,7 @@ enum PeerTrust: Hashable, Sendable {
             guard name == claim.name else {
                 return "it has the certificate of \(name) but gives another name; the CN must equal its --id"
             }
-            // The host knows the sender of a message by its number alone.
+            // The host knows the sender of a message by its Raft id alone.
             let known = cluster?.membership.member(named: name)?.member
             guard let known, known.incarnation == claim.incarnation, known.id != claim.id else { return nil }
             return "it has the certificate of \(name) but the Raft id of another node"

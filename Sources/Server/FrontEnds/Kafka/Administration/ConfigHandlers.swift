@@ -41,7 +41,7 @@ enum ConfigHandlers {
             for var config in (try? result.get()) ?? [] where keys.isEmpty || keys.contains(config.name) {
                 config.isReadOnly = resource.type == brokerType
                 if request.includeSynonyms {
-                    // Tools show the last one as the default.
+                    // Tools show the last synonym as the default.
                     let fallback = resource.type == topicType ? defaults[config.name] : nil
                     let isOwn = fallback == nil || !config.isDefault
                     config.synonyms = [isOwn ? config : nil, fallback].compactMap { synonym in

@@ -1,4 +1,4 @@
-// The APIs that create, change and delete topics, and the codes of their failures. Every node takes them, except that
+// The APIs that create, change and delete topics, and the codes of their failures. Every node accepts them, except that
 // DeleteRecords goes to a partition's leader.
 package import Broker
 import FrontEndKit
@@ -29,15 +29,15 @@ extension KafkaCalls.Codes {
     static let reassignments: KafkaCalls.Codes = KafkaCalls.Codes(
         denied: .clusterAuthorizationFailed, unavailable: .notController, unknown: .requestTimedOut,
         storage: .kafkaStorageError, unsupported: .unsupportedVersion)
-    /// For requests to the leader of a partition.
+    /// The codes for requests to the leader of a partition.
     static let partitions: KafkaCalls.Codes = KafkaCalls.Codes(
         denied: .topicAuthorizationFailed, unavailable: .notLeaderOrFollower, unknown: .requestTimedOut,
         storage: .kafkaStorageError)
-    /// For the settings of brokers.
+    /// The codes for the settings of brokers.
     static let brokers: KafkaCalls.Codes = KafkaCalls.Codes(
         denied: .clusterAuthorizationFailed, unavailable: .requestTimedOut, unknown: .requestTimedOut,
         storage: .kafkaStorageError, retries: true)
-    /// For the settings of topics.
+    /// The codes for the settings of topics.
     static let settings: KafkaCalls.Codes = KafkaCalls.Codes(
         denied: .topicAuthorizationFailed, unavailable: .requestTimedOut, unknown: .requestTimedOut,
         storage: .kafkaStorageError, retries: true)

@@ -10,19 +10,20 @@ import KafkaProtocol
 struct KafkaCalls: Sendable {
     typealias Completion<Value> = @Sendable (Result<Value, RequestError>) -> Void
 
-    /// The codes that differ by API, because clients repeat each API after other ones.
+    /// The error codes of one API. They differ by API, because the codes after which clients retry differ too.
     struct Codes: Sendable {
         let denied: KafkaErrorCode
-        /// Nothing was done.
+        /// The code for a call that did nothing.
         let unavailable: KafkaErrorCode
-        /// It may have been done.
+        /// The code for a call whose outcome is unknown.
         let unknown: KafkaErrorCode
         let storage: KafkaErrorCode
-        /// Whether the node repeats a call that did nothing, because clients repeat the API after no code.
+        /// Whether the node repeats a call that did nothing, because no error code makes clients retry this API.
         var retries: Bool = false
-        /// Not all members of the cluster can do it yet.
+        /// The code for a call that not all members of the cluster support yet.
         var unsupported: KafkaErrorCode = .invalidConfig
-        /// For the codes from 110 on, unless the client knows the consumer protocol. A classic one must join again.
+        /// Replaces the codes from 110 on, which belong to the consumer protocol, so that a classic client joins again.
+        /// Nil for a client that knows those codes.
         var staleMember: KafkaErrorCode? = .unknownMemberID
     }
 
@@ -82,7 +83,7 @@ struct KafkaCalls: Sendable {
         await read(operation) { engine in await run(.read, on: engine, until: end, start).mapError(failure) }
     }
 
-    /// The same for a read that keeps its own deadline.
+    /// Checks the caller's permission in the same way, for a read that keeps its own deadline.
     @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func read<Value: Sendable>(
         _ operation: ServiceOperation, by body: (KafkaEngine.Handle) async -> Result<Value, KafkaFailure>
@@ -216,7 +217,7 @@ struct KafkaCalls: Sendable {
 }
 
 extension KafkaCalls.Codes {
-    /// For an API with one code for every failure that passes.
+    /// Creates the codes of an API that has one code for every temporary failure.
     init(denied: KafkaErrorCode, otherwise code: KafkaErrorCode) {
         self.init(denied: denied, unavailable: code, unknown: code, storage: code)
     }

@@ -22,7 +22,7 @@ enum ReassignmentHandlers {
         let results = await calls.each(request.topics) {
             await reassign($0, among: brokers, keepsFactor: !request.allowsFactorChange, calls)
         }
-        // Clients repeat the request only after a code of the whole request. A repeated move changes nothing.
+        // Clients repeat the request only after a top-level error code. A repeated move changes nothing.
         if let passing = results.compactMap(\.refusal).first(where: { $0.code == .notController }) {
             (response.errorCode, response.errorMessage) = (passing.code, passing.message)
             return response

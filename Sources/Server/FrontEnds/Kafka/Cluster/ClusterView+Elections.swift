@@ -6,12 +6,12 @@ import FrontEndKit
 import KafkaProtocol
 
 extension ClusterView {
-    /// The first and the longest pause between two looks at the leaders.
+    /// The first and the longest pause between two checks of the leaders.
     private static let pauses: ClosedRange<Duration> = .milliseconds(5) ... .milliseconds(200)
 
     /// Returns a view that is no older than the call, once new partitions have leaders or `timeout` is over.
     /// - Parameters:
-    ///   - names: the topics to look at; none for all.
+    ///   - names: the topics to check; none for all.
     ///   - areNew: the request has made the partitions. It then also waits until this node's replicas serve.
     static func current(
         of names: [String], areNew: Bool, timeout: Duration, _ context: KafkaContext

@@ -9,8 +9,8 @@ struct ClusterView {
     /// The brokers that a client may ask. Like Kafka, it leaves out those that are down: tools ask every one of them.
     /// A node without a majority can't tell which are down, and lists all. Clients forget a broker that is not listed.
     let present: [KafkaBrokers.Broker]
-    /// Any node passes changes on to the controller, so another stands in while there is none: this one, unless it
-    /// hears no majority.
+    /// Any node passes changes on to the controller, so another node stands in while there is no controller: this node,
+    /// unless it has lost contact with a majority.
     let controllerID: Int32
     /// Whether this node knows no controller, or hears at most half of the members, while some are silent.
     let isCutOff: Bool

@@ -78,7 +78,8 @@ struct MetadataHandler {
         if !missing.isEmpty, request.allowAutoTopicCreation, context.services.settings.createsTopics {
             refusals.merge(await create(missing)) { first, _ in first }
             (view, isCurrent) = await describe(ids.isEmpty ? allowed : [], areNew: true)
-            // Some clients look only at the topic's code. Nobody has a position in these yet.
+            // Some clients read only the topic's error code. A code is safe here, because no consumer has a position in
+            // a new topic.
             for name in missing where refusals[name] == nil {
                 let isStarting = view.topic(named: name)?.partitions.allSatisfy { view.isStarting($0) } ?? !isCurrent
                 if isStarting { refusals[name] = .leaderNotAvailable }
@@ -96,13 +97,14 @@ struct MetadataHandler {
         return response(view, topics)
     }
 
-    /// Java's client learns the other brokers only by this answer, if its first one is cut off. But it may lack new
-    /// partitions. aiokafka, which asks with a version before leader epochs, would forget its positions in those.
+    /// Whether a node may answer from a view that it could not confirm. If Java's client first reaches a node that is
+    /// cut off, it learns of the other brokers only from this answer. But the view may lack new partitions, and
+    /// aiokafka, which asks with a version before leader epochs, would forget its positions in them.
     private var mayAnswerFromOldView: Bool {
         context.version >= 7 && context.session.server.hasKnownTopics.load(ordering: .relaxed)
     }
 
-    /// The client then asks another node.
+    /// Closes the connection without an answer. The client then asks another node.
     private func withoutAnswer() -> MetadataResponse {
         context.closeConnection(because: "this node's metadata may be outdated", sendingAnswer: false)
         return MetadataResponse()

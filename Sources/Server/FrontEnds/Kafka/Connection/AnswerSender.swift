@@ -28,7 +28,7 @@ protocol ChunkedAnswer: Sendable {
     mutating func dropBytes()
     /// Gets the missing bytes, and calls `completion` on any thread.
     func readAgain(_ completion: @escaping @Sendable (Result<Found, RequestError>) -> Void)
-    /// Takes the result of ``readAgain(_:)``. Returns false if it does not continue what was sent.
+    /// Adopts the result of ``readAgain(_:)``. Returns false if it does not continue what was sent.
     mutating func restore(_ found: Found) -> Bool
 }
 

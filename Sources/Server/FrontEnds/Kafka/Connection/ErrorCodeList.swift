@@ -105,7 +105,7 @@ extension [KafkaErrorCode] {
         .duplicateSequenceNumber, .invalidProducerEpoch, .invalidTxnState, .transactionalIDAuthorizationFailed,
         .invalidRecord,
     ]
-    /// Lasting refusals. The application gets an error, and nothing is acknowledged or reset.
+    /// Permanent refusals. The application gets an error, and nothing is acknowledged or reset.
     fileprivate static let limits: Self = [.invalidRequest, .policyViolation]
     fileprivate static let search: Self =
         .limits + [.coordinatorNotAvailable, .groupAuthorizationFailed, .transactionalIDAuthorizationFailed]
@@ -115,7 +115,7 @@ extension [KafkaErrorCode] {
     fileprivate static let generation: Self = [.illegalGeneration, .rebalanceInProgress]
     fileprivate static let offsets: Self =
         .limits + [.unknownTopicOrPartition, .offsetMetadataTooLarge, .topicAuthorizationFailed]
-    /// After UNKNOWN_TOPIC_OR_PARTITION, aiokafka would take the partition for one without an offset.
+    /// After UNKNOWN_TOPIC_OR_PARTITION, aiokafka would mistake the partition for one without an offset.
     fileprivate static let committed: Self = .reading + [.topicAuthorizationFailed, .unstableOffsetCommit]
     fileprivate static let producer: Self =
         .limits + [

@@ -4,11 +4,11 @@ import Cluster
 import KafkaProtocol
 import NIOCore
 
-/// What a request ends in.
+/// The outcome of a request, as its connection needs it.
 struct KafkaAnswer: Sendable {
     /// Nil if the client gets nothing.
     var frame: ByteBuffer?
-    /// In the place of `frame`, for a large answer.
+    /// A large answer, which replaces `frame`.
     var chunks: (any ChunkedAnswer)?
     /// Why the connection ends after this answer; nil if it goes on.
     var closesBecause: String?
@@ -28,7 +28,7 @@ struct KafkaReply<Request: KafkaRequest>: @unchecked Sendable {
 
     func send(answer: consuming KafkaAnswer) { connection.accept(answer, to: context) }
 
-    /// For a client that expects no response.
+    /// Ends a request whose client expects no response.
     func sendNothing() { send(answer: KafkaAnswer()) }
 
     /// - Parameter repeatRequest: set if a large answer may be dropped and made again.

@@ -300,7 +300,7 @@ extension KafkaConnection {
 // MARK: - Answers
 
 extension KafkaConnection {
-    /// Takes a handler's answer. It is also called after the connection has closed, so that every request is counted.
+    /// Accepts a handler's answer. It is also called after the connection has closed, so that every request is counted.
     func accept(_ answer: consuming KafkaAnswer, to request: KafkaContext) {
         let bytes = hold(answer, for: request.number)
         if request.terms.countsBytes, !request.terms.isDeclined { request.caller.count(bytes: bytes) }
@@ -319,7 +319,8 @@ extension KafkaConnection {
         return bytes
     }
 
-    /// Sends the due answers in one write. Only the small ones to Produce come together, so no large one is copied.
+    /// Sends the due answers in one write. Only Produce has several answers due at once, and those are small, so no
+    /// large answer is copied.
     private func writeAnswers() {
         var last: ByteBuffer?
         while var answer = answers.popDue() {

@@ -44,7 +44,7 @@ final class KafkaSession: Sendable {
     let end: StreamEnd = StreamEnd()
     private let origin: RequestOrigin
     private let state: Mutex<State> = Mutex(State())
-    /// When this connection was first and last told of a missing leader, in a row.
+    /// The times of the first and the last answer in a series that told this connection of a missing leader.
     private let missedLeaders: Mutex<ClosedRange<UInt64>?> = Mutex(nil)
     private let isLibrdkafka: Atomic<Bool> = Atomic(false)
     private let proofs: Mutex<TransactionProofs> = Mutex(TransactionProofs(connectedAt: MonotonicClock.now()))

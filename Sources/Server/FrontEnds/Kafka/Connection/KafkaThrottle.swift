@@ -20,7 +20,7 @@ struct KafkaThrottle {
 
     /// How the rates apply to a request that starts.
     struct Terms {
-        /// The rates have no room. The handler must do nothing, and answer so that the client asks again.
+        /// Whether a rate limit is used up. The handler must do nothing, and answer so that the client asks again.
         var isDeclined: Bool = false
         var countsBytes: Bool = false
         /// The pause that the rates asked for when the request began.
@@ -77,7 +77,7 @@ struct KafkaThrottle {
         return .start(terms)
     }
 
-    /// How long the next request may wait before it is looked at again; not positive once its wait is over.
+    /// How long the next request may wait before it is checked again; not positive once its wait is over.
     private mutating func timeLeft(of limit: TimeAmount?, input: ByteBuffer, now: NIODeadline) -> TimeAmount {
         let since = waitingSince ?? now
         waitingSince = since
@@ -107,7 +107,7 @@ extension KafkaAPIKey {
             || self == .consumerGroupHeartbeat
     }
 
-    /// Whether a client needs it to find its brokers or to stay in its group.
+    /// Whether a client needs this API to find its brokers or to stay in its group.
     fileprivate var isVital: Bool {
         isFromMember || self == .metadata || self == .describeCluster || self == .findCoordinator
             || self == .offsetFetch

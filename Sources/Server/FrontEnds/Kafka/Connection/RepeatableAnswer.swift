@@ -20,11 +20,11 @@ struct RepeatableAnswer: ChunkedAnswer {
     let byteCount: Int
     private let make: Make
     private let memory: MemoryBudget
-    /// Nil while they are dropped.
+    /// The answer's bytes; nil while they are dropped.
     private var bytes: [UInt8]?
     private var grant: MemoryGrant?
     private var sentBytes: Int = 0
-    /// Of the bytes that were sent before the last drop.
+    /// The checksum of the bytes that were sent before the last drop.
     private var checksum: UInt32 = 0
 
     init(_ frame: ByteBuffer, memory: MemoryBudget, make: @escaping Make) {

@@ -73,7 +73,7 @@ enum ConsumerGroupHandlers {
             .map { ($0.key, $0.value.map { Int32(clamping: $0.partition) }) }
     }
 
-    /// Without this answer, librdkafka's share consumer would look for a coordinator for good, and report nothing.
+    /// Without this answer, librdkafka's share consumer would search for a coordinator forever, and report nothing.
     static func declineShareGroup(
         _ request: ShareGroupHeartbeatRequest, _ context: KafkaContext
     ) async -> ShareGroupHeartbeatResponse {
@@ -174,9 +174,9 @@ extension KafkaErrorCode {
         switch self {
         // The group has classic members.
         case .inconsistentGroupProtocol: .groupIDNotFound
-        // It gives its partitions up, and is refused when it joins again.
+        // After this code the member gives its partitions up, and is refused when it joins again.
         case .fencedInstanceID: .unknownMemberID
-        // Kafka has 128 for a bad pattern, but librdkafka would wait for good.
+        // Kafka has 128 for a bad pattern, but librdkafka would wait forever after it.
         case .invalidGroupID, .invalidSessionTimeout, .policyViolation, .invalidRegularExpression: .invalidRequest
         default: self
         }

@@ -7,7 +7,7 @@ import FrontEndKit
 import GroupService
 import KafkaProtocol
 
-/// The requests of those who look after groups.
+/// The requests that administer groups.
 enum GroupHandlers {
     static func list(_ request: ListGroupsRequest, _ context: KafkaContext) async -> ListGroupsResponse {
         let result = await KafkaCalls(context, .coordinators)

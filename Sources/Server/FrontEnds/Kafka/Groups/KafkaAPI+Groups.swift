@@ -29,15 +29,16 @@ extension KafkaCalls.Codes {
     static let groups: KafkaCalls.Codes = KafkaCalls.Codes(
         denied: .groupAuthorizationFailed, unavailable: .notCoordinator, unknown: .notCoordinator,
         storage: .notCoordinator)
-    /// For members of the consumer protocol. After UNSUPPORTED_VERSION, franz-go falls back to the classic one.
+    /// The codes for members of the consumer protocol. After UNSUPPORTED_VERSION, franz-go falls back to the classic
+    /// one.
     static let consumers: KafkaCalls.Codes = KafkaCalls.Codes(
         denied: .groupAuthorizationFailed, unavailable: .notCoordinator, unknown: .notCoordinator,
         storage: .notCoordinator, unsupported: .unsupportedVersion, staleMember: nil)
-    /// For the topics that a request to a group names.
+    /// The codes for the topics that a request to a group names.
     static let topicsOfGroups: KafkaCalls.Codes = KafkaCalls.Codes(
         denied: .topicAuthorizationFailed, unavailable: .notCoordinator, unknown: .notCoordinator,
         storage: .notCoordinator)
-    /// For requests that any broker answers.
+    /// The codes for requests that any broker answers.
     static let coordinators: KafkaCalls.Codes = KafkaCalls.Codes(
         denied: .groupAuthorizationFailed, unavailable: .coordinatorNotAvailable, unknown: .coordinatorNotAvailable,
         storage: .coordinatorNotAvailable)

@@ -169,7 +169,7 @@ extension ClassicJoin {
         join.clientID = clientID.cut(to: GroupLimits().nameBytesMax)
         join.clientHost = host
         join.sessionTimeoutMs = UInt32(clamping: request.sessionTimeoutMs)
-        // Version 0 has one time-out for both.
+        // Version 0 has one timeout for the session and the rebalance.
         join.rebalanceTimeoutMs = UInt32(exactly: request.rebalanceTimeoutMs) ?? join.sessionTimeoutMs
         self = join
     }
@@ -200,7 +200,7 @@ extension String? {
 }
 
 extension String {
-    /// The longest start with at most this many bytes.
+    /// The longest prefix with at most this many bytes.
     func cut(to bytesMax: Int) -> String {
         var bytes = 0
         let start: Substring.UnicodeScalarView = unicodeScalars.prefix { scalar in

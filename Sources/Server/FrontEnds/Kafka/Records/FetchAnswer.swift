@@ -12,7 +12,7 @@ struct FetchRecords: Sendable {
     /// Reads batches from a position on.
     typealias Read = @Sendable (FetchPosition, @escaping Completion) -> Void
 
-    /// Those that are not empty, in the response's order.
+    /// The batches of each partition that has some, in the response's order.
     var parts: [(position: FetchPosition, bytes: [UInt8])] = []
     let grant: MemoryGrant?
     let read: Read
@@ -35,11 +35,11 @@ struct FetchAnswer: ChunkedAnswer {
         /// Where the batches belong in `frame`.
         let gap: Int
         var position: FetchPosition
-        /// Nil while they are dropped.
+        /// The batches' bytes; nil while they are dropped.
         var bytes: [UInt8]?
         var byteCount: Int = 0
         var sentBytes: Int = 0
-        /// Of the batches' headers, which hold the checksums of the records. Nil before the first drop.
+        /// The checksum of the batches' headers, which hold the checksums of the records. Nil before the first drop.
         var checksum: UInt32?
 
         mutating func add(_ batch: SparseBatch) {
@@ -71,7 +71,7 @@ struct FetchAnswer: ChunkedAnswer {
 
     var holdsBytes: Bool { runs.first?.bytes != nil }
     var isMissing: Bool { !runs.isEmpty && !holdsBytes }
-    /// A read gets its memory first.
+    /// Always false: a read gets its memory before it runs.
     var isOverdrawn: Bool { false }
     var holdTimes: ClosedRange<TimeAmount> { .zero...Self.holdTimeMax }
 
@@ -118,7 +118,7 @@ struct FetchAnswer: ChunkedAnswer {
             var (start, sent) = (0, run.sentBytes)
             while start < bytes.count {
                 var part = Self.run(of: bytes[start...], bytesMin: Self.runBytes, like: run)
-                // Bytes that are no batch can't be recognised again, so the answer stays as it is.
+                // Bytes that are not a batch can't be recognised again, so the answer stays as it is.
                 guard part.byteCount > 0 else { return }
                 part.sentBytes = min(sent, part.byteCount)
                 (start, sent) = (start + part.byteCount, sent - part.sentBytes)

@@ -35,7 +35,7 @@ struct FetchHandler {
 
     static func answer(_ request: FetchRequest, _ context: KafkaContext) async -> FetchResponse {
         guard request.sessionEpoch <= 0 else {
-            // The client goes on with full requests.
+            // The node keeps no fetch sessions. After this code, the client sends full requests.
             var response = FetchResponse()
             response.errorCode = .fetchSessionIDNotFound
             return response

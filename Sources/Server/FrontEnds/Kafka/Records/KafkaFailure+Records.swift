@@ -1,5 +1,5 @@
 // Kafka's codes for failed writes and reads of records. Clients act on the code alone, so a code must never say "not
-// written" of a batch that may have been, and a passing failure must get a code that every client retries.
+// written" of a batch that may have been, and a temporary failure must get a code that every client retries.
 import Broker
 import Cluster
 import KafkaProtocol
@@ -12,7 +12,7 @@ extension KafkaFailure {
             case .notLeader: .notLeaderOrFollower
             // Both say "not written, try again". Only the second makes the client look for another leader.
             case .unavailable: isLeader ? .notEnoughReplicas : .notLeaderOrFollower
-            // Clients send the batch again. Only that of an idempotent producer is then stored once.
+            // Clients send the batch again. It may then be stored twice, unless the producer is idempotent.
             case .unknown: .requestTimedOut
             case .storage: version >= 4 ? .kafkaStorageError : .notLeaderOrFollower
             case .invalid(let kind, _): Self.code(of: kind)
@@ -57,7 +57,8 @@ extension KafkaFailure {
         case .duplicateSequence: .duplicateSequenceNumber
         case .staleProducerEpoch: .invalidProducerEpoch
         case .outsideTransaction: .invalidTxnState
-        // Timeouts end it. After a lasting code, aiokafka could commit its transaction without the batch.
+        // Transactions time out, so the failure is temporary. After a permanent code, aiokafka could commit its
+        // transaction without the batch.
         case .tooManyTransactions: .notEnoughReplicas
         case .invalidTimestamp: .invalidTimestamp
         default: .invalidRecord

@@ -89,7 +89,7 @@ final class ProduceAnswer: ProduceClient {
 
     func refuse(_ failure: KafkaFailure, at place: Int) {
         change(place) { ($0.errorCode, $0.errorMessage) = (failure.code, failure.message) }
-        // Its messages may be long.
+        // Error messages may be long, so this answer is not kept for reuse.
         isReusable = false
         countResult()
     }

@@ -27,7 +27,8 @@ enum ProduceHandler {
         // A request without partitions is answered, whatever its other fields are.
         let isEmpty = request.topics.allSatisfy(\.partitions.isEmpty)
         let general = refusal(of: request, isTransactional: isTransactional, context)
-        // A batch that is lost after its answer would tear its transaction.
+        // A transactional batch always waits for a majority. If it were lost after its answer, the transaction would
+        // commit without it.
         let acks = isTransactional || request.acks < 0 ? Acks.quorum : request.acks == 1 ? Acks.leader : Acks.none
         for topic in request.topics.indices where !isEmpty {
             let name = request.topics[topic].name

@@ -4,7 +4,7 @@
 //   the first had failed, the first could never be (KAFKA-15591).
 // - A first batch may wait while the node learns of its topic, and the second would overtake it.
 // - librdkafka answers OUT_OF_ORDER_SEQUENCE_NUMBER with a new epoch, in which it stores batches of unknown outcome
-//   again. So a gap that a passing failure has left must get a code that means only "send it again".
+//   again. So a gap that a temporary failure has left must get a code that means only "send it again".
 import Broker
 import Cluster
 import Records
@@ -56,7 +56,7 @@ struct ProduceOrder<Batch> {
 
     private struct Lane {
         var mode: Mode = .failed
-        /// Of the batch that arrived last.
+        /// The producer id, epoch and sequence of the batch that arrived last.
         var newest: RecordBatch.Producer?
         var unanswered: Int = 0
         var held: [Batch] = []

@@ -9,7 +9,8 @@ import Records
 
 /// The connection bounds its unanswered requests, and so this queue.
 final class ProduceQueue {
-    /// A refusal fails a batch in its turn, so that the batches behind it are not stored without it.
+    /// The broker, or why the batch is refused. A refused batch fails in its place in the order, so that the batches
+    /// behind it are not stored without it.
     typealias Engine = Result<KafkaEngine.Handle, RequestError>
     typealias Order = ProduceOrder<Held>
 
@@ -30,7 +31,7 @@ final class ProduceQueue {
     /// Made for the first batch that is admitted.
     private var requests: ProduceRequests?
     private var order: Order = Order()
-    /// It has no records.
+    /// A request that is kept for reuse, without its records.
     private var spareRequest: ProduceRequest?
     private var spareAnswers: [ProduceAnswer] = []
 

@@ -1,4 +1,4 @@
-// The APIs with which tools look at a node's replicas and at the permissions of users. None of them changes anything.
+// The APIs with which tools inspect a node's replicas and at the permissions of users. None of them changes anything.
 import FrontEndKit
 
 extension KafkaAPI {

@@ -21,7 +21,7 @@ extension KafkaCalls.Codes {
     static let transactions: Self = Self(
         denied: .transactionalIDAuthorizationFailed, unavailable: .notCoordinator, unknown: .notCoordinator,
         storage: .notCoordinator, unsupported: .transactionalIDAuthorizationFailed, staleMember: .illegalGeneration)
-    /// For FindCoordinator, which any broker answers.
+    /// The codes for FindCoordinator, which any broker answers.
     static let transactionCoordinators: Self = Self(
         denied: .transactionalIDAuthorizationFailed, otherwise: .coordinatorNotAvailable)
     /// Java's admin client repeats ListTransactions after no other code.
@@ -47,7 +47,7 @@ extension KafkaErrorCode {
         switch self {
         // The request was checked before, so the coordinator calls it invalid only for an unassigned partition.
         case .invalidRequest, .groupIDNotFound, .rebalanceInProgress: .illegalGeneration
-        // aiokafka repeats this request only after the second.
+        // aiokafka repeats this request after COORDINATOR_LOAD_IN_PROGRESS, and not after CONCURRENT_TRANSACTIONS.
         case .concurrentTransactions: .coordinatorLoadInProgress
         default: forClient(knowsFenced: false)
         }

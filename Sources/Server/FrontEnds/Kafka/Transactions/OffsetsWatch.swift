@@ -13,7 +13,7 @@ struct OffsetsWatch {
     private static let checksAfterLoss: Int = 4
 
     private var timer: Scheduled<Void>?
-    /// The checks since the first one that had a reason.
+    /// The checks since the first one at which the client may have lost its coordinator; nil before that.
     private var checks: Int?
     /// Whether a transaction with offsets has ended on this connection.
     private(set) var hasSeenEnd: Bool = false

@@ -8,7 +8,7 @@ import FrontEndKit
 import GroupService
 import KafkaProtocol
 
-/// The requests of those who look after transactions.
+/// The requests that administer transactions.
 enum TransactionAdminHandlers {
     /// Kafka has two more states. A filter may name them.
     private static let states: Set<String> = Set(

@@ -61,7 +61,7 @@ enum TransactionHandlers {
         for (place, error) in zip(faults.indices.filter { faults[$0] == nil }, errors) {
             faults[place] = error.map { calls.failure($0).code }
         }
-        // librdkafka gives the transaction up after OPERATION_NOT_ATTEMPTED, so a passing failure must not cause it.
+        // librdkafka gives the transaction up after OPERATION_NOT_ATTEMPTED, so a temporary failure must not cause it.
         if faults.contains(.notCoordinator) { return forAll(.notCoordinator) }
         return faults.allSatisfy { $0 == nil } ? forAll(code) : faults.map { $0 ?? .operationNotAttempted }
     }
@@ -108,7 +108,8 @@ enum TransactionHandlers {
             .transact(producer.id), unless: KafkaFailure(transactionalID: producer.id)
         ) { engine, completion in
             engine.groups.end(producer, commits: request.commits, proof: proof) { result in
-                // No code makes a client connect again. One that still waits does that now, and repeats its request.
+                // No error code makes a client reconnect, so close the connection. A client that still waits then
+                // reconnects, and repeats its request.
                 if case .failure(.invalid(.lateEnd, let reason)) = result {
                     context.closeConnection(because: reason, sendingAnswer: false)
                 }
