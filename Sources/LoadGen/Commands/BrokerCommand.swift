@@ -1,4 +1,4 @@
-// `LoadGen broker` and `LoadGen groups`: the rows about topics and consumer groups alone, for comparing two builds.
+// `LoadGen broker` and `LoadGen groups`: only the scenarios of topics and consumer groups, to compare two builds.
 import ArgumentParser
 import LabScenarios
 import LoadCore

@@ -46,7 +46,7 @@ struct ClusterCommand: ParsableCommand, DirectCommand {
     @Flag(help: "Run a debug build as it is.")
     var debugOk = false
 
-    /// What is printed.
+    /// The JSON document that the command prints.
     struct Endpoints: Codable, Hashable {
         struct Node: Codable, Hashable {
             var name: String

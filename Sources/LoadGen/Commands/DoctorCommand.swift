@@ -69,7 +69,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
         }
     }
 
-    /// Only the timer has limits; the others are shown.
+    /// Probes the machine's floors. Only the timer is judged; the other floors are just shown.
     private func floors() -> [Finding] {
         let floors = MachineFloors.probe(sleeps: 1000)
         let others = floors.facts.filter { $0.name != "timer" }
@@ -115,7 +115,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
             detail: "\(free >> 20) MiB are free in \(folder)", remedy: "a run of a minute needs some GiB")
     }
 
-    /// - Parameter path: of the first processor's governor, which machines without frequency scaling lack.
+    /// - Parameter path: the file with the first processor's governor. It is missing without frequency scaling.
     static func governor(
         _ path: String = "/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"
     ) -> Finding {

@@ -1,4 +1,4 @@
-// The command lines of the runs that ask what a cluster costs: with many partitions, and over a long time.
+// `LoadGen partitions` and `LoadGen soak`: a cluster's use of resources with many partitions, and over a long time.
 import ArgumentParser
 import LabKit
 import LabScenarios

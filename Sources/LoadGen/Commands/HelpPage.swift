@@ -1,5 +1,5 @@
 // The help of a command that runs the lab. The commands share their options, so the parser's text lists options that a
-// command or a workload has no use for. This file leaves those out, by the tables that refuse them.
+// command or a workload has no use for. This file removes those options, using the same tables that reject them.
 import ArgumentParser
 import LabScenarios
 import UserInput
@@ -7,9 +7,9 @@ import UserInput
 struct HelpPage {
     /// An option with its explanation, or a line of anything else.
     private struct Entry {
-        /// Nil unless it is an option.
+        /// The option's name; nil for any other line.
         var name: String?
-        /// The heading above it.
+        /// The heading of the entry's section.
         var section: String
         var text: String
     }
@@ -39,7 +39,7 @@ struct HelpPage {
         }
     }
 
-    /// Returns the help that a command line asks for. That of other commands stays as it is.
+    /// Returns the help that a command line asks for. The help of commands that don't run the lab is unchanged.
     /// - Parameter text: the parser's help for that line.
     static func text(_ text: String, for line: [String]) -> String {
         let words = Array(line.drop { $0 == "help" })
@@ -51,7 +51,7 @@ struct HelpPage {
         let unused = options.unusedOptions(of: kind)
         page.entries.removeAll { unused.contains($0.name ?? "") || $0.name != nil && $0.text.contains("Deprecated") }
         guard loading.contains(kind) else { return page.text }
-        // The list of workloads stands above.
+        // The discussion already lists the workloads.
         page.entries.removeAll { $0.text.hasPrefix("  <workload>") }
         let named = words.dropFirst().lazy.compactMap(Workload.init(argument:)).first
         let workloads = named.map { [$0] } ?? Workload.listed.filter { kind == .run || $0.takesRate }
@@ -64,7 +64,7 @@ struct HelpPage {
         return Self.wrapped("OVERVIEW: \(named.row): \(named.summary)") + "\n\n" + page.text
     }
 
-    /// The entries, without the headings that have lost all of theirs.
+    /// The text of all entries, without the headings of empty sections.
     private var text: String {
         let used = Set(entries.filter { $0.text.hasPrefix("  ") }.map(\.section))
         return entries.filter { $0.section.isEmpty || used.contains($0.section) }.map(\.text).joined(separator: "\n")

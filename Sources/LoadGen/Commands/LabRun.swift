@@ -21,7 +21,7 @@ enum LabRun {
     /// interruption, else of the first unsuccessful run.
     /// - Parameters:
     ///   - stages: one or more, with the same options for results and for the target.
-    ///   - arguments: of this process.
+    ///   - arguments: the command line of this process.
     static func run(_ stages: [Stage], arguments: [String]) throws(LoadGenError) -> ExitStatus {
         let options = stages[0].command.options
         var plans = try plans(stages)
@@ -98,7 +98,7 @@ enum LabRun {
         return plans
     }
 
-    /// Refuses what the servers can't do, and tells the plans the processes of external ones.
+    /// Rejects plans that the servers can't run. For an external cluster, adds its process ids to the plans.
     /// - Returns: the settings of the servers that LoadGen will start, by their arguments.
     private static func prepare(
         _ plans: inout [SuitePlan], on external: Target?, _ options: LabOptions
@@ -254,7 +254,8 @@ enum LabRun {
         StandardOutput.write(json ?? closingText(report, files: files, isBrief: options.isBrief))
     }
 
-    /// Only a complete suite with a page can be brief: of any other run, the details are the answer.
+    /// Returns the text that ends a run. It is brief only for a complete suite that has a report.html. For any other
+    /// run, the details are the result.
     static func closingText(_ report: RunReport, files: [String], isBrief: Bool) -> String {
         guard isBrief, report.isSuite, report.state == .complete, !report.dataCheckFailed, let page = files.first
         else { return ConsoleReport.render(report, files: files) }

@@ -109,7 +109,7 @@ struct ListCommand: ParsableCommand, DirectCommand {
 }
 
 extension ChaosFault {
-    /// What goes wrong, in one line.
+    /// The fault's description, in one line.
     var summary: String {
         switch self {
         case .kill: "SIGKILL, and what was not synced is gone"

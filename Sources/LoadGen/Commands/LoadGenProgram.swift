@@ -1,5 +1,4 @@
-// Where LoadGen begins: reads the command line, runs the command on the main thread, and turns what happened into an
-// exit status.
+// LoadGen's entry point. It reads the command line, runs the command on the main thread, and sets the exit status.
 import ArgumentParser
 import Base
 import CommandOptions

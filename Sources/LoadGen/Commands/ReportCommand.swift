@@ -20,7 +20,7 @@ struct ReportCommand: ParsableCommand, DirectCommand {
             \(verbs.map { "report \($0._commandName): \($0.configuration.abstract)" }.joined(separator: "\n"))
             """)
 
-    /// The commands below `report`. The parser would take their names for runs, so it has them at the top, hidden.
+    /// The subcommands of `report`. The parser would mistake their names for runs, so they are hidden root commands.
     static let verbs: [any ParsableCommand.Type] = [
         TrendCommand.self, VerifyCommand.self, ReproduceCommand.self, MergeCommand.self,
     ]
@@ -54,7 +54,7 @@ struct ReportCommand: ParsableCommand, DirectCommand {
         return .success
     }
 
-    /// Makes what was asked for and prints the paths.
+    /// Writes the requested files and prints their paths.
     func write() throws(LoadGenError) {
         guard runs.count <= 2 else { throw .usage("two runs can stand side by side, not \(runs.count)") }
         guard !runs.isEmpty || !svg else { throw .usage("--svg needs a run: \(ProgramName.loadGen) report RUN --svg") }

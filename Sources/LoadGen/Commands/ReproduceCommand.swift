@@ -75,7 +75,7 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
         return line + (hasSeed ? [] : ["--seed", "\(report.seed)"])
     }
 
-    /// Takes `--config FILE` out of the servers' flags. The file may have changed, and the run knows what it held.
+    /// Takes `--config FILE` out of the servers' flags. The file may have changed, and the run has stored its settings.
     private static func withoutFile(_ flags: String) -> String {
         guard var words = try? ShellWords.split(flags, of: "--server-options"),
             let place = words.firstIndex(where: { $0.wholeMatch(of: /--?config(=.*)?/) != nil })

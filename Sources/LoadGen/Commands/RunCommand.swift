@@ -9,7 +9,7 @@ struct RunCommand: ParsableCommand, LabCommand {
         commandName: "run", abstract: "Measures one workload: as fast as it goes, or at a given rate.",
         discussion: Workload.help)
 
-    /// Only for the help: `normalise(_:)` gives a line that has it to `compare`.
+    /// Declared only for the help. `normalise(_:)` passes a command line with `--vary` to `compare`.
     @Option(
         help: ArgumentHelp(
             "Measure " + CompareCommand.varyHelp + " Such a run takes the options of compare, such as --side."))

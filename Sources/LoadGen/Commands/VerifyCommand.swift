@@ -1,4 +1,4 @@
-// `LoadGen verify`: whether a stored run can be believed. It starts no server and changes nothing.
+// `LoadGen verify`: checks the files and numbers of a stored run. It starts no server and changes nothing.
 import ArgumentParser
 import CommandOptions
 import Foundation

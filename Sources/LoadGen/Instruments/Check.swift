@@ -1,4 +1,4 @@
-// The verdict of one rule of honesty; Docs/Measure/Honesty.md lists them.
+// The result of one validity check. Docs/Measure/Honesty.md lists the checks.
 
 /// The result of checking one validity rule on a run.
 public struct Check: Codable, Hashable, Sendable {
@@ -6,7 +6,7 @@ public struct Check: Codable, Hashable, Sendable {
     public var check: String
     /// Whether the run met the rule.
     public var passed: Bool
-    /// What was found, for people.
+    /// The finding, as a message.
     public var detail: String
     /// A failure makes the run invalid.
     public var voidsRun: Bool
@@ -15,10 +15,10 @@ public struct Check: Codable, Hashable, Sendable {
     /// The figures that a failure concerns: rows, or rates such as `30 000/s`. Nil if it concerns the whole run.
     package var figures: [String]?
 
-    /// The name of the check that the user's own thresholds are kept.
+    /// The name of the check of the user's `--threshold` conditions.
     public static let threshold = "threshold"
 
-    /// Whether it failed and is more than a warning. A missed threshold counts, although the run stays valid.
+    /// Whether the check failed and is more than a warning. A missed threshold counts, although the run stays valid.
     package var isFailure: Bool { !passed && (voidsRun || isAboutData || check == Check.threshold) }
 
     /// Creates the result of a check. By default, a failure makes the run invalid.
@@ -30,14 +30,15 @@ public struct Check: Codable, Hashable, Sendable {
         self.isAboutData = isAboutData
     }
 
-    /// The same check, whose failure leaves all other figures alone.
+    /// Returns a copy of the check whose failure concerns only `figures`.
     package func concerning(_ figures: [String]) -> Check {
         var check = self
         check.figures = passed ? nil : figures
         return check
     }
 
-    /// One result for two of the same check: the first of the graver, for the figures of both.
+    /// Combines two results of one check. It keeps the more severe result, or else the earlier, with the figures of
+    /// both.
     package func joined(with later: Check) -> Check {
         guard !passed, !later.passed else { return passed && !later.passed ? later : self }
         var check = later.isFailure && !isFailure ? later : self

@@ -1,4 +1,4 @@
-// What the verdicts of the checkers share: they count anomalies by kind, and keep a few examples for debugging.
+// The common part of the checkers' verdicts. They count anomalies by kind, and keep a few examples for debugging.
 
 package struct AnomalyTally<Anomaly: Hashable & Sendable>: Hashable, Sendable {
     fileprivate var counts: [Anomaly: UInt64] = [:]

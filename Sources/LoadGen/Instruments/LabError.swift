@@ -1,4 +1,4 @@
-// What can go wrong while measuring, in sentences that a person can act on.
+// Errors of a measurement, with messages that a user can act on.
 
 internal import Glibc
 

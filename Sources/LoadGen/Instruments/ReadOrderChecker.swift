@@ -59,7 +59,7 @@ package struct ReadOrderVerdict: CheckerVerdict, Hashable, Sendable {
     }
 
     package var tally: AnomalyTally<Anomaly> = AnomalyTally()
-    /// Those in which at least two reads found the counter.
+    /// The pipelines in which at least two reads found the counter.
     package fileprivate(set) var pipelines: UInt64 = 0
     package fileprivate(set) var staleReads: UInt64 = 0
 

@@ -23,7 +23,7 @@ extension SelfTest {
         var one = LatencyHistogram()
         var workers = [LatencyHistogram](repeating: LatencyHistogram(), count: 4)
         for worker in workers.indices {
-            // Each ten times slower than the one before, as when one node is ill.
+            // Each worker is ten times slower than the one before, as when one node is unhealthy.
             let scale = [10_000, 100_000, 1_000_000, 10_000_000][worker]
             for _ in 0..<5000 {
                 let value = UInt64(1000 + random.below(scale))
@@ -94,7 +94,7 @@ extension SelfTest {
                 + "\(milliseconds(truth)) ms; LoadGen calls it service time, never response time")
     }
 
-    /// A rate that the server can do counts as sustained, and one that it can't does not.
+    /// Checks that a rate within the server's capacity counts as sustained, and a higher rate does not.
     static func rates() throws(LoadGenError) -> SelfTestVerdict {
         let capacity = 500.0
         let objective = try objective("max<10s")

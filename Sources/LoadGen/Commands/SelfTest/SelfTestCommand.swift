@@ -1,5 +1,5 @@
-// `LoadGen selftest`: does the instrument tell the truth? Takes some seconds, needs nothing but a Server beside
-// LoadGen, and prints one line for each check.
+// `LoadGen selftest`: checks that LoadGen measures correctly. It needs only a Server in LoadGen's folder, and prints
+// one line for each check.
 import ArgumentParser
 import Base
 import Foundation
@@ -18,10 +18,10 @@ struct SelfTestCommand: ParsableCommand, DirectCommand {
     }
 }
 
-/// What one check found.
+/// The result of one check.
 struct SelfTestVerdict: Hashable {
     var passed: Bool
-    /// What was found, for people.
+    /// The finding, as a message.
     var detail: String
 }
 

@@ -1,5 +1,6 @@
-// Replaces a workload file on the command line by its words. So a run records a command that needs no file.
-// The notes become words too, so that they reach the report, also of a release build or of a repetition.
+// Replaces a workload file on the command line with the options that it stands for, so a run records a command that
+// needs no file. The file's notes become options too. They then survive a restart as a release build, and a repeated
+// run.
 import CommandOptions
 import LoadCore
 import UserInput
@@ -37,13 +38,13 @@ struct ExpandedLine {
         self.file = file
     }
 
-    /// What the file asks for and does not get.
+    /// The notes on settings of the file that LoadGen does not follow.
     var notes: [String] { file?.notes ?? [] }
 
     /// Puts the file and the line before a usage error about an option from the file. Returns nil for any other.
     func located(_ message: String) -> String? { file?.located(message) }
 
-    /// The names of the options among `words`, and of those that they stand in for.
+    /// The names of the options among `words`, and of the options that they replace.
     private static func options(setBy words: [String]) -> Set<String> {
         var names = Set(words.filter { $0.hasPrefix("--") }.map { String($0.drop { $0 == "-" }.prefix { $0 != "=" }) })
         if names.contains("from") { names.insert("rate") }

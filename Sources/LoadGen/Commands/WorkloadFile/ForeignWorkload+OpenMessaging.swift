@@ -7,11 +7,11 @@ import LoadCore
 extension ForeignWorkload {
     /// Keys that no other kind of workload file has.
     static let keysOfOpenMessaging: Set<String> = ["partitionsPerTopic", "subscriptionsPerTopic", "producerRate"]
-    /// Its files ask for the highest rate with this one, which no broker is meant to reach.
+    /// OpenMessaging's files use this `producerRate` to mean "as fast as possible".
     private static let rateUnlimited: Double = 10_000_000
-    /// The different keys of KEY_ROUND_ROBIN.
+    /// The number of distinct keys with KEY_ROUND_ROBIN.
     private static let roundRobinKeys: Int = 10_000
-    /// The `batch.size` of its drivers for Kafka.
+    /// The `batch.size` of OpenMessaging's drivers for Kafka.
     private static let batchBytesMax: Double = 0x1p20
 
     init(openMessaging settings: [Setting], path: String) throws(LoadGenError) {

@@ -9,7 +9,7 @@ struct ForeignWorkload {
 
     /// A difference from the other benchmark.
     struct Note {
-        /// Nil if it is about a default or about the whole file.
+        /// The line in the file; nil if the note is about a default or about the whole file.
         var line: Int?
         var text: String
         /// The note no longer holds if the command line gives this option.
@@ -30,10 +30,10 @@ struct ForeignWorkload {
     private(set) var entries: [WorkloadFile.Entry] = []
     private(set) var notes: [Note] = []
     let path: String
-    /// What has not been translated yet.
+    /// The settings that have not been translated yet.
     private var settings: [Setting]
 
-    /// The note about unused keys names so many.
+    /// The note about unused keys names at most this many.
     private static let namesMax: Int = 20
     /// A name becomes part of a folder's name.
     private static let nameCharactersMax: Int = 80
@@ -67,7 +67,7 @@ struct ForeignWorkload {
     }
 
     /// Adds an option with the nearest value that LoadGen allows.
-    /// - Parameter unit: what the number counts.
+    /// - Parameter unit: the number's unit, for the note.
     mutating func add(_ option: String, _ number: Number, within range: ClosedRange<Int>, _ unit: String) {
         var allowed = number
         allowed.value = min(max(number.value, Double(range.lowerBound)), Double(range.upperBound))
@@ -90,7 +90,7 @@ struct ForeignWorkload {
         notes.append(Note(line: line, text: text, option: option))
     }
 
-    /// - Parameter setting: of a known key.
+    /// - Parameter setting: must have a known key, because the note shows its value.
     mutating func refuse(_ setting: Setting, _ reason: String, unless option: String? = nil) {
         let text = TypedValue.quoted("\(setting.key)=\(setting.value)") + " is not honoured: " + reason
         note(text, setting.line, unless: option)

@@ -14,14 +14,15 @@ struct WorkloadFile {
         var key: String
         var value: String
         var line: Int
-        /// Whether it is only the other benchmark's default, and gives way to a command line that it does not suit.
+        /// Whether the value is only the other benchmark's default. It is dropped if it conflicts with the command
+        /// line.
         var isDefault: Bool = false
 
         var word: String { key == WorkloadFile.workloadKey ? value : "--\(key)=\(value)" }
     }
 
-    /// None names an address, a path, a program or a server's flag: a file from an unauthenticated caller must be safe
-    /// to run.
+    /// The keys that a file may have. None names an address, a path, a program or a server's flag, because a file from
+    /// an untrusted source must be safe to run.
     static let keys: [String] = [
         workloadKey, "name", "protocol", "clients", "connections", "rate", "duration", "warmup", "seed", "threshold",
         "mix", "distribution", "keys", "value-size", "ttl", "scan-length", "topics", "partitions", "replicas",
@@ -84,7 +85,7 @@ struct WorkloadFile {
         entries.insert(entries.remove(at: index), at: 0)
     }
 
-    /// What another benchmark does differently with this file, each after the file's name and the line.
+    /// How LoadGen differs from the benchmark that this file was written for. Each note begins with the file and line.
     var notes: [String] {
         let name = String(path.split(separator: "/").last ?? "")
         return differences.map { "\(name)\($0.line.map { ":\($0)" } ?? ""): \($0.text)" }

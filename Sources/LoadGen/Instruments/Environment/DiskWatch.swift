@@ -1,5 +1,5 @@
-// Times a small durable write of LoadGen's own beside a run. If that is slow, every sync on the disk was. What the
-// device did meanwhile tells a slow disk from one that the run has flooded.
+// Times small durable writes during a run. If such a probe is slow, the servers' syncs on that disk were slow too. The
+// device's byte counters tell a slow disk from one that the run has saturated.
 import Base
 internal import Foundation
 internal import Glibc
@@ -11,7 +11,8 @@ package struct DiskPoint: Codable, Hashable, Sendable {
     package var atSeconds: Double
     /// The slowest durable write of 4 KiB.
     package var slowestSeconds: Double
-    /// What all programs had the device write, and discard, during that write and just before it; nil when unknown.
+    /// The bytes that the device wrote and discarded for all programs, during and just before that write; nil if
+    /// unknown.
     package var writtenBytes: UInt64?
     package var discardedBytes: UInt64?
 }
@@ -59,8 +60,8 @@ package final class DiskWatch: Sendable {
         state.withLock { ($0.window, $0.windowBegan) = (DiskWindow(), MonotonicClock.now()) }
     }
 
-    /// The share of the time since ``beginWindow()`` for which the disk stalled, not through the run's own writes.
-    /// - Parameter ownBytes: what the run has written in that time.
+    /// The share of the time since ``beginWindow()`` in which the disk stalled, unless the run's writes caused it.
+    /// - Parameter ownBytes: the bytes that the run has written in that time.
     package func stalledShare(ownBytes: Double) -> Double {
         state.withLock { state in
             let now = MonotonicClock.now()
@@ -75,7 +76,7 @@ package final class DiskWatch: Sendable {
     }
 
     /// Ends the probing.
-    /// - Returns: the slowest write of each interval, and a sentence on all; nil if there was no write yet.
+    /// - Returns: the slowest write of each interval, and a summary of all writes; nil if there was no write yet.
     package func stop() -> (points: [DiskPoint], text: String)? {
         state.withLock { state in
             state.isStopped = true

@@ -60,7 +60,8 @@ public struct NoiseLog: Sendable {
     private static let canaryRepetitions = 24
     private static let canarySteps = 20_000
 
-    /// A slow canary is tried again so often, after a pause. The host slows a processor for moments all the time.
+    /// The most attempts, with pauses between them, while the canary (the fixed computation) is slow. The host slows a
+    /// processor for moments all the time.
     private static let canaryAttemptsMax: Int = 6
     private static let canaryPauseSeconds: Double = 0.02
     private static let readingsMax: Int = 32
@@ -102,7 +103,7 @@ public struct NoiseLog: Sendable {
         record(name, since: readings[readings.count - 1], processes: processes, at: now)
     }
 
-    /// Leaves what came before out of the next window.
+    /// Starts a window. Earlier noise does not count for it.
     package mutating func beginWindow(processes: [Int32]) {
         readings = readings.suffix(Self.readingsMax - 1) + [Reading(processes: processes)]
     }
@@ -188,14 +189,14 @@ public struct NoiseLog: Sendable {
         let ticks = Double(max(1, sysconf(Int32(_SC_CLK_TCK))))
         for process in processes {
             let stat = FileManager.default.contents(atPath: "/proc/\(process)/stat") ?? Data()
-            // The command stands in parentheses and may hold anything; user time is the twelfth field behind it.
+            // The command stands in parentheses and may hold anything; user time is the twelfth field after it.
             let fields = String(decoding: stat, as: UTF8.self).split(separator: ")").last?.split(separator: " ") ?? []
             if fields.count > 11 { total += (Double(fields[11]) ?? 0) / ticks }
         }
         return ProcessFamily.descendants(of: processes).reduce(total) { $0 + $1.userSeconds }
     }
 
-    /// The canary's best time. The first of a log has nothing to be compared with, so it is taken twice.
+    /// The canary's best time. A log's first time has nothing to be compared with, so it is measured twice.
     private mutating func measureSpeed() -> Double {
         var best = measureCanary()
         let usual = intervals.map(\.canarySeconds).min()

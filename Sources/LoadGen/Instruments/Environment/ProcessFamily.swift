@@ -1,4 +1,4 @@
-// What the processes that a server forks have used, such as the child that rewrites Valkey's log. It only reads /proc.
+// The resource use of a server's child processes, such as the one that rewrites Valkey's log. It only reads /proc.
 // LoadGen never counts as a server's child, even if that server started it.
 internal import Foundation
 internal import Glibc

@@ -1,4 +1,4 @@
-// What disturbed one measured window, and the limits that it is judged by.
+// The noise during one measured window, and the limits by which it is judged.
 
 /// Each value is a share: of the processors, of the window, or of a speed.
 package struct WindowNoise: Codable, Hashable, Sendable {
@@ -12,7 +12,7 @@ package struct WindowNoise: Codable, Hashable, Sendable {
     package var diskStall: Double?
     /// True if Linux has no counters for the disk, so that `diskStall` includes stalls from the run's own writes.
     package var isDeviceUnknown: Bool?
-    /// For people: the earlier windows of this figure, which were disturbed and measured again.
+    /// A message for each earlier window of this figure that was disturbed and measured again.
     package var discarded: [String]?
 
     package init(

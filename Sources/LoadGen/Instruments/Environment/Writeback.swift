@@ -14,10 +14,10 @@ package final class Writeback: Sendable {
 
     private typealias SyncCall = @convention(c) (Int32) -> Int32
 
-    /// Waits until the kernel has written what waits for the file system of `folder`, if much is waiting.
+    /// If there are many dirty pages, waits until the kernel has written those of the file system of `folder`.
     /// - Parameters:
     ///   - seconds: bounds the wait, as ``secondsMax`` does.
-    ///   - announce: gets the waiting bytes first.
+    ///   - announce: is called with the number of dirty bytes before the wait.
     package static func finish(
         folder: String, seconds: Double, isInterrupted: () -> Bool, announce: (Double) -> Void = { _ in }
     ) {
@@ -29,7 +29,7 @@ package final class Writeback: Sendable {
     }
 
     /// Runs `work` on a thread of its own, which goes on if the wait ends first.
-    /// - Returns: whether it has ended.
+    /// - Returns: whether `work` has ended.
     @discardableResult
     static func wait(seconds: Double, isInterrupted: () -> Bool, for work: @escaping @Sendable () -> Void) -> Bool {
         let (task, began) = (Writeback(), MonotonicClock.now())

@@ -11,7 +11,7 @@ struct KeyTimelines {
         /// The call that made it; nil for an initial value, an expiry, or a deletion whose answer was lost.
         var call: Int?
         var lifetime: KeyspaceHistory.Lifetime = .forever
-        /// When a watcher first heard of it.
+        /// When a watcher first received the event of this change.
         var firstEventTime: UInt64 = .max
     }
 

@@ -94,7 +94,8 @@ package struct KeyspaceChecker {
         }
     }
 
-    /// A call's revision is not behind one that anybody knew at its start, and a commit's is beyond it.
+    /// A call's revision must be at least every revision that was seen before the call began. A commit's must be
+    /// higher.
     private mutating func checkRealTime() {
         var known: [(time: UInt64, revision: UInt64)] = history.calls.compactMap { call in
             Self.revision(of: call).map { (call.end, $0) }
@@ -236,7 +237,7 @@ package struct KeyspaceChecker {
         }
     }
 
-    /// Every value that vanished without a client's deletion has a reason, and stays away.
+    /// A value that vanished without a client's deletion must have expired or lost its lease, and must not return.
     private mutating func checkEnds() {
         for (key, changes) in timelines.changes.sorted(by: { $0.key < $1.key }) {
             for (place, change) in changes.enumerated() where change.value != nil {

@@ -21,7 +21,7 @@ package struct KeyspaceClient: Sendable {
 
     /// - Parameters:
     ///   - number: different for each client, from 0.
-    ///   - prefix: of all keys.
+    ///   - prefix: the start of every key.
     ///   - hasOrder: whether the store can read a range.
     package init(number: Int, prefix: String, seed: UInt64, hasOrder: Bool) {
         self.number = number

@@ -1,4 +1,4 @@
-// What clients asked of keys with revisions, and what they and the watchers were told. Times are nanoseconds of one
+// The clients' requests on keys with revisions, their answers, and the watchers' events. Times are nanoseconds of one
 // clock that never jumps. Every value is written by one request only, so a value names its writer.
 
 /// The input of the ``KeyspaceChecker``.

@@ -1,6 +1,6 @@
 // A client that watches all keys of a workload, and resumes by revision on whichever member it reaches.
 
-/// What one watcher was told, and where it resumes.
+/// The events that one watcher received, and the revision at which it resumes.
 package struct KeyspaceWatcher: Sendable {
     /// One change of one key.
     package struct Event: Hashable, Sendable {
@@ -27,7 +27,7 @@ package struct KeyspaceWatcher: Sendable {
 
     /// Never empty. A new one begins when no member has the events that would continue the last.
     package private(set) var spans: [Span]
-    /// The floors of the members that refused to resume since the last progress.
+    /// The oldest revision of each member that refused to resume since the last progress.
     private var oldestRevisions: [UInt64] = []
 
     package init(from revision: UInt64) {
@@ -37,7 +37,7 @@ package struct KeyspaceWatcher: Sendable {
     /// The revision at which to resume.
     package var next: UInt64 { spans[spans.count - 1].revisions.upperBound }
 
-    /// Adds events, with the promise that everything through a revision has been told.
+    /// Adds events, with the server's promise that it has sent all events up to and including `revision`.
     package mutating func receive(_ events: [Event], through revision: UInt64) {
         let last = spans.count - 1
         spans[last].events += events

@@ -33,7 +33,7 @@ public struct LinearizabilityChecker: Sendable {
 
     /// Checks a history and stops at the first violation.
     ///
-    /// It first looks for values that nobody wrote, which needs no search. Then it searches all keys in rounds,
+    /// It first checks for values that nobody wrote, which needs no search. Then it searches all keys in rounds,
     /// shortest history first. A violation takes precedence over undecided keys.
     /// - Complexity: O(n²) for n sequential operations on one key; at worst exponential in the number that overlap.
     public func check(_ history: [KeyOperation]) -> Linearizability {

@@ -10,7 +10,7 @@ package struct LockChecker {
 
     private let leaseNanoseconds: UInt64
     private var verdict: LockVerdict = LockVerdict()
-    /// Of the holdings with a higher token: the one that was acquired first, and the write that was applied first.
+    /// Among the holdings with a higher token, the one that was acquired first and the write that was applied first.
     private var successor: LockHolding?
     private var nextWrite: (token: UInt64, revision: UInt64)?
 
@@ -36,7 +36,7 @@ package struct LockChecker {
         self.leaseNanoseconds = leaseNanoseconds
     }
 
-    /// Whether the holding can't have ended yet. Only the terms of its lease that were recorded count.
+    /// Whether the holding can't have ended yet. Only recorded grants and renewals of its lease count.
     private func lasts(_ holding: LockHolding, at time: UInt64) -> Bool {
         let end: UInt64 = (holding.renewed ?? holding.requested) + leaseNanoseconds
         return time < holding.released ?? .max && time + Self.slackNanoseconds < end

@@ -46,11 +46,11 @@ public struct LogChecker: Sendable {
         var fate = Fate.open
         /// A consumer read the record, and no other value has been read at its offset since.
         var isRead = false
-        /// Where it was acknowledged, else where it was read.
+        /// The offset at which the record was acknowledged, or else read.
         var offset: UInt64 = 0
     }
 
-    /// What a compacted partition needs besides.
+    /// The additional state of a compacted partition.
     private struct Compaction {
         var keys: CompactedKeys
         /// By producer, then by sequence. A record is open until it is refused or its offset is known.

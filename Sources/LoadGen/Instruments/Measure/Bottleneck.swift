@@ -1,6 +1,6 @@
-// Names what limited a load, from how busy each resource was. One thread can't be more than busy, so a saturated thread
-// is the limit. But threads also look busy while they wait for a processor, and a log that shares its syncs looks busy
-// under any steady load. The order of the rules allows for both.
+// Finds the resource that limited a load, from how busy each resource was. A thread can use only one processor, so a
+// saturated thread is the limit. But threads also look busy while they wait for a processor, and a log that shares its
+// syncs looks busy under any steady load. The order of the rules allows for both.
 
 /// The limit of one load, and the evidence.
 package struct Bottleneck: Codable, Hashable, Sendable {
@@ -39,7 +39,7 @@ package struct Bottleneck: Codable, Hashable, Sendable {
         }
     }
 
-    /// What held the load's operations back in LoadGen.
+    /// How LoadGen paced the load's operations.
     package enum Pace: Sendable {
         /// They waited for a client, as they always do in a closed loop.
         case clients
@@ -52,7 +52,7 @@ package struct Bottleneck: Codable, Hashable, Sendable {
     /// Nil if nothing that is known explains the rate.
     package var limit: Resource?
     package var uses: [Use]
-    /// The mean time of one write of the log with its sync, on the node that stands for the disk.
+    /// The mean time of one write of the log with its sync, on the node whose disk use is reported.
     package var logWriteSeconds: Double?
     /// True if the offered rate changed, so that the shares say little about its peaks; else nil.
     package var loadChanged: Bool?
@@ -62,10 +62,10 @@ package struct Bottleneck: Codable, Hashable, Sendable {
     private static let saturatedProcessorsShare: Double = 0.9
     /// LoadGen must be this much busier than a saturated thread of a server. Else a faster LoadGen would gain nothing.
     private static let generatorLead: Double = 0.05
-    /// Writers that are throttled for so much of the time go at the pace of the compaction.
+    /// Writers that are throttled for this share of the time go at the pace of the compaction.
     private static let throttledShare: Double = 0.3
-    /// A busy disk is the limit if a sync takes this long, or if so many clients share the syncs. Else each sync serves
-    /// too few writes, and more clients would raise the rate in proportion.
+    /// A busy disk is the limit if a sync takes this long, or if this many clients share the syncs. Else each sync
+    /// serves too few writes, and more clients would raise the rate in proportion.
     private static let slowSyncSeconds: Double = 0.001
     private static let queueingClients: Int = 8
 
@@ -91,7 +91,7 @@ package struct Bottleneck: Codable, Hashable, Sendable {
             func rank(_ use: Use) -> Double { share(use) - (use.resource == .generator ? Self.generatorLead : 0) }
             let saturated = threads.filter { share($0) >= Self.saturatedShare }
             guard let top = saturated.max(by: { rank($0) < rank($1) }) else { return nil }
-            // A loop takes the host's turns, and more loops would only wait for them.
+            // An event loop runs the host's turns, and more loops would only wait for them.
             return top.resource == .loop && reaches(.host, Self.saturatedShare) ? .host : top.resource
         }
         if reaches(.compaction, Self.throttledShare) { return .compaction }
@@ -108,7 +108,7 @@ extension Bottleneck {
         "The shares are means over a changing load, so a peak may have saturated a part. "
         + "To find the limit, run the highest rate as a steady one."
 
-    /// The limit and its remedy, as sentences.
+    /// The limit and its remedy, as a message.
     package var finding: String {
         switch limit {
         case .generator: "LoadGen itself is the limit. Add --workers, or load from another machine."

@@ -38,11 +38,11 @@ package struct ServerMemory: Codable, Hashable, Sendable {
 package struct KernelCounts: Codable, Hashable, Sendable {
     package var userSeconds: Double?
     package var kernelSeconds: Double?
-    /// Of all threads, voluntary or not.
+    /// The context switches of all threads, voluntary or not.
     package var contextSwitches: Double?
-    /// Minor and major.
+    /// Minor and major page faults.
     package var pageFaults: Double?
-    /// All that went over loopback, with its headers: from and to clients, and between nodes.
+    /// All bytes on loopback, with their headers: from and to clients, and between nodes.
     package var networkBytes: Double?
     /// Flushes of the caches of all disks of the machine. They show the syncs of a server that does not count its own.
     package var diskFlushes: Double?
@@ -57,7 +57,7 @@ package struct KernelCounts: Codable, Hashable, Sendable {
         pageFaults? += forked.pageFaults
     }
 
-    /// Computes each count from the same one of others.
+    /// Creates counts by calling `value` with the key path of each field.
     fileprivate init(each value: (WritableKeyPath<KernelCounts, Double?>) -> Double?) {
         let all: [WritableKeyPath<KernelCounts, Double?>] = [
             \.userSeconds, \.kernelSeconds, \.contextSwitches, \.pageFaults, \.networkBytes, \.diskFlushes,
@@ -89,7 +89,7 @@ public struct ServerCounters: Hashable, Sendable {
     }
 
     /// Adds the work of the processes that the server forked. Their memory is mostly the server's, so it is left out.
-    /// - Parameter runningDeviceBytes: the server's own count has the bytes of those that ended.
+    /// - Parameter runningDeviceBytes: the bytes of each running child. The server's own count includes ended children.
     package mutating func add(_ forked: ProcessFamily.Usage, runningDeviceBytes: [UInt64]) {
         cpuSeconds? += forked.userSeconds + forked.kernelSeconds
         deviceBytes? += runningDeviceBytes.reduce(0) { $0 + Double($1) }

@@ -1,11 +1,11 @@
-// Where one write's time goes: the growth of the servers' histograms of stages over a window, summed over all nodes,
-// and the rest of the client's time.
+// Where one write's time goes: the growth of the servers' stage histograms during a window, summed over all nodes, and
+// the part of the client's time that no stage covers.
 
 /// The histograms `strata_write_stage_seconds` of one kind of writes at one moment, summed over the nodes.
 package struct StageReading: Hashable, Sendable {
     fileprivate struct Histogram: Hashable {
         var sum: Double = 0
-        /// By upper bound in seconds, the writes that took at most so long.
+        /// By upper bound in seconds, the number of writes within that bound.
         var buckets: [Double: Double] = [:]
 
         var count: Double { buckets[.infinity] ?? 0 }

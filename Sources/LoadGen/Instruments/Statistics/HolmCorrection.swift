@@ -13,7 +13,7 @@ enum HolmCorrection {
         let order = rows.indices.sorted { rows[$0].pValue / rows[$0].weight < rows[$1].pValue / rows[$1].weight }
         var tests = [(pValue: Double, level: Double)](repeating: (1, significance), count: rows.count)
         var adjusted = 0.0
-        // A rejected row leaves its share to the others. After the first row that stands, the shares stay as they are.
+        // A rejected row leaves its share to the others. After the first row that is not rejected, shares are fixed.
         var sharedBy = 0.0
         for (step, index) in order.enumerated() {
             let remaining = order[step...].reduce(0.0) { $0 + rows[$1].weight }

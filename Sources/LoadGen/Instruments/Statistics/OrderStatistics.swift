@@ -32,7 +32,7 @@ public struct QuantileRanks: Hashable, Sendable {
             self.init(low: low, high: high, confidence: confidence)
             return
         }
-        // Of the binomial distribution: P(exactly `below` values lie under the quantile), as a logarithm.
+        // The logarithm of the binomial probability that exactly `below` values lie under the quantile.
         var density = Double(count) * log1p(-quantile)
         var cumulative = 0.0
         var low: (rank: Int, missed: Double)?

@@ -24,7 +24,7 @@ public struct PairedComparison: Hashable, Sendable {
     /// The logarithm of the ratio. Above 0 is better, even where less is better.
     let effect: Double
     let standardError: Double
-    /// For this row alone, looked at once.
+    /// The p-value without a correction for other rows or for repeated tests.
     let pValue: Double
     let distribution: StudentDistribution
 

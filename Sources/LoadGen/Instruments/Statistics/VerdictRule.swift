@@ -2,8 +2,8 @@
 // false verdict in a table within 3 %, however many rows there are and however often it is asked.
 //
 // The chance is spent in two parts, as in the group-sequential design of Haybittle (1971) and Peto (1976). The final
-// verdicts get 2.5 %, and all looks on the way share 0.5 %. A measurement stops early only if every difference that it
-// would claim passes the much stricter level of that look.
+// verdicts get 2.5 %, and the interim analyses ("looks"), one after each block, share 0.5 %. A measurement stops early
+// only if every difference that it would claim passes the much stricter level of that analysis.
 internal import Glibc
 
 /// What a row of a comparison shows.
@@ -24,7 +24,7 @@ public enum Verdict: String, Codable, Hashable, Sendable {
 package struct Judgement: Hashable, Sendable {
     /// Above 1 is better. The interval excludes 1 exactly if the row is significant.
     package let ratio: Estimate
-    /// Corrected for all rows.
+    /// The p-value, corrected for testing all rows.
     package let pValue: Double
     /// The relative difference that these blocks would detect in about three of four cases.
     package let detectable: Double
@@ -46,9 +46,9 @@ package struct VerdictRule: Sendable {
     package static let significance = 0.025
     /// An interval within this fraction of 1 means that the sides are the same.
     package static let sameMax = 0.05
-    /// The chance of a false verdict over all rows and all looks before the end.
+    /// The chance of a false verdict over all rows and all interim analyses.
     private static let earlySignificance = 0.005
-    /// With fewer blocks, the noise is too often underestimated.
+    /// The block of the first interim analysis. With fewer blocks, the noise is too often underestimated.
     private static let firstLook = 5
     /// Below this p-value, a row hints at a difference.
     private static let hintMax = 0.1
@@ -94,7 +94,7 @@ package struct VerdictRule: Sendable {
         }
     }
 
-    /// Looks at the rows of one measurement after a block.
+    /// The interim analysis of one measurement's rows after a block.
     /// - Parameter precision: how far a narrow interval may reach to each side, as a fraction. Nil means 5 %, or a
     ///   quarter of the difference if that is more.
     package func progress(of rows: [PairedComparison], precision: Double?) -> Progress {
@@ -109,7 +109,7 @@ package struct VerdictRule: Sendable {
         return primary.allSatisfy { isProvenEarly($0) || isNarrow($0, precision: precision) } ? .decided : open
     }
 
-    /// The look after block n gets the share m / (n (n + 1)), where m is the first look. All shares add up to 1.
+    /// The analysis after block n gets the share m / (n (n + 1)), where m is `firstLook`. All shares add up to 1.
     private func isProvenEarly(_ row: PairedComparison) -> Bool {
         let share = Double(Self.firstLook) / Double(row.blocks * (row.blocks + 1))
         return row.pValue < Self.earlySignificance * share * weight(row) / totalWeight

@@ -1,8 +1,8 @@
-// What the checks of honesty look at. A command describes its figures with these types, and never chooses its checks.
+// The input of the validity checks. A command describes its figures with these types, and never chooses its checks.
 
-/// What is known of one row when its window has ended.
+/// The facts about one row of results after its window has ended.
 package struct RowEvidence: Sendable {
-    /// Why the load ran, which decides what it must keep.
+    /// Why the load ran. This decides which failures are allowed.
     package enum Purpose: CaseIterable, Sendable {
         /// Nothing may fail.
         case steady
@@ -31,7 +31,7 @@ package struct RowEvidence: Sendable {
     package var clients: Check?
     /// The fastest durable write of the servers' disk; nil if they run elsewhere.
     package var fastestSyncSeconds: Double?
-    /// That of the servers' data; nil if they run elsewhere.
+    /// The file system of the servers' data; nil if they run elsewhere.
     package var fileSystem: String?
 
     package init(_ row: ScenarioResult) { self.row = row }
@@ -42,15 +42,15 @@ package struct RowEvidence: Sendable {
     var latency: LatencySummary? { row.response ?? row.service }
 }
 
-/// What is known of a run when its load has ended.
+/// The facts about a run after its load has ended.
 package struct RunEvidence: Sendable {
     package var report: RunReport
     /// The warm-up of each row whose rate should be steady.
     package var steadyRows: [String: Double] = [:]
-    /// Nil unless they were counted.
+    /// The number of groups and of their elections; nil unless they were counted.
     package var elections: (groups: Int, count: UInt64)?
     package var hasWrites: Bool = false
-    /// What the probe of the disk saw; nil if there was none.
+    /// The summary of the disk probe; nil if there was no probe.
     package var diskText: String?
     /// The noise of a run that has no rows.
     package var noise: WindowNoise?
@@ -66,7 +66,7 @@ package struct SkippedCheck: Codable, Hashable, Sendable {
     package init(check: String, reason: String) { (self.check, self.reason) = (check, reason) }
 }
 
-/// What one rule makes of its evidence.
+/// The result of applying one rule.
 package enum CheckFinding: Hashable, Sendable {
     case judged(Check)
     case skipped(SkippedCheck)

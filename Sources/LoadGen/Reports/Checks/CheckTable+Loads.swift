@@ -1,7 +1,7 @@
 // The rules of the table that judge the load and the servers.
 
 extension CheckTable {
-    /// A time without any answer is a warning if it is longer than this share of the window, and than this.
+    /// A time without any answer is a warning if it exceeds both this share of the window and `stallSecondsMin`.
     private static let stallShareMax: Double = 0.1
     private static let stallSecondsMin: Double = 0.2
     /// More misses than this share of the reads are a warning.
@@ -19,7 +19,8 @@ extension CheckTable {
         .skipped(SkippedCheck(check: name, reason: reason))
     }
 
-    /// Without a fault every operation has to succeed. A part is named only for failures that its whole lacks.
+    /// Without a fault every operation has to succeed. A row with one kind of a mix's operations is reported only for
+    /// failures that the mix's own row does not show.
     static func outcomes(_ evidence: RowEvidence) -> CheckFinding? {
         let counts = evidence.row.counts
         if let whole = evidence.whole {
@@ -41,7 +42,7 @@ extension CheckTable {
             .map(CheckFinding.judged)
     }
 
-    /// Also for the trials of a search, most of which become no row.
+    /// Checks that all connections opened. A search also calls this for its trials, most of which become no row.
     package static func connections(of name: String, unconnected: Int, firstError: String?) -> Check? {
         guard unconnected > 0 else { return nil }
         let detail =
@@ -128,7 +129,7 @@ extension CheckTable {
         }
     }
 
-    /// Reading back adds the check itself, if it found something to read.
+    /// Reports the check as skipped if no write was read back. Otherwise the verification has added the check.
     static func readBack(_ evidence: RunEvidence) -> CheckFinding? {
         let name = "acknowledged_writes_present"
         guard evidence.hasWrites, !evidence.report.checks.contains(where: { $0.check == name }) else { return nil }

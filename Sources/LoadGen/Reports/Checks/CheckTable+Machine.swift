@@ -24,7 +24,7 @@ package struct MeasuredFigure: Sendable {
     let noise: WindowNoise?
     private let isOpenLoop: Bool
     let scatter: Double?
-    /// Whether it is what the run was made for. The other rows of a suite only explain its headline.
+    /// Whether this is a main figure of the run. The other rows of a suite only explain its headline figures.
     var leads: Bool = true
 
     /// A stall of this share of an open loop's window reaches its p99.
@@ -82,7 +82,7 @@ extension RunReport {
             }
     }
 
-    /// Whether a row is what this run was made for.
+    /// Whether a row is a main figure of this run.
     package func leads(_ row: String) -> Bool {
         !(isSuite || suite == "broker") || ["ingest", "kv_write", "failover"].contains(row)
             || row.hasPrefix("skiplist_")
@@ -90,7 +90,7 @@ extension RunReport {
 }
 
 extension CheckTable {
-    /// One check for all windows. It voids the run only if it disturbed a figure that leads.
+    /// One check for all windows. It voids the run only if the noise disturbed a main figure.
     static func machine(_ limit: NoiseLimit, _ evidence: RunEvidence) -> CheckFinding? {
         let figures = evidence.report.measuredFigures
         let windows = figures.isEmpty ? [MeasuredFigure(name: "the run", noise: evidence.noise)] : figures

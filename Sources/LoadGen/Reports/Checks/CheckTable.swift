@@ -7,7 +7,7 @@ package enum CheckTable {
     enum Rows: Sendable {
         /// Every load on servers, except under faults.
         case loads
-        /// Those of them that have all operations of their window.
+        /// The loads whose row has all operations of its window, not just one kind.
         case wholeLoads
         case openLoops
         /// Rows whose operations all wait for a sync, also under faults.
@@ -28,8 +28,8 @@ package enum CheckTable {
         /// Nil from the function means that there is nothing to report.
         case rows(Rows, @Sendable (RowEvidence) -> CheckFinding?)
         case run(@Sendable (RunEvidence) -> CheckFinding?)
-        /// The machine during each window. Between its two limits, noise that the user can end is a warning. That of
-        /// the host only adds to the uncertainty, because a shared machine nearly always has some.
+        /// The machine during each window. Between its two limits, noise that the user can stop is a warning. Noise
+        /// from the physical host only adds to the uncertainty, because a shared machine nearly always has some.
         case machine(NoiseLimit, warns: Bool, @Sendable (WindowNoise) -> Double?)
     }
 
@@ -111,7 +111,7 @@ package enum CheckTable {
         rules.first { $0.name == check || $0.name.hasPrefix("<row>") && check.hasSuffix($0.name.dropFirst(5)) }
     }
 
-    /// Whether a failure tells of the machine, and not of the servers or the load.
+    /// Whether a check is about the machine, and not about the servers or the load.
     package static func isAboutMachine(_ check: String) -> Bool {
         if case .machine = rule(of: check)?.subject { true } else { false }
     }

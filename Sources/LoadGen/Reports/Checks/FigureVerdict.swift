@@ -2,7 +2,7 @@
 // runs of older versions have it too.
 
 package struct FigureVerdict: Encodable, Hashable, Sendable {
-    /// The gravest last.
+    /// Ordered from the least to the most severe.
     package enum Status: String, Encodable, CaseIterable, Sendable {
         case valid
         /// The machine was too noisy during its window.
@@ -23,10 +23,10 @@ package struct FigureVerdict: Encodable, Hashable, Sendable {
     package private(set) var remedy: String?
     /// The names of the checks that warn about it.
     package private(set) var warnings: [String] = []
-    /// The windows that were measured for it. It is from the last one.
+    /// The number of windows that were measured. The figure is from the last one.
     package let windows: Int
 
-    /// What `±` means, and what helps against it.
+    /// Tells readers what `±` means, and how to reduce it.
     static let explanation: String =
         "± is how far a figure may be off: its scatter in the window, plus what a shared machine took from it.\n"
         + "For closer figures, use a longer --duration or dedicated processors. To tell two things apart, use compare."
@@ -37,7 +37,7 @@ package struct FigureVerdict: Encodable, Hashable, Sendable {
         let noises = measured.disturbances.filter { $0.degree != .none }
         let shares = noises.map(\.share) + [measured.scatter].compactMap(\.self)
         uncertainty = shares.isEmpty ? nil : shares.reduce(0, +)
-        // The check of the machine names every window that it hit, however hard. The window's own noise tells how hard.
+        // A check of the machine names every affected window, but not how badly. The window's own noise gives that.
         let failed = report.checks.filter { check in
             guard !check.passed, check.check != Check.threshold else { return false }
             guard let figures = check.figures else { return true }
@@ -69,7 +69,7 @@ package struct FigureVerdict: Encodable, Hashable, Sendable {
 }
 
 extension Check {
-    /// Whether it tells of noise in the windows of certain figures. Older versions judged only the whole run.
+    /// Whether the check is about noise in the windows of certain figures. Older versions judged only the whole run.
     var isNoise: Bool { figures != nil && CheckTable.isAboutMachine(check) }
 }
 

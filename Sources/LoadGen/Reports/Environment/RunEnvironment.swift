@@ -182,7 +182,7 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
     }
 }
 
-/// What git says of a checkout.
+/// The commit, branch and local changes of a checkout.
 struct GitState: Hashable {
     var commit: String
     var branch: String

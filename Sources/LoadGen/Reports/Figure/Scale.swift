@@ -80,7 +80,7 @@ public struct Scale: Hashable, Sendable {
         return (0...Int(last - first)).map { (first + Double($0)) * step }
     }
 
-    /// Powers of ten; with 2 and 5 between them where there is room.
+    /// Powers of ten; with 2 and 5 between them if the labels fit.
     private func logarithmicTicks(_ count: Int) -> [Double] {
         let decades = log10(high / low)
         let factors: [Double] = decades * 3 <= Double(count) + 1 ? [1, 2, 5] : [1]

@@ -40,7 +40,7 @@ public struct TrendChange: Hashable, Sendable {
 
 /// Finds the runs with which a measure changed.
 public enum RunTrend {
-    /// Older runs of a series are not looked at.
+    /// The most runs of a series that are searched. Older ones are ignored.
     static let runsMax = 200
 
     /// Returns the changes in the last 200 valid runs of each series, newest first.

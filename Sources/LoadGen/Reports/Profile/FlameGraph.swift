@@ -35,8 +35,8 @@ enum FlameGraph {
     }
 
     /// - Parameters:
-    ///   - share: of all samples.
-    ///   - width: as a share of the caller.
+    ///   - share: the function's share of all samples.
+    ///   - width: the box's width, as a share of its caller's.
     private static func box(_ function: String, share: Double, width: Double, colour: Int, callees: String) -> String {
         let name = Page.escaped(function)
         return "<div class=\"call\" style=\"width: \(NumberText.fixed(100 * width, 2))%\">"

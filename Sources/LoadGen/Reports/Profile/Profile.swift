@@ -5,7 +5,7 @@ package struct Profile: Codable, Hashable, Sendable {
     /// The functions of a stack, outermost first, and how often it was seen.
     typealias Stack = (functions: [String], samples: Int)
 
-    /// Each name once.
+    /// The names of the functions, each once.
     private var functions: [String] = []
     /// Each holds indices of `functions`, outermost first, and the number of samples: `0;3;7 12`.
     private var stacks: [String] = []
@@ -33,7 +33,7 @@ package struct Profile: Codable, Hashable, Sendable {
         stacks = counts.map { $0.key.map(String.init).joined(separator: ";") + " \($0.value)" }.sorted()
     }
 
-    /// Leaves out what a damaged file has wrong.
+    /// The stacks with their function names. Malformed entries of a damaged file are left out.
     var resolved: [Stack] {
         stacks.compactMap { line in
             let parts = line.split(separator: " ")

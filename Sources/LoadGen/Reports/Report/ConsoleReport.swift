@@ -1,5 +1,5 @@
-// What is printed when a run ends: the headline figures and the verdict; then where it was measured, one line per
-// scenario, the faults, the check of the data. Plain text, so that it can be pasted into a note.
+// The text that is printed when a run ends: the headline figures and the verdict; then where it was measured, one line
+// per scenario, the faults, the check of the data. Plain text, so that it can be pasted into a note.
 import Base
 
 /// The closing text of a run.

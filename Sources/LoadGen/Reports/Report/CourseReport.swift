@@ -1,4 +1,4 @@
-// What the terminal, the page and run.prom show of a load whose rate changes, and of a replay.
+// Reports a load whose rate changes, or a replay, in the terminal, in report.html and in run.prom.
 import Base
 internal import Telemetry
 

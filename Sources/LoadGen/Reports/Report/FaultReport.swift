@@ -1,4 +1,4 @@
-// What the faults did, and whether the acknowledged writes that the run tracked are still there.
+// The results of failover trials, and of reading back the acknowledged writes that the run tracked.
 
 /// Trials of one kind of fault under load.
 public struct FailoverResult: Codable, Hashable, Sendable {

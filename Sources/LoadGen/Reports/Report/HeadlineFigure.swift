@@ -10,7 +10,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         /// Acknowledged records, acknowledged writes of keys, and the longest gap after a killed leader.
         case ingest, writes, failover
 
-        /// A least rate, or for a failover the most seconds. See ``HeadlineFigure/originOfTargets``.
+        /// The minimum rate, or for a failover the maximum in seconds. See ``HeadlineFigure/originOfTargets``.
         public var target: Double {
             switch self {
             case .skipListPut: 1_700_000
@@ -72,16 +72,16 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
     private(set) var stallSeconds: Double?
     /// For a failover, the longest response time of any write. It must meet the target too.
     private(set) var longestWaitSeconds: Double?
-    /// What the machine alone needs for the same work; nil if it was not measured.
+    /// The best time or rate that the bare machine allows for the same work; nil if it was not measured.
     public private(set) var floor: Double?
     /// The unit of `floor`.
     public private(set) var floorUnit: Unit?
     /// Whether the figure may be quoted, and how uncertain it is.
     package private(set) var verdict: FigureVerdict?
-    /// For people: how the value was measured, and what the floor consists of.
+    /// Texts that say how the value was measured, and what the floor consists of.
     private(set) var note: String = ""
     private var floorNote: String = ""
-    /// For writes, whose floor is the time of one: how many are under way at once.
+    /// The number of concurrent writes. Their floor is the time of one write, so this converts it to a rate.
     private var clients: Int?
 
     private enum CodingKeys: String, CodingKey {
@@ -134,7 +134,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         var figure = HeadlineFigure(.ingest, closed.operationsPerSecond)
         figure.p99Seconds = closed.service?.value(at: 0.99)
         figure.verdict = report.verdict(on: closed.scenario)
-        // A figure that may be quoted shows no latency that may not.
+        // A quotable figure must not show a latency that is not quotable.
         let isPacedFit = report.verdict(on: "ingest_100k").quotable || figure.verdict?.quotable == false
         let paced = isPacedFit ? result("ingest_100k", report) : nil
         figure.pacedP99Seconds = paced?.response?.value(at: 0.99)

@@ -1,5 +1,5 @@
 // The label `load`, which tells the Prometheus series of different loads apart. Runs of one load must get the same
-// label, so it leaves out the seed and all that only says where results go. It must never hold credentials.
+// label, so it leaves out the seed and the options that only say where results go. It must never hold credentials.
 
 enum LoadLabel {
     private static let ignoredFlags: Set<String> = [

@@ -1,4 +1,5 @@
-// What a user demands of a run, as text: `p99<10ms,errors<0.1%`. The same language serves --slo and --threshold.
+// The conditions that a user sets for a run, as text: `p99<10ms,errors<0.1%`. The same language serves --slo and
+// --threshold.
 import UserInput
 
 /// Conditions that must all hold.

@@ -23,7 +23,7 @@ public struct RatePoint: Codable, Hashable, Sendable {
     public var misses: [String] = []
     /// What an operation cost the servers at this rate; nil when unknown.
     public var cost: OperationCost?
-    /// What disturbed the window; nil when unknown.
+    /// The noise during the window; nil when unknown.
     package var noise: WindowNoise?
 
     /// `30 000/s`.

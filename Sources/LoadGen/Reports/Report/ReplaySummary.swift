@@ -20,7 +20,7 @@ package struct ReplaySummary: Codable, Hashable, Sendable {
     package var skipped: [Command]
     /// Commands that were sent as plain reads, writes or deletions.
     package var simplified: [Command]
-    /// Further differences, each a sentence.
+    /// Further differences, each as a message.
     package var notes: [String]
 
     package init(

@@ -1,4 +1,4 @@
-// What a run measured and what it found, in the plain words with which every form of its report begins. No line begins
+// The opening sentences of every form of a report: the workload and the main result. No line begins
 // with a scenario's name, because scripts look for its row that way.
 
 struct RunAnswer {

@@ -202,7 +202,7 @@ public enum RunMerge {
             detail: text + (worst.scenario.isEmpty ? "" : ", at worst (\(worst.scenario))"))
     }
 
-    /// Nil unless they met.
+    /// Compares the generators' clocks; nil unless the generators used `--meet`.
     private static func clocks(_ parts: [RunReport]) -> Check? {
         let meetings = parts.compactMap(\.meeting)
         guard !meetings.isEmpty else { return nil }

@@ -21,6 +21,6 @@ package enum RunNotes {
 }
 
 extension RunReport {
-    /// What readers must know about the load.
+    /// The caveats about the load that the command line gives.
     package var notes: [String] { RunNotes.split(command).notes }
 }

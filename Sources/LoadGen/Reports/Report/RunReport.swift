@@ -142,7 +142,7 @@ public struct RunIdentity: Codable, Hashable, Sendable {
     public var fault: String?
     /// `tls`, or `full` for TLS with a user's permissions; nil without security.
     public var security: String?
-    /// What shaped the load, from the command line; nil in runs of older versions.
+    /// The command-line options that define the load; nil in runs of older versions.
     package var load: String?
     /// The name that the user gave the run, if any.
     package var name: String?
@@ -246,7 +246,8 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
     package var reads: ReadCounts?
     /// Where the time of one write went; nil without writes, and for servers that don't tell.
     package var stages: WriteStages?
-    /// What limited the load; of a search or a sweep, at the lowest rate that failed. Nil for a very short window.
+    /// The resource that limited the load; in a search or sweep, at the lowest failed rate. Nil for a very short
+    /// window.
     package var bottleneck: Bottleneck?
     /// The resident memory that one full memtable added to the process; only in `skiplist_free`.
     package var residentBytes: UInt64?
@@ -254,9 +255,9 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
     package var course: LoadCourse?
     /// How the load differs from its trace; nil unless it is a replay.
     package var replay: ReplaySummary?
-    /// What the load asked of its writes, as in ``RunIdentity/durability``; nil if it is the run's.
+    /// The durability that the load asked for, as in ``RunIdentity/durability``; nil if it is the run's.
     package var durability: String?
-    /// What disturbed the window; nil when unknown, and in runs of older versions.
+    /// The noise during the window; nil when unknown, and in runs of older versions.
     package var noise: WindowNoise?
     /// How much the figure varied within its window, as a share of it; nil when unknown. See ``FigureVerdict``.
     package var scatter: Double?

@@ -18,14 +18,14 @@ extension LoadCourse {
     /// A latency is usual up to this multiple of the undisturbed one, and always up to a millisecond above it.
     private static let usualFactor: Double = 2
     private static let usualSlackSeconds: Double = 0.001
-    /// The latency must stay usual for this long. A later stall is not the burst's.
+    /// The latency must stay usual for this long. A later stall is not blamed on the burst.
     private static let calmSeconds: Double = 1
     /// Rates that differ by less than this share have the same usual latency.
     private static let sameRateShare: Double = 0.25
     /// An interval with few operations has none as fast as the fastest of a whole run, even without a queue.
     private static let queuelessFactor: Double = 5
 
-    /// One that never ended comes before all others.
+    /// The longest recovery. One that never ended counts as the longest.
     package var slowestRecovery: Recovery? { recoveries.max { $0.seconds ?? .infinity < $1.seconds ?? .infinity } }
 
     /// Nil unless the rate falls at the beginning of this phase.
@@ -38,8 +38,8 @@ extension LoadCourse {
             atSeconds: start, fromPerSecond: max(before.fromPerSecond, before.toPerSecond),
             toPerSecond: phase.fromPerSecond, observedSeconds: end - start)
         guard own.contains(where: { $0.due > 0 }) else {
-            // A pause has no latencies. The servers have recovered when they have done what waited; not when LoadGen
-            // has given it up.
+            // A pause has no latencies. The servers have recovered when they have completed the queued operations.
+            // Operations that LoadGen abandoned don't count.
             let queue = intervals.last { $0.phase < index }?.waiting ?? 0
             guard own.reduce(0, { $0 &+ $1.done }) >= queue else { return recovery }
             recovery.seconds = queue == 0 ? 0 : own.first { $0.waiting == 0 }.map { $0.untilSeconds - start }

@@ -1,4 +1,4 @@
-// What became of a load whose rate changes, interval by interval. Unlike a series, it covers only the measured window,
+// The results of a load whose rate changes, interval by interval. Unlike a series, it covers only the measured window,
 // and an operation's latency belongs to the interval in which it was due. So a phase has its own operations' latencies.
 
 /// A stretch of a planned load. Its rate changes evenly from the first value to the second.
@@ -26,7 +26,7 @@ package struct LoadCourse: Codable, Hashable, Sendable {
     package struct Interval: Codable, Hashable, Sendable {
         /// The index of its phase; 0 in a replay.
         package var phase: Int
-        /// Since the beginning of the window.
+        /// The start of the interval, since the beginning of the window.
         package var fromSeconds: Double
         package var seconds: Double
         /// Operations that became due in the interval, and those of them that failed.
@@ -152,7 +152,7 @@ package struct LoadCourse: Codable, Hashable, Sendable {
         return stretches
     }
 
-    /// So many waiting operations are no queue at any rate. A batch counts with its records.
+    /// Up to this many waiting operations never count as a queue. A batch counts with its records.
     var usualWaiting: Double {
         let weight = intervals.first { $0.due > 0 }.map { $0.due / max(1, $0.latencies.count) } ?? 1
         return Self.requestsInFlight * Double(weight)
@@ -165,7 +165,8 @@ package struct LoadCourse: Codable, Hashable, Sendable {
     /// Whether the load fell behind at some time, even if it caught up.
     package var hadQueue: Bool { parts.contains(where: isBehind) }
 
-    /// Judges whether the servers did what was due. A queue may build up in a burst, if it is gone by the end.
+    /// Judges whether the servers completed all operations that were due. A queue may build up in a burst, if it is
+    /// gone by the end.
     package func rateReached() -> (isReached: Bool, detail: String) {
         let most = "at most \(NumberText.rate(parts.map(\.reachedPerSecond).max() ?? 0))/s were done"
         if let first = parts.first(where: { $0.failed > 0 }) {

@@ -100,7 +100,7 @@ public struct ScenarioFigure: Sendable {
 
     private func throughput(_ time: Scale, _ rate: Scale, _ drawing: inout Drawing) {
         axis(rate, rate.ticks(3).map { ($0, Scale.label($0, .count)) }, "operations/s", &drawing)
-        // Steps: a rate is that of its whole interval.
+        // The line has steps, because a rate is the mean of its whole interval.
         let steps = points.flatMap { point in
             [point.fromSeconds, point.untilSeconds].map { moment in
                 (x: time.place(moment - begin), y: rate.place(point.perSecond))
@@ -165,7 +165,7 @@ public struct ScenarioFigure: Sendable {
             }
             drawing.curve(line.style, places)
             guard let last = places.last(where: { $0 != nil }) ?? nil else { continue }
-            // From above, each name below the one before it.
+            // Labels are placed from the top down, so that they don't overlap.
             lowest = max(last.y + 4, lowest + 12)
             drawing.text(String(line.style.prefix(2)), line.name, (Self.right + 4, lowest))
         }

@@ -29,7 +29,7 @@ public struct TrendFigure: Sendable {
 
     private let label: String
     private let unit: Scale.Unit
-    /// One for each run, nil where it did not measure this.
+    /// One dot for each run; nil if the run lacks the measure.
     private let dots: [Dot?]
 
     /// Creates a figure from one dot per run, oldest first. Nil stands for a run without the measure.
